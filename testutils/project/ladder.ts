@@ -21,6 +21,7 @@ const RUNGS: readonly (readonly string[])[] = [
   ['balloon'],
   ['history', 'hyper'],
   ['crypto'],
+  ['base'],
   ['clock', 'collect', 'errors'],
 ];
 

@@ -1,0 +1,46 @@
+// Turns check results into a verdict. The SDK, CLI, console, audit, backup and restore all use this
+// function, so they cannot disagree about what counts as success.
+import { QedError, reasonOf, type ErrorCode } from '../errors.ts';
+
+/** `failed`: a statement is proven false. `incomplete`: it could not be checked. */
+export type VerdictStatus = 'verified' | 'failed' | 'incomplete';
+
+export interface CheckResult<Name extends string = string> {
+  readonly name: Name;
+  readonly status: VerdictStatus;
+  /** What was checked (label, event, interval, key), or why the check did not pass. */
+  readonly message: string;
+  readonly code?: ErrorCode;
+}
+
+export interface Verdict<Result extends CheckResult = CheckResult> {
+  readonly status: VerdictStatus;
+  readonly checks: readonly (Result | CheckResult<Result['name']>)[];
+}
+
+export const VERDICT_EXIT_CODES = { verified: 0, failed: 1, incomplete: 2 } as const;
+
+/**
+ * Derive `required` from the caller's request alone, never from a response or a file. A required
+ * check without a result makes the verdict incomplete, and so does an empty list. Additional
+ * results can only make the verdict worse.
+ */
+export function decideVerdict<Result extends CheckResult>(
+  required: readonly Result['name'][],
+  results: readonly Result[],
+): Verdict<Result> {
+  const missing = required
+    .filter((name) => !results.some((result) => result.name === name))
+    .map((name) => ({ name, status: 'incomplete' as const, message: `the ${name} check did not run` }));
+  const checks = [...results, ...missing];
+  if (checks.some(({ status }) => status === 'failed')) return { status: 'failed', checks };
+  const isVerified = required.length > 0 && checks.every(({ status }) => status === 'verified');
+  return { status: isVerified ? 'verified' : 'incomplete', checks };
+}
+
+/** The result of a check that threw. Only a verification error counts as a failure. */
+export function checkFromError<Name extends string>(name: Name, error: unknown): CheckResult<Name> {
+  if (!(error instanceof QedError)) return { name, status: 'incomplete', message: reasonOf(error) };
+  const status = error.kind === 'refused' ? 'failed' : 'incomplete';
+  return { name, status, message: error.message, code: error.code };
+}
