@@ -16,6 +16,7 @@ export interface RunOptions {
   readonly stdin?: Uint8Array | undefined;
   readonly configHome?: string;
   readonly now?: () => number;
+  readonly network?: World['network'];
 }
 
 export function runClient(args: readonly string[]): Promise<Ran> {
@@ -38,6 +39,7 @@ export async function runCommand(
     hideArguments: () => undefined,
     configHome: options.configHome ?? '/nonexistent',
     now: options.now ?? Date.now,
+    network: options.network,
     random: (length) => crypto.getRandomValues(new Uint8Array(length)),
   };
   try {

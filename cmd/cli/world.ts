@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import type { ClientOptions } from '../../src/client/client.ts';
 import { EXIT_UNCHECKED } from './exit.ts';
 
 export interface World {
@@ -23,6 +24,8 @@ export interface World {
   readonly configHome: string;
   readonly now: () => number;
   readonly random: (length: number) => Uint8Array;
+  /** Replaces the HTTP transport and its timers in commands that verify a log. */
+  readonly network?: Pick<ClientOptions, 'transport' | 'sleep' | 'now'> | undefined;
 }
 
 export function processWorld(): World {

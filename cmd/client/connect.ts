@@ -139,6 +139,7 @@ export function readConnection(flags: Omit<ConnectionFlags, 'policy' | 'verify' 
     maxAgeMs:
       flags['max-age'] === undefined ? undefined : readSeconds(flags['max-age'], '--max-age', 0, YEAR_S),
     onEvidence: (evidence: Evidence) => keepEvidence(evidence, world),
+    ...world.network,
   };
   return { options, pins, close };
 }
