@@ -5,8 +5,16 @@ import { build } from 'esbuild';
 
 const ROOT = join(import.meta.dirname, '..');
 
-/** Packages with native code, and those that look for files of their own beside them. */
-const NOT_BUNDLED = ['@chainsafe/hashtree', 'classic-level', 'node-sqlite3-wasm', 'pino', 'pino-pretty'];
+/** Packages that have native code, load their own files, or are large and rarely used. */
+const NOT_BUNDLED = [
+  '@aws-sdk/credential-provider-node',
+  '@smithy/core',
+  '@chainsafe/hashtree',
+  'classic-level',
+  'node-sqlite3-wasm',
+  'pino',
+  'pino-pretty',
+];
 /** Threads that a program starts from files beside it. */
 const THREADS = [
   'src/storage/leaf-thread.ts',

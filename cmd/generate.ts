@@ -8,6 +8,7 @@ import { QedError, reasonOf } from '../src/errors.ts';
 import { defaultOrigin } from '../src/node/identity.ts';
 import { usage } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
+import { readPassphrase } from './cli/passphrase.ts';
 
 const keypairOptions = {
   out: { alias: 'o', type: 'string', default: './log_key.pem', describe: 'File for the private key' },
@@ -31,7 +32,9 @@ function buildKeypair(command: Argv) {
       '$0 generate keypair --origin example.org/audit -o audit.pem',
       'then: qed start -y audit.pem --origin example.org/audit',
     )
-    .epilogue('With QED_KEY_PASSPHRASE set, the private key is encrypted; qed start needs the same then.');
+    .epilogue(
+      'Set QED_KEY_PASSPHRASE or QED_KEY_PASSPHRASE_FILE to encrypt the private key. qed start then needs the same passphrase.',
+    );
 }
 
 function buildCerts(command: Argv) {
@@ -56,7 +59,7 @@ export function addGenerate(main: Argv): Argv {
 }
 
 function generateKeypair({ out, origin }: InferredOptionTypes<typeof keypairOptions>): void {
-  const passphrase = process.env['QED_KEY_PASSPHRASE'];
+  const passphrase = readPassphrase();
   const { vkey, vkeyPath } = createKeyFiles(out, {
     name: origin ?? defaultOrigin,
     type: LOG_KEY,

@@ -27,6 +27,7 @@ import {
 } from './start/flags.ts';
 import { greeting, logEvent, sparingly } from './start/say.ts';
 import { software } from './version.ts';
+import { readPassphrase } from './cli/passphrase.ts';
 
 /** Puts options into groups for the help. It shows those without a group first. */
 function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
@@ -152,7 +153,7 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
     path: flags.path,
     raftPath: flags.raftpath,
     logKeyPath: flags['private-key'],
-    passphrase: process.env['QED_KEY_PASSPHRASE'],
+    passphrase: readPassphrase(),
     origin: flags.origin,
     nodeId: flags['node-id'],
     storeEvents: flags['store-events'] ?? (keepEventsMs === undefined ? undefined : true),

@@ -10,6 +10,7 @@ import { addCommand, print, type Command } from './cli/command.ts';
 import { readVkey, splitList, usage } from './cli/flags.ts';
 import { type World } from './cli/world.ts';
 import { withExitCodes } from './members.ts';
+import { readPassphrase } from './cli/passphrase.ts';
 
 const options = {
   from: {
@@ -65,7 +66,7 @@ const successor: Command<typeof options> = {
       old,
       end,
       keyPath,
-      passphrase: process.env['QED_KEY_PASSPHRASE'],
+      passphrase: readPassphrase(),
       path,
       storeEvents: flags['store-events'],
       now: world.now,
@@ -105,7 +106,7 @@ async function nameLost(flags: Flags, old: Verifier): Promise<End> {
   const { origin, 'lost-key': oldKey, 'private-key': newKey } = flags;
   if (origin === undefined || oldKey === undefined)
     throw usage('--origin is missing: the name of the new log');
-  const passphrase = process.env['QED_KEY_PASSPHRASE'];
+  const passphrase = readPassphrase();
   const files = await openWritable(flags.from, '--from', flags);
   try {
     const { verifier: successor } = createLogSigner(origin, readPrivateKey(newKey, passphrase));

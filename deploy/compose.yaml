@@ -30,6 +30,8 @@ x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile }
   # A leader hands over first, and answers that are under way are finished.
   stop_grace_period: 40s
+  # AWS_* variables for an S3 archive, or QED_KEY_PASSPHRASE_FILE.
+  env_file: [{ path: .env.nodes, required: false }]
   deploy: { resources: { limits: { cpus: '2', memory: 2g } } }
   command: >-
     start --path /data --private-key /keys/log_key.pem --origin example.org/audit
@@ -40,6 +42,7 @@ x-node: &node
 x-node-environment: &node-environment
   QED_API_KEY: ${QED_API_KEY:?make one with openssl rand -hex 32}
   QED_FOUNDER: ${QED_FOUNDER:-}
+  QED_ARCHIVE: ${QED_ARCHIVE:-/archive}
   QED_METRICS_ADDR: ':8600'
 
 # Who is no node gets the vkey of the log, never its key; and of API keys that of the store only, for
@@ -57,17 +60,17 @@ services:
     <<: *node
     environment: { <<: *node-environment, QED_NODE_ID: node0, QED_ADVERTISE_HOST: node0 }
     ports: ['127.0.0.1:8800:8800']
-    volumes: ['node0:/data', './keys:/keys:ro']
+    volumes: ['node0:/data', 'archive:/archive', './keys:/keys:ro']
   node1:
     <<: *node
     environment: { <<: *node-environment, QED_NODE_ID: node1, QED_ADVERTISE_HOST: node1 }
     ports: ['127.0.0.1:8801:8800']
-    volumes: ['node1:/data', './keys:/keys:ro']
+    volumes: ['node1:/data', 'archive:/archive', './keys:/keys:ro']
   node2:
     <<: *node
     environment: { <<: *node-environment, QED_NODE_ID: node2, QED_ADVERTISE_HOST: node2 }
     ports: ['127.0.0.1:8802:8800']
-    volumes: ['node2:/data', './keys:/keys:ro']
+    volumes: ['node2:/data', 'archive:/archive', './keys:/keys:ro']
 
   store:
     <<: *agent
@@ -127,4 +130,4 @@ services:
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/dashboards.yaml:ro
       - ./chart/monitoring/dashboard.json:/var/lib/grafana/dashboards/qed.json:ro
 
-volumes: { node0, node1, node2, store, publisher, auditor, monitor, prometheus }
+volumes: { node0, node1, node2, archive, store, publisher, auditor, monitor, prometheus }

@@ -11,6 +11,7 @@ import { readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
 import { createParser } from '../cli/parser.ts';
 import { readSettings } from '../cli/settings.ts';
 import { software } from '../version.ts';
+import { readPassphrase } from '../cli/passphrase.ts';
 
 const list = { type: 'string', array: true, nargs: 1 } as const;
 
@@ -186,7 +187,7 @@ export async function runAgent(
     alertsUrls: readUrls(flags.alertsUrls, '--alertsUrls'),
     statePath: state,
     identityPath: flags.identity ?? (state === undefined ? undefined : `${state}/agent_key.pem`),
-    passphrase: process.env['QED_KEY_PASSPHRASE'],
+    passphrase: readPassphrase(),
     logger: createLogger(flags.log),
     software,
   });

@@ -9,7 +9,6 @@ import { noObjectStore, startObjectStore, type ObjectStore } from '../../testuti
 import { seededRandom } from '../../testutils/random.ts';
 import { freePort, withTempDir } from '../../testutils/temp.ts';
 import { found } from '../../testutils/until.ts';
-import { readBucket } from '../../src/archive/credentials.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { verifyBackup } from '../../src/archive/backups.ts';
 import { type Files } from '../../src/archive/files.ts';
@@ -131,7 +130,7 @@ describe(`archives, seed ${seed}`, () => {
     it('survive them in an object store', () =>
       withTempDir(async (path) => {
         const store: ObjectStore = await startObjectStore(path);
-        const place = readBucket('s3://bucket/audit', { env: store.env, home: path });
+        const place = store.bucket('audit');
         const files = openBucket(place, { isConditional: true });
         try {
           await survive(path, 's3://bucket/audit', files, store.env, 1);

@@ -1,6 +1,5 @@
 // Where the files of a log are, as people name it: a directory, s3://bucket/prefix, or the URL of a
 // node, a mirror or another log.
-import { homedir } from 'node:os';
 import type { Files, WritableFiles } from '../../src/archive/files.ts';
 import type { Verifier } from '../../src/crypto/vkey.ts';
 import { readText, readUrls, splitList, usage } from '../cli/flags.ts';
@@ -73,8 +72,8 @@ export async function openWritable(target: string, flag: string, flags: PlaceFla
     const { openDirectory } = await import('../../src/archive/directory.ts');
     return openDirectory(target);
   }
-  const { readBucket } = await import('../../src/archive/credentials.ts');
+  const { resolveBucket } = await import('../../src/archive/credentials.ts');
   const { openBucket } = await import('../../src/archive/s3.ts');
-  const place = readBucket(target, { env: process.env, home: homedir() });
+  const place = await resolveBucket(target);
   return openBucket(place, { isConditional: flags['conditional-writes'] ?? true });
 }

@@ -15,6 +15,26 @@ secrets:
   logKey: qed-log-key
   # QED_API_KEY, which only the nodes see, and QED_STORE_KEY, for the store and the agents.
   apiKeys: qed-api-keys
+  # Set to true if the log key is encrypted. Its secret then also needs the entry `passphrase`.
+  logKeyEncrypted: false
+
+# The replication engine: embedded (Raft between the nodes) or etcd (a cluster that you operate).
+engine: embedded
+etcd:
+  endpoints: []
+  prefix: qed
+  # Optional secret with ca.crt, and with tls.crt and tls.key if clientCertificate is true.
+  tlsSecret: ''
+  clientCertificate: false
+  # Optional secret with QED_ETCD_USER and QED_ETCD_PASSWORD.
+  authSecret: ''
+
+# Set at most one of url and existingClaim.
+archive:
+  # s3://bucket/prefix. Credentials come from nodes.serviceAccountName or nodes.env.
+  url: ''
+  # A ReadWriteMany claim that all nodes mount, writable by user or group 1000.
+  existingClaim: ''
 
 nodes:
   count: 3
@@ -22,10 +42,12 @@ nodes:
   resources:
     requests: { cpu: 500m, memory: 1Gi }
     limits: { memory: 2Gi }
-  # More flags of `qed start`, such as --store-events, or --archive s3://backups/audit.
+  # More flags of `qed start`, such as --store-events.
   args: []
   # More variables, such as those of an object store.
   env: []
+  # An existing service account, for example one that is bound to an IAM role.
+  serviceAccountName: ''
 
 store:
   storage: { size: 10Gi, className: null }
@@ -41,7 +63,8 @@ agents:
       requests: { cpu: 50m, memory: 256Mi }
       limits: { memory: 512Mi }
   auditor:
-    # It keeps both trees of the whole log.
+    # The auditor keeps a full replica of both trees, so its volume defaults to nodes.storage.
+    storage: {}
     resources:
       requests: { cpu: 100m, memory: 1Gi }
       limits: { memory: 2Gi }

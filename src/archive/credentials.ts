@@ -1,110 +1,75 @@
-// Where an object store is, and who asks it, as the tools of AWS find it: variables first, then the
-// profile in ~/.aws. Nothing is asked over the network.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { QedError } from '../errors.ts';
+// Resolves the location of an S3 bucket and its credentials in the same way as the AWS SDKs.
+import { defaultProvider } from '@aws-sdk/credential-provider-node';
+import { getProfileName, parseKnownFiles } from '@smithy/core/config';
+import { QedError, reasonOf } from '../errors.ts';
 
 export interface Bucket {
   readonly bucket: string;
-  /** Without a slash at its ends; may be empty. */
+  /** Without leading or trailing slash; may be empty. */
   readonly prefix: string;
   readonly region: string;
   /** Undefined for AWS itself. */
   readonly endpoint: string | undefined;
-  /** Undefined where nobody is known: a public bucket can be read. */
-  readonly keys: Keys | undefined;
+  /** Called for each request, because role credentials expire. Undefined means anonymous access. */
+  readonly credentials: () => Promise<Credentials | undefined>;
 }
 
-export interface Keys {
+export interface Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string;
 }
 
-export interface Surroundings {
-  readonly env: Readonly<Record<string, string | undefined>>;
-  readonly home: string;
-}
-
-type Section = ReadonlyMap<string, string>;
-
 const BUCKET = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 
-/** `s3://bucket/prefix`. */
-export function readBucket(url: string, { env, home }: Surroundings): Bucket {
+/** If one of these is set, a failed lookup is an error and never falls back to anonymous access. */
+const CREDENTIAL_SOURCES = [
+  'AWS_ACCESS_KEY_ID',
+  'AWS_PROFILE',
+  'AWS_WEB_IDENTITY_TOKEN_FILE',
+  'AWS_CONTAINER_CREDENTIALS_FULL_URI',
+  'AWS_CONTAINER_CREDENTIALS_RELATIVE_URI',
+];
+
+/** Outside EC2 a lookup waits for the instance metadata timeout, so "none" is cached. */
+const ANONYMOUS_CACHE_MS = 60_000;
+
+/** Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. */
+export async function resolveBucket(url: string): Promise<Bucket> {
   const [, bucket = '', path = ''] = /^s3:\/\/([^/]*)\/?(.*)$/.exec(url) ?? [];
   const prefix = path.replace(/\/+$/, '');
   if (!BUCKET.test(bucket) || !/^[A-Za-z0-9._/-]*$/.test(prefix) || /(^|\/)(\/|\.{1,2}(\/|$))/.test(prefix))
-    throw new QedError(
-      'option-malformed',
-      `${JSON.stringify(url.slice(0, 200))} names no place in a bucket`,
-      {
-        hint: 'It looks like s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
-      },
-    );
-  const profile = env['AWS_PROFILE'] ?? env['AWS_DEFAULT_PROFILE'] ?? 'default';
-  const section = (variable: string, file: string, name: string): Section =>
-    readSection(env[variable] ?? join(home, '.aws', file), name);
-  const config = section('AWS_CONFIG_FILE', 'config', profile === 'default' ? profile : `profile ${profile}`);
-  const secret = section('AWS_SHARED_CREDENTIALS_FILE', 'credentials', profile);
-  const keys =
-    keysOf(env['AWS_ACCESS_KEY_ID'], env['AWS_SECRET_ACCESS_KEY'], env['AWS_SESSION_TOKEN']) ??
-    [secret, config]
-      .map((one) =>
-        keysOf(one.get('aws_access_key_id'), one.get('aws_secret_access_key'), one.get('aws_session_token')),
-      )
-      .find((found) => found !== undefined);
-  if (!keys && env['AWS_PROFILE'] !== undefined)
-    throw new QedError('key-missing', `the profile ${profile} in ${join(home, '.aws')} holds no access key`, {
-      hint: 'Only keys are read there. For a login or a role: eval "$(aws configure export-credentials --format env)"',
+    throw new QedError('option-malformed', `invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
+      hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
     });
-  const endpoint =
-    env['AWS_ENDPOINT_URL_S3'] ??
-    env['AWS_ENDPOINT_URL'] ??
-    secret.get('endpoint_url') ??
-    config.get('endpoint_url');
+  const { env } = process;
+  const profile = (await parseKnownFiles({}))[getProfileName({})] ?? {};
+  const endpoint = env['AWS_ENDPOINT_URL_S3'] ?? env['AWS_ENDPOINT_URL'] ?? profile['endpoint_url'];
   if (endpoint !== undefined && !/^https?:\/\/[^/]/.test(endpoint))
-    throw new QedError('option-malformed', `the endpoint ${JSON.stringify(endpoint)} is not an HTTP URL`);
-  return {
-    bucket,
-    prefix,
-    region:
-      env['AWS_REGION'] ??
-      env['AWS_DEFAULT_REGION'] ??
-      secret.get('region') ??
-      config.get('region') ??
-      'us-east-1',
-    endpoint: endpoint?.replace(/\/+$/, ''),
-    keys,
+    throw new QedError('option-malformed', `the S3 endpoint ${JSON.stringify(endpoint)} is not an HTTP URL`);
+  const region = env['AWS_REGION'] ?? env['AWS_DEFAULT_REGION'] ?? profile['region'] ?? 'us-east-1';
+  const credentials = credentialProvider(url, region);
+  return { bucket, prefix, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
+}
+
+function credentialProvider(url: string, region: string): Bucket['credentials'] {
+  const provide = defaultProvider({ clientConfig: { region } });
+  let isRequired = CREDENTIAL_SOURCES.some((name) => process.env[name]);
+  let anonymousUntil = 0;
+  return async () => {
+    if (performance.now() < anonymousUntil) return undefined;
+    try {
+      const credentials = await provide();
+      isRequired = true;
+      return credentials;
+    } catch (cause) {
+      if (isRequired)
+        throw new QedError('unreachable', `cannot load AWS credentials for ${url}: ${reasonOf(cause)}`, {
+          cause,
+          hint: 'Check the profile or role with: aws sts get-caller-identity',
+        });
+      anonymousUntil = performance.now() + ANONYMOUS_CACHE_MS;
+      return undefined;
+    }
   };
-}
-
-function keysOf(
-  id: string | undefined,
-  secret: string | undefined,
-  token: string | undefined,
-): Keys | undefined {
-  if (!id || !secret) return undefined;
-  return { accessKeyId: id, secretAccessKey: secret, ...(token ? { sessionToken: token } : {}) };
-}
-
-/** The lines `name = value` under `[section]`. A file that is not there holds nothing. */
-function readSection(path: string, wanted: string): Section {
-  const found = new Map<string, string>();
-  let section = '';
-  for (const line of readLines(path)) {
-    const [, title] = /^\s*\[\s*(.*?)\s*\]/.exec(line) ?? [];
-    if (title !== undefined) section = title;
-    const [, name, value] = /^\s*([a-z_]+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
-    if (section === wanted && name !== undefined && value !== undefined) found.set(name, value);
-  }
-  return found;
-}
-
-function readLines(path: string): readonly string[] {
-  try {
-    return readFileSync(path, 'utf8').split('\n');
-  } catch {
-    return [];
-  }
 }

@@ -3,7 +3,7 @@
 // replaced under a lock that ends with its process.
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
@@ -26,19 +26,35 @@ export function openDirectory(path: string): WritableFiles {
   const touched = new Set<string>();
   const made = new Set<string>();
 
+  /**
+   * Files inherit the read permissions of the top directory, because the umask of a node would hide
+   * them from a web server. Payloads are never world-readable.
+   */
+  async function inheritMode(path: string, target: string, mask: number): Promise<void> {
+    const isPayload = relative(root, target).split(sep)[0] === 'events';
+    const mode = (await fs.stat(root)).mode & mask & (isPayload ? ~0o007 : ~0);
+    await fs.chmod(path, mode).catch((error: unknown) => {
+      // Some network file systems have fixed modes.
+      if (codeOf(error) !== 'EPERM' && codeOf(error) !== 'ENOTSUP') throw error;
+    });
+  }
+
   async function makeFolder(path: string): Promise<void> {
     if (made.has(path)) return;
+    if (path !== root) await makeFolder(dirname(path));
     const first = await makeDirectory(path, 0o777);
     for (let one = path; first !== undefined && one.length >= first.length; one = dirname(one))
       touched.add(dirname(one));
+    if (path !== root) await inheritMode(path, path, 0o2775);
     made.add(path);
   }
 
   /** The bytes under a name that nobody reads, durably. */
-  async function writeAside(bytes: Uint8Array): Promise<string> {
+  async function writeAside(target: string, bytes: Uint8Array): Promise<string> {
     const path = join(root, `${UNFINISHED}${encodeHex(randomBytes(8))}`);
-    const file = await fs.open(path, 'wx', 0o644);
+    const file = await fs.open(path, 'wx', 0o600);
     try {
+      await inheritMode(path, target, 0o644);
       await file.writeFile(bytes);
       await file.datasync();
     } catch (error) {
@@ -51,7 +67,7 @@ export function openDirectory(path: string): WritableFiles {
   }
 
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
-    const aside = await writeAside(bytes);
+    const aside = await writeAside(path, bytes);
     try {
       await fs.link(aside, path);
       return true;
@@ -70,7 +86,7 @@ export function openDirectory(path: string): WritableFiles {
       // All names that were made before are durable before this one is.
       for (const directory of touched) await nodeDisk.syncDirectory(directory);
       touched.clear();
-      await fs.rename(await writeAside(bytes), path);
+      await fs.rename(await writeAside(path, bytes), path);
       await nodeDisk.syncDirectory(dirname(path));
       return true;
     } finally {

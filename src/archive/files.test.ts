@@ -1,10 +1,9 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { memoryFiles } from '../../testutils/memory-files.ts';
 import { noObjectStore, startObjectStore, type ObjectStore } from '../../testutils/processes/object-store.ts';
 import { withTempDir } from '../../testutils/temp.ts';
-import { readBucket } from './credentials.ts';
 import { openDirectory } from './directory.ts';
 import { describeFiles } from './files.suite.ts';
 import { openBucket } from './s3.ts';
@@ -16,6 +15,25 @@ describeFiles('memory', (work) => {
 
 describeFiles('a directory', (work) =>
   withTempDir((path) => work(openDirectory(join(path, 'a', 'b')), openDirectory(join(path, 'a', 'b')))),
+);
+
+it.each([
+  [0o755, ['755', '644', '750', '640']],
+  [0o700, ['700', '600', '700', '600']],
+])('derives file modes from the top directory and ignores the umask (%#)', (mode, expected) =>
+  withTempDir(async (path) => {
+    await chmod(path, mode);
+    const umask = process.umask(0o077);
+    try {
+      for (const name of ['tile/0/000', 'events/000/0'])
+        await openDirectory(path).put(name, Uint8Array.of(1), 'new');
+    } finally {
+      process.umask(umask);
+    }
+    const names = ['tile', 'tile/0/000', 'events', 'events/000/0'];
+    const found = await Promise.all(names.map((name) => stat(join(path, name))));
+    expect(found.map((one) => (one.mode & 0o777).toString(8))).toEqual(expected);
+  }),
 );
 
 if (noObjectStore === undefined) {
@@ -34,7 +52,7 @@ if (noObjectStore === undefined) {
     });
 
     describeFiles('a bucket', async (work) => {
-      const place = readBucket(`s3://bucket/${number++}`, { env: store.env, home: '/nonexistent' });
+      const place = store.bucket(String(number++));
       const [one, other] = [0, 1].map(() => openBucket(place, { isConditional: true }));
       try {
         await work(one!, other!);

@@ -2,6 +2,7 @@
 // write at once. A request that failed is sent again: whatever became of it, the condition says
 // whether it is still wanted.
 import { AwsV4Signer } from 'aws4fetch';
+import { hash } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import { Agent, type Dispatcher } from 'undici';
 import { collect } from '../collect.ts';
@@ -36,7 +37,7 @@ const CONNECTIONS = 32;
 const TIMEOUT_MS = 30_000;
 
 export function openBucket(place: Bucket, { isConditional }: S3Options): WritableFiles {
-  const { bucket, prefix, region, endpoint, keys } = place;
+  const { bucket, prefix, region, endpoint, credentials } = place;
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const agent = new Agent({ connections: CONNECTIONS, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });
   const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
@@ -50,6 +51,7 @@ export function openBucket(place: Bucket, { isConditional }: S3Options): Writabl
   ): Promise<Answer> {
     const url = base + path;
     const sum = encodeHex(nativeDigest(body ?? new Uint8Array(0)));
+    const keys = await credentials();
     const signed = keys
       ? await new AwsV4Signer({
           ...keys,
@@ -99,7 +101,7 @@ export function openBucket(place: Bucket, { isConditional }: S3Options): Writabl
 
   function refuse(doing: string, answer: Answer): QedError {
     const hints: Readonly<Record<number, string>> = {
-      403: 'Look at AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, and what the key may do in this bucket.',
+      403: 'Check the AWS credentials, AWS_REGION and the bucket policy. Without credentials, requests are anonymous.',
       404: 'Is there such a bucket? AWS_ENDPOINT_URL names a store that is not that of AWS.',
       501: 'This store has no conditional writes: say --no-conditional-writes, and let one archiver alone write.',
     };
@@ -124,7 +126,11 @@ export function openBucket(place: Bucket, { isConditional }: S3Options): Writabl
   async function put(path: string, bytes: Uint8Array, condition: Condition): Promise<boolean> {
     checkPath(path);
     if (!isConditional && !(await holds(path, condition))) return false;
-    const headers = isConditional ? headersOf(condition) : {};
+    // Buckets with Object Lock reject uploads that have no checksum header.
+    const headers = {
+      'content-md5': hash('md5', bytes, 'base64'),
+      ...(isConditional && headersOf(condition)),
+    };
     const answer = await ask('PUT', pathOf(path), headers, bytes);
     if (answer.status === 200) return true;
     const isGone = answer.status === 404 && !reasonIn(answer).includes('NoSuchBucket');

@@ -41,7 +41,8 @@ export function readCompose(): readonly Deployed[] {
     // Prometheus and Grafana are not ours.
     if (command === undefined) return [];
     const env = Object.entries(environment).map(
-      ([key, value]) => [key, value.replace(/^\$\{(\w+)(?::.*)?\}$/, '$$$1')] as const,
+      ([key, value]) =>
+        [key, value.replace(/^\$\{\w+:-(.+)\}$/, '$1').replace(/^\$\{(\w+)(?::.*)?\}$/, '$$$1')] as const,
     );
     return [
       {
@@ -68,7 +69,9 @@ const statefulSet = z.looseObject({
             env: z.array(z.looseObject({ name: z.string() })),
           }),
         ]),
-        volumes: z.array(z.looseObject({ secret: z.looseObject({ secretName: z.string() }) })).default([]),
+        volumes: z
+          .array(z.looseObject({ secret: z.looseObject({ secretName: z.string() }).optional() }))
+          .default([]),
       }),
     }),
   }),
@@ -106,7 +109,7 @@ export function readPods(manifests: string): readonly Deployed[] {
         name: pod,
         args: args.flatMap((arg) => arg.replaceAll('$(POD)', pod).split(/=(.*)/s, 2)),
         env: Object.fromEntries(secrets),
-        keyFiles: volumes.map(({ secret }) => secret.secretName),
+        keyFiles: volumes.flatMap(({ secret }) => secret?.secretName ?? []),
       };
     });
   });
@@ -141,7 +144,8 @@ export async function runDeployed(
   for (const { name, args, env } of parts)
     for (const [, host = '', port = ''] of [...args, ...Object.values(env)].join(' ').matchAll(ADDRESS)) {
       const address = addressOf(host, name, port);
-      if (!ports.has(address)) ports.set(address, await freePort());
+      // A loopback address belongs to a service that the test has started itself.
+      if (!ports.has(address)) ports.set(address, host === '127.0.0.1' ? Number(port) : await freePort());
     }
 
   return parts.map(({ name, args, env }) => {
@@ -149,6 +153,7 @@ export async function runDeployed(
       text
         .replace(/^\$(\w+)$/, (_, secret: string) => secrets[secret] ?? '')
         .replace(/^\/data$/, join(directory, name))
+        .replace(/^\/archive$/, join(directory, 'archive'))
         .replace(/^\/keys\/log_key.pem$/, key)
         .replace(/^(?:\/log.vkey|example.org\/audit\+vkey)$/, vkey)
         .replace(ADDRESS, (_, host: string, port: string) => {

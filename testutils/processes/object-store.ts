@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { found } from '../until.ts';
 import { freePort } from '../temp.ts';
 import { findProgram } from './installed.ts';
+import { type Bucket } from '../../src/archive/credentials.ts';
 
 const program = findProgram('versitygw');
 
@@ -19,6 +20,7 @@ export interface ObjectStore {
   readonly env: Readonly<Record<string, string>>;
   /** The files of the bucket on disk. */
   readonly directory: string;
+  readonly bucket: (prefix: string) => Bucket;
   readonly close: () => Promise<void>;
 }
 
@@ -43,6 +45,13 @@ export async function startObjectStore(path: string): Promise<ObjectStore> {
       AWS_REGION: 'us-east-1',
     },
     directory,
+    bucket: (prefix) => ({
+      bucket: 'bucket',
+      prefix,
+      region: 'us-east-1',
+      endpoint,
+      credentials: () => Promise.resolve({ accessKeyId: key, secretAccessKey: secret }),
+    }),
     async close() {
       child.kill('SIGKILL');
       await ended;

@@ -1,12 +1,21 @@
 // Runs what compose.yaml runs, as plain processes: a node founds the log, the agents find it, their
 // alerts arrive in the store, and all metrics exist that alert rules and panels name. `npm run
 // operations` runs all three nodes, and the pods of the chart.
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { readCompose, runDeployed, type RunningDeployed } from '../processes/deployed.ts';
+import {
+  readPods,
+  renderChart,
+  readCompose,
+  runDeployed,
+  type RunningDeployed,
+} from '../processes/deployed.ts';
 import { namedMetrics } from '../processes/monitoring.ts';
 import { withProcesses } from '../processes/processes.ts';
 import { until } from '../until.ts';
+import { etcdMissing, openEtcd } from '../processes/etcd.ts';
+import { itWith } from '../processes/installed.ts';
 
 const KEY = '0123456789abcdef0123456789abcdef';
 const secrets = { QED_FOUNDER: 'node0', QED_API_KEY: KEY, QED_STORE_KEY: `${KEY}store` };
@@ -31,7 +40,7 @@ async function isHealthy(url: string): Promise<boolean> {
 
 it('works as a whole', () =>
   withProcesses(async (processes, directory) => {
-    const settings = { QED_ARCHIVE: join(directory, 'archive'), QED_MAX_OUTAGE: '1', QED_LOG: 'warn' };
+    const settings = { QED_MAX_OUTAGE: '1', QED_LOG: 'warn' };
     const wanted = readCompose().filter(({ name }) => !/^node[12]$/.test(name));
     const parts = await runDeployed(processes, directory, wanted, secrets, settings);
     const [node, ...others] = parts;
@@ -61,3 +70,21 @@ it('works as a whole', () =>
       return answer.some(({ alert }) => alert.agent.role === 'monitor');
     });
   }));
+
+itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(
+  'the nodes of the chart form a cluster on etcd and write the archive',
+  async () => {
+    const etcd = await openEtcd();
+    await withProcesses(async (processes, directory) => {
+      const values = `found=true,nodes.count=2,archive.existingClaim=a,engine=etcd,etcd.endpoints={${etcd.url}}`;
+      const pods = readPods(renderChart(values)).filter(({ args }) => args[0] !== 'agent');
+      const parts = await runDeployed(processes, directory, pods, secrets);
+      const follower = parts.find(({ name }) => name === 'qed-node-1')!;
+      await until('the follower is ready', () => isHealthy(metricsOf(follower)));
+      const headers = { 'api-key': KEY, 'content-type': 'application/json' };
+      const request = { method: 'POST', headers, body: '{"event":"a"}' };
+      expect((await fetch(`${follower.urlOf(8800)}/events`, request)).status).toBe(201);
+      await until('the event is archived', () => existsSync(join(directory, 'archive', 'checkpoint')));
+    }).finally(etcd.close);
+  },
+);

@@ -68,7 +68,14 @@ describe.each(deployments)('$file', ({ its, parts }) => {
   );
 });
 
-const everything = ['found=true', 'monitoring.operator=true', 'monitoring.dashboard=true'];
+const everything = [
+  'found=true',
+  'monitoring.operator=true',
+  'monitoring.dashboard=true',
+  'engine=etcd,etcd.endpoints={https://etcd:2379},etcd.tlsSecret=tls,etcd.clientCertificate=true',
+  'etcd.authSecret=auth,archive.existingClaim=archive,nodes.serviceAccountName=qed',
+  'secrets.logKeyEncrypted=true',
+];
 
 itWith('helm', HELM)(
   'the chart passes its linter, brings the alert rules, and asks for what it needs',
@@ -113,7 +120,7 @@ it('the keys that the steps make stay out of git, of the npm package and of the 
     for (const name of ['deploy', 'package.json', '.gitignore'])
       cpSync(join(ROOT, name), join(directory, name), { recursive: true });
     mkdirSync(join(directory, 'deploy', 'keys'), { recursive: true });
-    for (const name of ['keys/log_key.pem', 'keys/log_key.pem.pub', '.env'])
+    for (const name of ['keys/log_key.pem', 'keys/log_key.pem.pub', '.env', '.env.nodes'])
       writeFileSync(join(directory, 'deploy', name), 'secret');
     const list = (program: string, ...args: string[]): string =>
       execFileSync(program, args, { cwd: directory, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
@@ -149,4 +156,17 @@ it('qed.json has options of qed start only', async () => {
   const named = Object.keys(JSON.parse(read('qed.json')) as object);
   expect(named.filter((name) => !known.has(name))).toEqual([]);
   expect(read('qed.service')).toMatch('ExecStart=/usr/bin/env qed start --config /etc/qed/qed.json');
+});
+
+it('the systemd sandbox allows listing interfaces and writing the archive', () => {
+  expect(read('qed.service')).toMatch(/^RestrictAddressFamilies=.*\bAF_NETLINK\b/m);
+  expect(read('qed.service')).toMatch(/^ReadWritePaths=-\/mnt\/archive$/m);
+});
+
+itWith('helm', HELM)('the chart sizes the auditor like a node and rejects inconsistent values', () => {
+  expect(renderChart('nodes.storage.size=77Gi').match(/storage: 77Gi/g)).toHaveLength(2);
+  expect(renderChart('agents.auditor.storage.size=77Gi').match(/storage: 77Gi/g)).toHaveLength(1);
+  expect(() => renderChart('engine=etcd')).toThrow('etcd.endpoints: required');
+  expect(() => renderChart('archive.url=/tmp')).toThrow('must begin with s3://');
+  expect(() => renderChart('archive.url=s3://a,archive.existingClaim=b')).toThrow('mutually exclusive');
 });

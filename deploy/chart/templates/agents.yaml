@@ -47,7 +47,11 @@ spec:
           readinessProbe: { httpGet: { path: /status, port: metrics } }
           resources: {{- toYaml (index $.Values.agents $role).resources | nindent 12 }}
           volumeMounts: [{ name: data, mountPath: /data }]
-  volumeClaimTemplates: {{- include "qed.claim" $.Values.agents.storage | nindent 4 }}
+  {{- $storage := $.Values.agents.storage }}
+  {{- if eq $role "auditor" }}
+  {{- $storage = merge (dict) $.Values.agents.auditor.storage $.Values.nodes.storage }}
+  {{- end }}
+  volumeClaimTemplates: {{- include "qed.claim" $storage | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service

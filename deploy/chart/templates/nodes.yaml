@@ -1,5 +1,14 @@
 {{- $who := dict "root" . "component" "node" "metrics" 8600 }}
 {{- $name := printf "%s-node" .Release.Name }}
+{{- if not (has .Values.engine (list "embedded" "etcd")) }}
+{{- fail "engine: must be embedded or etcd" }}
+{{- end }}
+{{- if and .Values.archive.url .Values.archive.existingClaim }}
+{{- fail "archive: url and existingClaim are mutually exclusive" }}
+{{- end }}
+{{- if and .Values.archive.url (not (hasPrefix "s3://" .Values.archive.url)) }}
+{{- fail "archive.url: must begin with s3://; use archive.existingClaim for a directory" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,6 +27,9 @@ spec:
       {{- include "qed.podSpec" $who | nindent 6 }}
       # A leader hands over first, and answers that are under way are finished.
       terminationGracePeriodSeconds: 40
+      {{- with .Values.nodes.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -47,14 +59,37 @@ spec:
             {{- if .Values.found }}
             - --founder={{ $name }}-0
             {{- end }}
+            {{- if eq .Values.engine "etcd" }}
+            - --engine=etcd
+            - --etcd-endpoints={{ join "," .Values.etcd.endpoints | required "etcd.endpoints: required for the etcd engine" }}
+            - --etcd-prefix={{ .Values.etcd.prefix }}
+            {{- if .Values.etcd.tlsSecret }}
+            - --etcd-ca=/etcd-tls/ca.crt
+            {{- end }}
+            {{- if .Values.etcd.clientCertificate }}
+            - --etcd-cert=/etcd-tls/tls.crt
+            - --etcd-key=/etcd-tls/tls.key
+            {{- end }}
+            {{- end }}
+            {{- if .Values.archive.existingClaim }}
+            - --archive=/archive
+            {{- else if .Values.archive.url }}
+            - --archive={{ .Values.archive.url }}
+            {{- end }}
             {{- with .Values.nodes.args }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with .Values.etcd.authSecret }}
+          envFrom: [{ secretRef: { name: {{ . }} } }]
+          {{- end }}
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: QED_API_KEY
               valueFrom: { secretKeyRef: { name: {{ .Values.secrets.apiKeys }}, key: QED_API_KEY } }
+            {{- if .Values.secrets.logKeyEncrypted }}
+            - { name: QED_KEY_PASSPHRASE_FILE, value: /keys/passphrase }
+            {{- end }}
             {{- with .Values.nodes.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -74,7 +109,21 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: log-key, mountPath: /keys, readOnly: true }
+            {{- if .Values.archive.existingClaim }}
+            - { name: archive, mountPath: /archive }
+            {{- end }}
+            {{- if .Values.etcd.tlsSecret }}
+            - { name: etcd-tls, mountPath: /etcd-tls, readOnly: true }
+            {{- end }}
       volumes:
+        {{- with .Values.archive.existingClaim }}
+        - name: archive
+          persistentVolumeClaim: { claimName: {{ . }} }
+        {{- end }}
+        {{- with .Values.etcd.tlsSecret }}
+        - name: etcd-tls
+          secret: { secretName: {{ . }}, defaultMode: 0440 }
+        {{- end }}
         - name: log-key
           secret: { secretName: {{ .Values.secrets.logKey }}, defaultMode: 0440 }
   volumeClaimTemplates: {{- include "qed.claim" .Values.nodes.storage | nindent 4 }}

@@ -1,0 +1,90 @@
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer, type IncomingHttpHeaders } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { withTempDir } from '../../testutils/temp.ts';
+import { until } from '../../testutils/until.ts';
+import { resolveBucket } from './credentials.ts';
+import { type WritableFiles } from './files.ts';
+import { openBucket } from './s3.ts';
+
+const BODY = Uint8Array.of(1, 2, 3);
+
+/** One server acts as S3 and as the container credentials endpoint. */
+async function withBucket(
+  environment: (url: string, directory: string) => Record<string, string>,
+  work: (put: () => Promise<IncomingHttpHeaders>) => Promise<void>,
+): Promise<void> {
+  let headers: IncomingHttpHeaders = {};
+  let issued = 0;
+  const server = createServer((request, response) => {
+    request.resume();
+    if (request.url !== '/role') headers = request.headers;
+    else issued++;
+    const Expiration = new Date(Date.now() + 1_000).toISOString();
+    response.end(
+      JSON.stringify({ AccessKeyId: `ROLE${issued}`, SecretAccessKey: 's', Token: 't', Expiration }),
+    );
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const original = process.env;
+  let files: WritableFiles | undefined;
+  try {
+    await withTempDir(async (HOME) => {
+      process.env = { HOME, AWS_EC2_METADATA_DISABLED: 'true', ...environment(url, HOME) };
+      const bucket = (files = openBucket(await resolveBucket('s3://bucket/log'), { isConditional: true }));
+      await work(() => bucket.put('file', BODY, 'new').then(() => headers));
+    });
+  } finally {
+    process.env = original;
+    await files?.close();
+    server.closeAllConnections();
+    server.close();
+  }
+}
+
+it('sends the signed checksum that Object Lock requires', () =>
+  withBucket(
+    (url) => ({ AWS_ENDPOINT_URL: url, AWS_ACCESS_KEY_ID: 'STATIC', AWS_SECRET_ACCESS_KEY: 's' }),
+    async (put) => {
+      const headers = await put();
+      expect(headers['content-md5']).toBe(hash('md5', BODY, 'base64'));
+      expect(headers.authorization).toMatch(/Credential=STATIC\/.*content-md5/);
+    },
+  ));
+
+it('signs with role credentials and refreshes them when they expire', () =>
+  withBucket(
+    (url) => ({ AWS_ENDPOINT_URL: url, AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/role` }),
+    async (put) => {
+      const headers = await put();
+      expect(headers.authorization).toMatch('Credential=ROLE1/');
+      expect(headers['x-amz-security-token']).toBe('t');
+      await until('new credentials are used', async () => /ROLE[2-9]/.test((await put()).authorization!));
+    },
+  ));
+
+it('reads credentials, region and endpoint from a profile', () =>
+  withBucket(
+    (url, directory) => {
+      const file = join(directory, 'config');
+      const keys = 'aws_access_key_id=PROFILE\naws_secret_access_key=s';
+      writeFileSync(file, `[profile audit]\nregion=eu-west-1\nendpoint_url=${url}\n${keys}\n`);
+      return { AWS_CONFIG_FILE: file, AWS_PROFILE: 'audit' };
+    },
+    async (put) => expect((await put()).authorization).toMatch(/Credential=PROFILE\/\d+\/eu-west-1\//),
+  ));
+
+it('sends anonymous requests only when no credential source is configured', async () => {
+  await withBucket(
+    (url) => ({ AWS_ENDPOINT_URL: url }),
+    async (put) => expect((await put()).authorization).toBeUndefined(),
+  );
+  await withBucket(
+    (url) => ({ AWS_ENDPOINT_URL: url, AWS_PROFILE: 'missing' }),
+    (put) => expect(put()).rejects.toMatchObject({ code: 'unreachable' }),
+  );
+});
