@@ -25,7 +25,8 @@ export async function withTempDir<T>(work: (path: string) => Promise<T>): Promis
  */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = randomInt(10_000, 30_000);
+    // fetch and browsers block port 10080.
+    const port = randomInt(10_081, 30_000);
     if (await isFree(port)) return port;
   }
 }
