@@ -10,7 +10,7 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError, type ErrorCode } from '../errors.ts';
 import { type ApiRequest, type Caller } from './call.ts';
 import { rolledBack, type Head } from './head.ts';
-import { type Vouching } from './vouch.ts';
+import { type Quorum, type Vouching } from './vouch.ts';
 
 export interface Session {
   readonly caller: Caller;
@@ -131,7 +131,7 @@ export async function settle(
   const place = (one: SignedSnapshot, from: number): Promise<unknown> =>
     head.settle(one, from, (start, end) => askIncremental(session, start, end, until));
   await place(signed, since);
-  const quorumTime = await vouching?.vouch(signed, {
+  const quorum = await vouching?.vouch(signed, {
     async published(version) {
       const path = `/snapshots?from=${version}&limit=${PUBLISHED_MAX}`;
       const list = readPublished(await caller.callJson(get(path), until));
@@ -142,7 +142,7 @@ export async function settle(
     settle: (one) => place(one, -1),
     waitMs: until - now() - VOUCH_MARGIN_MS,
   });
-  if (since >= 0) checkAge(session, signed, quorumTime ?? null);
+  if (since >= 0) checkAge(session, signed, quorum ?? null);
   return signed;
 }
 
@@ -166,11 +166,21 @@ function readPublished(json: unknown): readonly unknown[] {
 /**
  * With a policy only the quorum's time counts, because the log can date its entries as it likes.
  * The head of an idle log stays fresh, because it is cosigned again every few seconds.
+ *
+ * On a busy log, the first response often precedes every cosigned snapshot that the client knows.
+ * `notRolledBack` then retries, and the snapshot that covered the first response dates the second.
  */
-function checkAge({ maxAgeMs, now }: Session, { snapshot }: SignedSnapshot, quorumTime: number | null): void {
+function checkAge({ maxAgeMs, now }: Session, { snapshot }: SignedSnapshot, quorum: Quorum | null): void {
   // A closed log gets no older: nothing can have come since.
   if (maxAgeMs === undefined || isClosed(snapshot)) return;
-  const age = now() - (quorumTime === null ? snapshot.time : quorumTime * 1000);
+  const time = quorum === null ? snapshot.time : quorum.time && quorum.time * 1000;
+  if (time === undefined) {
+    throw new QedError(
+      'head-stale',
+      `cannot determine the age of version ${snapshot.version}: the quorum has cosigned only later versions`,
+    );
+  }
+  const age = now() - time;
   if (age <= maxAgeMs) return;
   throw new QedError(
     'head-stale',

@@ -5,7 +5,8 @@
 // answer shows a state between two of them, the client waits for the next one.
 //
 // All states that come here lie on one history (head.ts). So a state with a quorum also vouches for
-// every older one.
+// every older one. It does not date them: an old state is a prefix of every recent one. Only a
+// cosigned state that is no larger shows how recent a state is.
 import { parseSignedSnapshot, type SignedSnapshot } from '../balloon/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../balloon/verify.ts';
 import { QedError } from '../errors.ts';
@@ -26,22 +27,41 @@ export interface VouchQuestions {
   readonly waitMs: number;
 }
 
-export interface Vouching {
+export interface Quorum {
+  /** A snapshot with a quorum that equals or extends the checked one. */
+  readonly cosigned: SignedSnapshot;
   /**
-   * Resolves when a quorum has vouched for the checked snapshot, with the Unix time in seconds
-   * since when. Resolves with null if the policy asks for nobody.
+   * Unix time in seconds: the checked snapshot contains all that the quorum had cosigned by then.
+   * Undefined if only larger snapshots are known to have a quorum.
    */
-  readonly vouch: (signed: SignedSnapshot, questions: VouchQuestions) => Promise<number | null>;
+  readonly time: number | undefined;
+}
+
+export interface Vouching {
+  /** Waits for a quorum for the checked snapshot. Null if the policy requires none. */
+  readonly vouch: (signed: SignedSnapshot, questions: VouchQuestions) => Promise<Quorum | null>;
 }
 
 const WAIT_MS = 50;
+/** Concurrent responses arrive out of order, so the newest quorum time alone is not enough. */
+const TIMES_MAX = 64;
 
 export function createVouching({ trust, primitives, sleep, now }: VouchOptions): Vouching {
-  let known = { version: -1, time: 0 };
+  /** Not reused after a key rotation, because saved proofs include it. */
+  let newest: { readonly signed: SignedSnapshot; readonly keyId: number } | undefined;
+  const times = new Map<number, number>();
 
-  function note({ snapshot: { version } }: SignedSnapshot, time: number): number {
-    if (version >= known.version) known = { version, time };
-    return time;
+  function record(signed: SignedSnapshot, time: number): SignedSnapshot {
+    const { version } = signed.snapshot;
+    if (version >= (newest?.signed.snapshot.version ?? 0)) newest = { signed, keyId: trust.log.id };
+    times.set(version, Math.max(time, times.get(version) ?? 0));
+    if (times.size > TIMES_MAX) times.delete(Math.min(...times.keys()));
+    return signed;
+  }
+
+  function quorumFor(version: number, cosigned: SignedSnapshot): Quorum {
+    const earlier = [...times].filter(([at]) => at <= version).map(([, time]) => time);
+    return { cosigned, time: earlier.length === 0 ? undefined : Math.max(...earlier) };
   }
 
   /**
@@ -57,7 +77,7 @@ export function createVouching({ trust, primitives, sleep, now }: VouchOptions):
     }
   }
 
-  async function askVouched(version: number, questions: VouchQuestions): Promise<number | null> {
+  async function askVouched(version: number, questions: VouchQuestions): Promise<Quorum | null> {
     const until = now() + questions.waitMs;
     // Counts the waits as well, so that the loop ends even if the clock stands still.
     for (let left = questions.waitMs; ; left -= WAIT_MS) {
@@ -66,7 +86,7 @@ export function createVouching({ trust, primitives, sleep, now }: VouchOptions):
         const time = quorumTimeOf(signed);
         if (time === undefined) continue;
         await questions.settle(signed);
-        return time === null ? null : note(signed, time);
+        return time === null ? null : quorumFor(version, record(signed, time));
       }
       if (Math.min(left, until - now()) < WAIT_MS) {
         throw new QedError(
@@ -82,8 +102,9 @@ export function createVouching({ trust, primitives, sleep, now }: VouchOptions):
     async vouch(signed, questions) {
       const { version } = signed.snapshot;
       const time = quorumTimeOf(signed);
-      if (time !== undefined) return time === null ? null : note(signed, time);
-      if (version < known.version) return known.time;
+      if (time !== undefined) return time === null ? null : quorumFor(version, record(signed, time));
+      if (newest?.keyId === trust.log.id && version < newest.signed.snapshot.version)
+        return quorumFor(version, newest.signed);
       return askVouched(version, questions);
     },
   };
