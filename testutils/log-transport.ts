@@ -1,5 +1,6 @@
 // A log that answers the client in memory: a Transport in front of a real balloon and a real key.
 // It answers like an honest node, and tests add lies, losses and delays.
+import { formatList } from '../src/balloon/list-proof.ts';
 import { formatIncremental, formatMembership, formatSignedSnapshot } from '../src/balloon/proof.ts';
 import { signSnapshot } from '../src/balloon/sign.ts';
 import { type Trust } from '../src/balloon/verify.ts';
@@ -28,6 +29,7 @@ export interface LogTransport {
 
 interface Ask {
   readonly path: string;
+  readonly query: URLSearchParams;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
 }
@@ -95,6 +97,12 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}): Log
     return { version, eventDigest: encodeHex(eventDigest), hyperDigest: encodeHex(hyperDigest), time };
   }
 
+  function list({ query }: Ask): unknown {
+    const range = { from: Number(query.get('from')), limit: Number(query.get('limit')) };
+    const { proof, snapshot } = balloon.list(range, Number(query.get('at') ?? present()));
+    return formatList({ proof, signedSnapshot: signSnapshot(balloon, snapshot.version, signer) });
+  }
+
   function answer(method: string, ask: Ask): unknown {
     const route = `${method} ${ask.path.replace(/[0-9]+$/, 'N')}`;
     const version = Number(/[0-9]+$/.exec(ask.path)?.[0] ?? 0);
@@ -105,6 +113,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}): Log
       'POST /proofs/incremental': () => incremental(ask),
       'GET /snapshots/latest': latest,
       'GET /snapshots/N': () => covering(version),
+      'GET /events': () => list(ask),
       'GET /events/N': () => event(version),
       'GET /info': () => ({ nodeId: 'node0', origin, vkey: signer.vkey, version: balloon.size - 1 }),
       'GET /healthcheck': () => ({ status: 'ready' }),
@@ -123,7 +132,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}): Log
     log: (...events) => append(events.map(digestOf)).last,
     transport: async (method, url, headers, body = new Uint8Array(0)) => {
       await Promise.resolve();
-      const path = new URL(url).pathname;
+      const { pathname: path, searchParams: query } = new URL(url);
       requests.push(`${method} ${path}`);
       try {
         if (path === '/checkpoint') {
@@ -131,7 +140,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}): Log
           const note = signer.signCheckpoint({ size: version + 1, root: historyDigest });
           return { status: 200, headers: {}, bytes: encodeUtf8(note) };
         }
-        return jsonAnswer(200, answer(method, { path, headers, body }));
+        return jsonAnswer(200, answer(method, { path, query, headers, body }));
       } catch (error) {
         if (!(error instanceof QedError)) throw error;
         return jsonAnswer(errorTable[error.code].status, { code: error.code, message: error.message });

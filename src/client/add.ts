@@ -8,7 +8,6 @@ import { concatAll, encodeBase64, encodeHex, equalBytes } from '../crypto/encodi
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
 import { readAddAnswer, readBulkAnswer, type AddAnswer, type BulkAnswer } from './answers.ts';
-import { askMembership } from './ask.ts';
 import { type ApiRequest } from './call.ts';
 import { checkLogged } from './list.ts';
 import {
@@ -48,10 +47,7 @@ export interface Added {
   readonly verified: boolean;
 }
 
-/**
- * `verified` is about the signed snapshot only. Use `membership` to prove that a single event is in
- * the log.
- */
+/** `verified` means that every event and label is proven at its version. */
 export interface AddedBulk {
   readonly eventDigests: readonly Uint8Array[];
   /** The version of each event. Its labels take the versions behind it. */
@@ -77,8 +73,8 @@ export async function add(session: Session, event: Content, options: AddOptions 
     const json = await asked.caller.callJson(request, until);
     const answer = sendEvents ? readAddAnswer(json) : oneOf(readBulkAnswer(json));
     checkDigests([answer.eventDigest], [eventDigest]);
-    const signedSnapshot = await afterLogging(answer.version, () => checkAdded(asked, answer, since, until));
-    return { ...answer, signedSnapshot, verified: session.head !== undefined };
+    const appended = { ...answer, versionFirst: answer.version, digests: eventDigest };
+    return { ...answer, ...(await checkAppended(asked, appended, since, until)) };
   });
 }
 
@@ -93,23 +89,31 @@ async function addLabelled(
   return { eventDigest: eventDigests[0]!, version, signedSnapshot, verified };
 }
 
-/** Returns the signed snapshot as `settle` does. */
-async function checkAdded(
+interface Appended {
+  /** The digests of the events and their marks, computed from the request. */
+  readonly digests: Uint8Array;
+  readonly versionFirst: number;
+  readonly signedSnapshot: SignedSnapshot;
+}
+
+/** Verifies every kind of append. A signed snapshot alone proves only its last entry. */
+function checkAppended(
   session: Session,
-  answer: AddAnswer,
+  { digests, versionFirst, signedSnapshot: shown }: Appended,
   since: number,
   until: number,
-): Promise<SignedSnapshot> {
-  const { eventDigest, version } = answer;
-  const signedSnapshot = await settle(session, answer.signedSnapshot, since, until);
-  if (session.head === undefined) return signedSnapshot;
-  checkCovers(signedSnapshot.snapshot, version, eventDigest);
-  if (!session.proveAdds || version === signedSnapshot.snapshot.version) return signedSnapshot;
-  const proven = await askMembership(session, eventDigest, undefined, until);
-  if (proven.version === null || proven.version > version) {
-    throw new QedError('proof-question', `the log proves that the event is not in it at version ${version}`);
-  }
-  return signedSnapshot;
+): Promise<Pick<Added, 'signedSnapshot' | 'verified'>> {
+  const versionLast = versionFirst + digests.length / DIGEST_BYTES - 1;
+  return afterLogging(versionLast, async () => {
+    const signedSnapshot = await settle(session, shown, since, until);
+    if (session.head === undefined) return { signedSnapshot, verified: false };
+    const { snapshot } = signedSnapshot;
+    checkCovers(snapshot, versionLast, digests.subarray(-DIGEST_BYTES));
+    if (versionFirst === snapshot.version) return { signedSnapshot, verified: true };
+    if (!session.proveAdds) return { signedSnapshot, verified: false };
+    await checkLogged(session, digests, versionFirst, snapshot);
+    return { signedSnapshot, verified: true };
+  });
 }
 
 export async function addBulk(
@@ -170,25 +174,15 @@ async function sendBulk(
     const message = `${count} events and labels at once; at most ${BATCH_EVENTS_MAX} are taken`;
     throw new QedError('batch-too-large', message);
   }
-  const hasLabels = count > events.length;
   const until = deadline(session);
   return notRolledBack(session, async (asked, since) => {
     const answer = readBulkAnswer(await asked.caller.callJson(request, until), count);
-    const { versionFirst, versionLast } = answer;
     checkDigests(
       answer.eventDigests,
       events.map(({ eventDigest }) => eventDigest),
     );
-    const { digests, versions } = withMarks(events, versionFirst);
-    const signedSnapshot = await afterLogging(versionLast, async () => {
-      const signed = await settle(asked, answer.signedSnapshot, since, until);
-      if (session.head === undefined) return signed;
-      checkCovers(signed.snapshot, versionLast, digests.subarray(-DIGEST_BYTES));
-      // Nobody finds an event by its label if the log has not filed it there.
-      if (hasLabels && session.proveAdds) await checkLogged(asked, digests, versionFirst);
-      return signed;
-    });
-    return { ...answer, signedSnapshot, versions, verified: session.head !== undefined };
+    const { digests, versions } = withMarks(events, answer.versionFirst);
+    return { ...answer, versions, ...(await checkAppended(asked, { ...answer, digests }, since, until)) };
   });
 }
 

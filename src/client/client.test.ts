@@ -158,12 +158,12 @@ describe('an honest log', () => {
     const log = logTransport();
     const client = clientOf(log);
     await client.add('alone');
-    expect(log.requests).not.toContain('POST /proofs/membership');
+    expect(log.requests).not.toContain('GET /events');
     log.companions = ['of somebody else'];
     expect(await client.add('together')).toMatchObject({ version: 1, verified: true });
-    expect(log.requests).toContain('POST /proofs/membership');
+    expect(log.requests).toContain('GET /events');
     log.requests.length = 0;
-    await clientOf(log, { proveAdds: false }).add('quick');
+    expect(await clientOf(log, { proveAdds: false }).add('quick')).toMatchObject({ verified: false });
     expect(log.requests).toEqual(['POST /events/bulk/digests']);
   });
 

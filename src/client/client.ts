@@ -107,7 +107,7 @@ export interface ClientOptions {
   /**
    * If the log puts an event into a batch with others, its answer does not prove that the event is
    * in that batch. If `proveAdds` is true, which is the default, the client then asks for a proof.
-   * If it is false, `verified` only says that the signed snapshot is right.
+   * If it is false, only the signed snapshot is checked, and such an add has `verified: false`.
    */
   readonly proveAdds?: boolean | undefined;
   /** Native functions for hashes and signatures, if there are any. */

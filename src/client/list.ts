@@ -1,7 +1,7 @@
 // Reads the log in order: a part of it, or everything as it comes. Every page is proven as a whole,
 // so no event in between can be missing.
 import { isClosed } from '../balloon/closing.ts';
-import { isMark } from '../balloon/labels.ts';
+import { isMark, LABELS_MAX } from '../balloon/labels.ts';
 import {
   checkList,
   LIST_ENTRIES_MAX,
@@ -10,10 +10,14 @@ import {
   type SignedList,
 } from '../balloon/list-proof.ts';
 import { checkKept, type KeptEvent } from '../balloon/placed.ts';
+import { type Snapshot } from '../balloon/proof.ts';
 import { type FoundEvent } from '../balloon/tree-proof.ts';
-import { decodeUtf8, equalBytes, isSize } from '../crypto/encoding.ts';
+import { decodeUtf8, isSize } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
+import { encodeEntry } from '../history/entry.ts';
+import { leafHash } from '../history/merkle.ts';
+import { joinedProof, Part } from '../history/part.ts';
 import { readEventAnswer } from './answers.ts';
 import { snapshot as askSnapshot, type ReadOptions } from './ask.ts';
 import { checkVersion, deadline, get, notRolledBack, settle, type Session } from './session.ts';
@@ -180,26 +184,42 @@ export function asLogged({ version, time, eventDigest, kept }: FoundEvent, verif
   return { version, time, eventDigest, event, text: event && decodeUtf8(event), gone, verified };
 }
 
+/** One event with all its labels fits, so a single append needs one request. */
+const APPEND_PAGE_ENTRIES = LABELS_MAX + 1;
+
 /**
- * Throws unless these are the digests in the log from a version on, 32 bytes each. The caller has
- * seen a snapshot that covers them.
+ * Throws unless a verified snapshot contains these digests, 32 bytes each, from version `from` on.
+ *
+ * The entries of one append share their time and hyper digest. So the client computes the leaves
+ * itself, and needs only the proofs of both ends, whatever the number and size of the events.
  */
-export async function checkLogged(session: Session, digests: Uint8Array, from: number): Promise<void> {
-  const end = from + digests.length / DIGEST_BYTES;
-  for (let next = from; next < end;) {
-    const until = deadline(session);
-    const question = { from: next, limit: Math.min(LIST_ENTRIES_MAX, end - next) };
-    const request = get(`/events?from=${next}&limit=${question.limit}`);
-    const { proof } = await notRolledBack(session, async (asked, since) =>
-      checked(asked, await asked.caller.callJson(request, until), question, since, until),
-    );
-    for (const { version, eventDigest } of proof.entries) {
-      const at = (version - from) * DIGEST_BYTES;
-      if (equalBytes(eventDigest, digests.subarray(at, at + DIGEST_BYTES))) continue;
-      throw new QedError('proof-question', `version ${version} is not the event or label that was added`);
-    }
-    next += proof.entries.length;
+export async function checkLogged(
+  session: Session,
+  digests: Uint8Array,
+  from: number,
+  snapshot: Snapshot,
+): Promise<void> {
+  const { hash } = session.primitives;
+  const count = digests.length / DIGEST_BYTES;
+  const last = from + count - 1;
+  const limit = count <= APPEND_PAGE_ENTRIES ? count : 1;
+  const { proof } = await askPage(session, { from, limit }, snapshot.version);
+  let { history } = proof;
+  if (proof.entries.length < count) {
+    const end = await askPage(session, { from: last, limit: 1 }, snapshot.version);
+    history = joinedProof(from, history, last, end.proof.history);
   }
+  const { hyperDigest, time } = proof.entries[0]!;
+  const part = new Part(hash, from);
+  for (let at = 0; at < digests.length; at += DIGEST_BYTES) {
+    const eventDigest = digests.subarray(at, at + DIGEST_BYTES);
+    part.add(leafHash(hash, encodeEntry({ eventDigest, hyperDigest, time })));
+  }
+  if (part.isIn(snapshot.version + 1, snapshot.historyDigest, history)) return;
+  throw new QedError(
+    'proof-question',
+    `versions ${from} to ${last} are not the events and labels that were added`,
+  );
 }
 
 /** For events that an answer had no room for. */
