@@ -218,6 +218,26 @@ describe('a server that lies', () => {
     });
   });
 
+  it('cannot hide the successor with a 404 response', async () => {
+    const transport = lying('log2.example.org', (path) => (path === '/successor' ? notFound : undefined));
+    const error = { code: 'busy' };
+    await expect(open({ transport }).logs()).rejects.toMatchObject(error);
+    await expect(open({ transport }).membership({ event: 'in the third' })).rejects.toMatchObject(error);
+    await expect(open({ transport }).find('user:alice').next()).rejects.toMatchObject(error);
+  });
+
+  it('cannot combine an open snapshot with a proof from the closed log', async () => {
+    const { rawPayload } = await series.logs[0]!.app.inject('/snapshots/0');
+    const responses = new Map([
+      ['/successor', notFound],
+      ['/snapshots/latest', answer(rawPayload)],
+    ]);
+    const transport = lying('log1.example.org', (path) => responses.get(path));
+    const error = { code: 'busy' };
+    await expect(open({ transport }).membership({ event: 'in the third' })).rejects.toMatchObject(error);
+    await expect(open({ transport }).find('user:bob').next()).rejects.toMatchObject(error);
+  });
+
   it('cannot say alone that a log has ended', async () => {
     const own = await openTestSeries();
     const [log] = own.logs;

@@ -9,7 +9,8 @@
 // One node alone can lie about the end of its log, because each node has the log's key. So with a
 // policy its quorum must have cosigned the last state. Without one, most of the endpoints that the
 // caller has named for this log must show the same.
-import { type Beginning, encodeBeginning } from '../balloon/closing.ts';
+import { type Beginning, encodeBeginning, isClosed } from '../balloon/closing.ts';
+import { parseSignedSnapshot } from '../balloon/proof.ts';
 import { isSameEnd, type End } from '../balloon/succession.ts';
 import { type Trust } from '../balloon/verify.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
@@ -22,6 +23,7 @@ import { type HeadStore } from './head.ts';
 import { type LoggedEvent } from './list.ts';
 import { findPlaces, servedAt } from './places.ts';
 import { type Content } from './session.ts';
+import { successorMissing } from './successor.ts';
 import { fetchTransport } from './transport.ts';
 
 export interface SeriesOptions extends Omit<ClientOptions, 'trust' | 'headStore'> {
@@ -216,24 +218,32 @@ export function openSeries(options: SeriesOptions): Series {
       ({ time } = answer.signedSnapshot.snapshot);
     }
     if (trouble) throw trouble;
+    await checkStillOpen(all.at(-1)!);
     const lost = all.filter(({ end }) => end?.closedAt === null).map(({ origin }) => origin);
     return { exists: false, logs: all, time, lost };
   }
 
   async function* find(label: Label, { limit = Infinity, ...rest }: SeriesFindOptions = {}) {
     let left = limit;
-    for (const { origin, client, end } of (await logs()).toReversed()) {
+    for (const log of (await logs()).toReversed()) {
+      const { origin, client, end } = log;
       const found = client.find(label, { ...rest, limit: left, linearizable: end !== undefined });
       for await (const event of found) {
         left -= 1;
         yield { ...event, origin };
       }
-      if (left <= 0) return;
+      await checkStillOpen(log);
       if (end && (found.proven?.to ?? -1) < end.size - 1) throw notAsked(origin, behind(end));
+      if (left <= 0) return;
     }
   }
 
   return { logs, membership, find };
+}
+
+/** Throws if a response from the supposedly last log came from its closed state. */
+async function checkStillOpen({ origin, client, end }: SeriesLog): Promise<void> {
+  if (!end && isClosed(parseSignedSnapshot(await client.head()).snapshot)) throw successorMissing(origin);
 }
 
 /** Throws unless the log begins with the end of the one before. */

@@ -1,4 +1,5 @@
 // How a log ended, and which one goes on after it.
+import { isClosed } from '../balloon/closing.ts';
 import { parseList } from '../balloon/list-proof.ts';
 import { formatIncremental, type SignedSnapshot, type SignedSnapshotJson } from '../balloon/proof.ts';
 import { openRotations } from '../balloon/rotations.ts';
@@ -10,8 +11,9 @@ import { keyAfter } from '../crypto/log-key.ts';
 import { checkPolicy } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
+import { snapshot as askSnapshot } from './ask.ts';
 import { keepHead } from './head.ts';
-import { askIncremental, deadline, get, type Session } from './session.ts';
+import { askIncremental, deadline, freshly, get, type Session } from './session.ts';
 
 /**
  * Nodes and archives answer alike. Undefined while the log goes on. The end must be that of the
@@ -26,8 +28,13 @@ export async function askEnd(session: Session): Promise<End | undefined> {
   const until = deadline(session);
   // This also loads the way to the present key, if the client remembers one.
   const known = await head.signedSnapshot();
-  const json = await askJson(session, '/successor', until);
-  if (json === undefined) return undefined;
+  let json = await askJson(session, '/successor', until);
+  if (json === undefined) {
+    if (await isOpen(session)) return undefined;
+    // The log may have been closed in between, or the first node may lag.
+    json = await askJson(freshly(session), '/successor', until);
+    if (json === undefined) throw successorMissing(trust.log.name);
+  }
   const log = await presentKey(session, trust.log, until);
   const end = openEnd(json, log, primitives);
   if (known && end.closedAt !== null)
@@ -38,6 +45,17 @@ export async function askEnd(session: Session): Promise<End | undefined> {
     checkVouched(bytes, { ...trust, log }, end, primitives.verify);
   }
   return end;
+}
+
+/** A 404 response is unsigned. Only a signed snapshot shows that a log is not closed. */
+async function isOpen(session: Session): Promise<boolean> {
+  return !isClosed((await askSnapshot(session)).snapshot);
+}
+
+export function successorMissing(origin: string): QedError {
+  return new QedError('busy', `cannot follow ${origin}: it is closed, but did not return its successor`, {
+    hint: 'Retry, or use another endpoint of this log.',
+  });
 }
 
 /** An archive shows how the key was rotated, too. So this is found out in the same way for both. */
