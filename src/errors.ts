@@ -257,6 +257,12 @@ const rows = {
     status: 503,
     meaning: 'The database could not be read or written: permissions, or the device failed.',
   },
+  'store-stalled': {
+    kind: 'world',
+    status: 503,
+    meaning:
+      'A disk operation has not completed in time. Use another node; this one recovers when its disk does.',
+  },
   'store-closed': {
     kind: 'world',
     status: 503,

@@ -7,6 +7,7 @@
 // proven.
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { createApp, sendJson, type App, type AppOptions } from '../../src/http/http.ts';
+import { livenessRoute } from '../../src/http/liveness.ts';
 
 export type Health = 'ready' | 'tampering' | 'trouble';
 
@@ -23,6 +24,9 @@ export async function buildFigures(
     const text = await registry.metrics();
     return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
   });
+  livenessRoute(app);
+  // Findings do not affect readiness: an agent that has evidence must stay reachable.
+  app.get('/readyz', { config }, (_request, reply) => sendJson(reply, JSON.stringify({ status: 'ready' })));
   app.get('/healthcheck', { config }, (_request, reply) => {
     const health = agent?.health() ?? 'ready';
     return sendJson(reply.code(statusOfHealth[health]), JSON.stringify({ status: health }));

@@ -76,6 +76,10 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
       // Operators learn the important parts of it from other events.
       logger.debug(event.line);
       return;
+    case 'stall':
+      if (event.error) logger.warn(`appends are stalled: ${event.error.message}. ${event.error.hint ?? ''}`);
+      else logger.info('the stall has cleared');
+      return;
     case 'etcd-trouble':
       // What has to be done is only clear when etcd itself says what is wrong.
       logger.warn(

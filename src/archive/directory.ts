@@ -5,12 +5,14 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs/promises';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
+import { nodeClock } from '../clock.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { QedError } from '../errors.ts';
 import { makeDirectory } from '../storage/make-directory.ts';
 import { diskError, nodeDisk } from '../wal/disk.ts';
 import { checkPath, FILE_BYTES_MAX, isPath, type Condition, type File, type WritableFiles } from './files.ts';
+import { createIoLimit } from './io-limit.ts';
 
 /** Names that begin with a dot are no files of the archive. */
 const UNFINISHED = '.new-';
@@ -19,6 +21,12 @@ const LOCK_TRIES = 200;
 const LOCK_PAUSE_MS = 50;
 /** So old, an unfinished file is nobody's any more. */
 const FORGOTTEN_MS = 24 * 60 * 60 * 1000;
+
+/**
+ * Node.js runs all file I/O on four threads. Archive directories share two of them, so that a hung
+ * volume cannot block the WAL and the database.
+ */
+const limit = createIoLimit({ concurrency: 2, timeoutMs: 30_000, clock: nodeClock });
 
 export function openDirectory(path: string): WritableFiles {
   const root = resolve(path);
@@ -108,10 +116,12 @@ export function openDirectory(path: string): WritableFiles {
   }
 
   async function* walk(prefix: string): AsyncGenerator<string> {
-    const entries = await fs.readdir(join(root, prefix), { withFileTypes: true }).catch((error: unknown) => {
-      if (codeOf(error) === 'ENOENT') return [];
-      throw error;
-    });
+    const entries = await run(`list ${prefix}`, () =>
+      fs.readdir(join(root, prefix), { withFileTypes: true }).catch((error: unknown) => {
+        if (codeOf(error) === 'ENOENT') return [];
+        throw error;
+      }),
+    );
     for (const entry of entries) {
       if (!isPath(entry.name)) continue;
       if (entry.isDirectory()) yield* walk(`${prefix}${entry.name}/`);
@@ -128,33 +138,29 @@ export function openDirectory(path: string): WritableFiles {
     return isWritten;
   }
 
-  const naming = <Answer>(doing: string, done: Promise<Answer>): Promise<Answer> =>
-    done.catch((error: unknown) => {
-      throw diskError(`${doing} in the archive ${root}`, error);
+  function run<Result>(action: string, operation: () => Promise<Result>): Promise<Result> {
+    const description = `${action} in the archive ${root}`;
+    return limit(description, operation).catch((error: unknown) => {
+      throw diskError(description, error);
     });
+  }
 
   return {
     name: path,
     async get(path) {
       checkPath(path);
-      return naming(`read ${path}`, read(join(root, path)));
+      return run(`read ${path}`, () => read(join(root, path)));
     },
     async put(path, bytes, condition) {
       checkPath(path);
-      return naming(`write ${path}`, put(path, bytes, condition));
+      return run(`write ${path}`, () => put(path, bytes, condition));
     },
-    async *list(prefix) {
-      try {
-        yield* walk(prefix);
-      } catch (error) {
-        throw diskError(`list ${prefix} in the archive ${root}`, error);
-      }
-    },
+    list: walk,
     async remove(path) {
       checkPath(path);
-      await naming(`remove ${path}`, fs.rm(join(root, path), { force: true }));
+      await run(`remove ${path}`, () => fs.rm(join(root, path), { force: true }));
     },
-    tidy: (now) => removeUnfinished(root, now),
+    tidy: (now) => run('remove temporary files', () => removeUnfinished(root, now)),
     close: () => Promise.resolve(),
   };
 }

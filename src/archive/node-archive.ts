@@ -119,7 +119,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       keeping = keepUp({
         archiver,
         everyMs,
-        isWanted: () => node.status().leads && node.health().error === undefined,
+        isWanted: () => node.status().leads && node.health().isStateUsable,
         onArchived() {
           if (said !== '') logger.info(`archiving to ${files.name} works again`);
           said = '';

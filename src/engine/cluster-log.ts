@@ -43,6 +43,8 @@ export interface LastRecord {
 
 export interface ClusterStatus extends EngineStatus {
   readonly role: 'leader' | 'candidate' | 'follower';
+  /** Why storage accepts no writes at present. Unlike `failure`, it clears without a restart. */
+  readonly alarm: QedError | undefined;
 }
 
 export interface MemberStatus extends MemberRecord {

@@ -30,6 +30,7 @@ import { type Identity } from './identity.ts';
 import { registerGauges } from '../http/metrics.ts';
 import { createMeetings, type MeetingsOptions } from './meetings.ts';
 import { createNeighbours } from './neighbours.ts';
+import { startReadiness, type Readiness } from './readiness.ts';
 import { openRecords } from './records.ts';
 import { moveOldEvents } from './old-events.ts';
 import { createRotating, type Rotated, type RotationWanted } from './rotating.ts';
@@ -69,6 +70,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   identity.signer.follow(() => durable.rotations.rows);
   const archived = options.archived?.(identity.signer.verifier);
   let following: Following | undefined = undefined;
+  let readiness: Readiness | undefined = undefined;
   let duties: Duties | undefined = undefined;
   let cleaning: Cleaning | undefined = undefined;
   let toldLeader: string | undefined;
@@ -80,6 +82,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     },
     () => following?.lateness(),
     identity.signer.trouble,
+    () => readiness?.error(),
   );
   durable.onMalformed((error) => {
     metrics.malformed.inc();
@@ -201,11 +204,20 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const ending = createEnding({ adds, durable, hash, signed, checkVersions: rotating.checkVersions });
   const keepsEvents = (): boolean => durable.kept.areKept ?? identity.keepsEvents;
   const questions = createQuestions({ durable, hash, signed, neighbours, watch, metrics, keepsEvents });
+  readiness = startReadiness({
+    status: log.status,
+    linearize,
+    clock: nodeClock,
+    onChange: (error) => onEvent({ kind: 'stall', error }),
+  });
   duties = startDuties({
     log,
     durable,
     isStuck: () =>
-      following.failure !== undefined || durable.divergence !== undefined || !!identity.signer.trouble(),
+      readiness.isStalled() ||
+      following.failure !== undefined ||
+      durable.divergence !== undefined ||
+      !!identity.signer.trouble(),
     compareMs: options.compareMs,
     onDivergence: watch.noteFailedWrite,
     onFailure: (error) => onEvent({ kind: 'duty-failed', error }),
@@ -301,6 +313,9 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     try {
       watch.checkTaking();
       checkRequest(request);
+      // Rejected before it is proposed, so that the client can safely retry on another node.
+      const { alarm } = log.status();
+      if (alarm) throw alarm;
       tracing?.recorder.add(
         request.gateway ? 'gateway' : 'client',
         request.eventDigests.length / DIGEST_BYTES,
@@ -375,6 +390,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     health: watch.health,
     trace: tracing && ((nodeId, since) => tracing.ask(log, nodeId, since)),
     async close() {
+      readiness.close();
       await adds.close();
       closing.abort();
       await moving;

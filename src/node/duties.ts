@@ -10,7 +10,7 @@ import { type DurableBalloon } from '../storage/durable-balloon.ts';
 export interface DutiesOptions {
   readonly log: Pick<ClusterLog, 'submit' | 'peers' | 'members' | 'resign' | 'status'>;
   readonly durable: Pick<DurableBalloon, 'count' | 'stateDigest' | 'compare' | 'divergence'>;
-  /** True if nothing can be applied until the node is opened again. */
+  /** True while this node cannot apply records, after a failure or during a stall. */
   readonly isStuck: () => boolean;
   readonly onDivergence: (divergence: QedError) => void;
   readonly onFailure: (error: unknown) => void;

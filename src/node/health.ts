@@ -8,6 +8,8 @@ export interface Health {
   readonly isReady: boolean;
   /** The reason if it is not ready. */
   readonly error: QedError | undefined;
+  /** True if the local state is intact and caught up, even if appends are unavailable. */
+  readonly isStateUsable: boolean;
   /** Something that an operator should look at, although the node works. */
   readonly warning?: string | undefined;
 }
@@ -33,11 +35,13 @@ export interface HealthWatch {
 
 /**
  * `lateness` returns why a node without errors is not ready yet, and `keyless` why it cannot sign.
+ * `unavailable` returns why an append would fail at present (readiness.ts).
  */
 export function watchHealth(
   tell: (error: QedError) => void,
   lateness: () => QedError | undefined = () => undefined,
   keyless: () => QedError | undefined = () => undefined,
+  unavailable: () => QedError | undefined = () => undefined,
 ): HealthWatch {
   let failedWrite: QedError | undefined;
   let damage: QedError | undefined;
@@ -52,8 +56,9 @@ export function watchHealth(
 
   return {
     health() {
-      const error = damage ?? failedWrite ?? held ?? lateness() ?? keyless();
-      return { isReady: error === undefined, error, warning };
+      const stateError = damage ?? failedWrite ?? held ?? lateness() ?? keyless();
+      const error = stateError ?? unavailable();
+      return { isReady: error === undefined, error, isStateUsable: stateError === undefined, warning };
     },
     checkTaking() {
       const error = damage ?? failedWrite ?? held ?? keyless();

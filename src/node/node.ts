@@ -51,6 +51,8 @@ export type NodeEvent =
   | { readonly kind: 'caught-up' }
   /** It will be tried again. */
   | { readonly kind: 'catch-up-failed'; readonly error: unknown }
+  /** Appends have stalled for this reason. Undefined when the reason no longer applies. */
+  | { readonly kind: 'stall'; readonly error: QedError | undefined }
   | { readonly kind: 'join-ignored' }
   /** The log is on this engine already. */
   | { readonly kind: 'move-ignored' }

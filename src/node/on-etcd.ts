@@ -68,7 +68,10 @@ export async function findPlace(
   { origin, signer }: Pick<Identity, 'origin' | 'signer'>,
   signal?: AbortSignal,
 ): Promise<Pick<EnterOptions, 'etcd' | 'origin' | 'seal'>> {
-  const places = signer.all().map((key) => ({ etcd, origin, seal: createByteSeal(key) }));
+  // A new node has not read the rotations yet, so it sees the earlier keys as spare ones.
+  const spare = signer.spare().flatMap((verifier) => signer.privateKeyOf(verifier) ?? []);
+  const keys = signer.all().length > 0 ? [...signer.all(), ...spare] : [];
+  const places = keys.map((key) => ({ etcd, origin, seal: createByteSeal(key) }));
   if (places.length < 2) return places[0] ?? { etcd, origin, seal: createByteSeal(signer.presentKey()) };
   let refusal: unknown;
   for (let at = 0; at < places.length;) {

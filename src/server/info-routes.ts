@@ -3,6 +3,7 @@
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { errorTable } from '../errors.ts';
 import { sendJson, type App } from '../http/http.ts';
+import { livenessRoute } from '../http/liveness.ts';
 import { type Node } from '../node/node.ts';
 import { healthAnswer, infoAnswer, shardsAnswer } from './schemas.ts';
 
@@ -66,20 +67,25 @@ export function infoRoutes(app: App, node: Node, { addresses, isTls, software }:
       return sendJson(reply, JSON.stringify({ nodeId, leaderId, uriScheme, shards }));
     },
   );
-  healthRoute(app, node);
+  healthRoutes(app, node);
+}
+
+export function healthRoutes(app: App, node: Node): void {
+  livenessRoute(app);
+  for (const path of ['/readyz', '/healthcheck']) readinessRoute(app, path, node);
 }
 
 /**
  * Answers 200 while the node accepts events and answers questions, otherwise 503 with the reason.
  */
-export function healthRoute(app: App, node: Node): void {
+function readinessRoute(app: App, path: string, node: Node): void {
   app.get(
-    '/healthcheck',
+    path,
     {
       config,
       schema: {
         tags: ['node'],
-        summary: 'Whether the node does its work',
+        summary: 'Whether the node can serve appends and reads',
         response: { 200: healthAnswer, 503: healthAnswer },
       },
     },

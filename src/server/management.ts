@@ -12,7 +12,7 @@ import { checkForm } from '../http/form.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/http.ts';
 import { endingRoutes } from './ending-routes.ts';
 import { eraseRoute } from './erase-route.ts';
-import { healthRoute, infoRoutes, type InfoOptions } from './info-routes.ts';
+import { healthRoutes, infoRoutes, type InfoOptions } from './info-routes.ts';
 import { membersRoute } from './members-route.ts';
 import { checkLogKey } from '../node/identity.ts';
 import { isSeal } from '../node/join-seal.ts';
@@ -183,6 +183,6 @@ export async function buildMetrics(
     const text = await registry.metrics();
     return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
   });
-  healthRoute(app, node);
+  healthRoutes(app, node);
   return app;
 }

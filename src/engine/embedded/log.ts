@@ -7,7 +7,7 @@
 // For the core, the message is still on its way until then.
 import { RECORD_BYTES_MAX } from '../../balloon/record.ts';
 import type { Clock } from '../../clock.ts';
-import { assert } from '../../errors.ts';
+import { assert, QedError } from '../../errors.ts';
 import { parseTable, type NodeRecord, type Standing } from '../../peers/members.ts';
 import { nobody, type Message } from '../../raft/message.ts';
 import { type Status } from '../../raft/node.ts';
@@ -89,6 +89,8 @@ export const ELECTION_TICKS = 13;
 const TAIL: Tail = { records: 100_000, bytes: 64 * 1024 * 1024 };
 /** After so many election timeouts, a Raft snapshot counts as lost and another one is offered. */
 const SNAPSHOT_PATIENCE = 10;
+/** A WAL write that takes longer raises an alarm. It is half the timeout of an append. */
+const STALL_MS = 5_000;
 /** The size limit of one answer of `committed`. A single record may be larger. */
 const GROUP_BYTES = 8 * 1024 * 1024;
 
@@ -102,6 +104,16 @@ export async function openLog(options: LogOptions): Promise<Log> {
   }
 }
 
+function walStalled(): QedError {
+  return new QedError(
+    'store-stalled',
+    `cannot write the WAL: no write has completed for ${STALL_MS / 1000} s`,
+    {
+      hint: 'Check the disk of this node.',
+    },
+  );
+}
+
 function createLog(wal: LogOnDisk, standing: Standing, options: LogOptions): Log {
   const { network, clock, random, watcher, accepts = () => true } = options;
   const { tickMs = TICK_MS, electionTicks = ELECTION_TICKS, tail = TAIL } = options;
@@ -110,6 +122,8 @@ function createLog(wal: LogOnDisk, standing: Standing, options: LogOptions): Log
   /** The members that a Raft snapshot was sent to, and the tick at which it counts as lost. */
   const snapshotsDue = new Map<number, number>();
   let held: Message | undefined;
+  /** The Raft snapshot whose state the caller is fetching. `held` may be newer. */
+  let target: Message | undefined;
   /** The caller has said that it has applied everything up to this index. */
   let applied = 0;
   let stopTicking = (): void => undefined;
@@ -150,6 +164,9 @@ function createLog(wal: LogOnDisk, standing: Standing, options: LogOptions): Log
       committed: commit,
       get behind() {
         return Math.max(0, commit - applied);
+      },
+      get alarm() {
+        return driver.stalledTicks * tickMs >= STALL_MS ? walStalled() : undefined;
       },
       failure,
     };
@@ -229,11 +246,19 @@ function createLog(wal: LogOnDisk, standing: Standing, options: LogOptions): Log
     return true;
   }
 
-  /** Passes the Raft snapshot to the core when the caller, or this log, has everything up to it. */
+  /**
+   * Passes a Raft snapshot to the core when the caller, or this log, has everything up to it. Under
+   * continuous writes a slow fetch never reaches the newest one, so its target is used instead. The
+   * leader then sends the remaining entries, or another snapshot if it has compacted them.
+   */
   function takeSnapshot(): void {
-    const m = held;
-    if (!m?.snapshot || m.snapshot.index > Math.max(applied, driver.status.hardState.commit)) return;
+    if (!held) return;
+    const reached = Math.max(applied, driver.status.hardState.commit);
+    const candidates = target?.term === held.term ? [held, target] : [held];
+    const m = candidates.find(({ snapshot }) => snapshot !== undefined && snapshot.index <= reached);
+    if (!m) return;
     held = undefined;
+    target = undefined;
     storage.expectSnapshot(applied);
     driver.step(m);
   }
@@ -293,6 +318,7 @@ function createLog(wal: LogOnDisk, standing: Standing, options: LogOptions): Log
       await driver.until(() => held !== undefined || driver.applied > from || undefined, Infinity);
       // Read only after waiting, because several records may have been committed together.
       const next = committedBehind(from);
+      target = held;
       if ('missing' in next) await storage.beginCatchUp().catch(fail);
       return next;
     },

@@ -52,6 +52,8 @@ export class RaftDriver {
   #end: QedError | undefined;
   #failure: QedError | undefined;
   #ticks = 0;
+  #pendingSaves = 0;
+  #stalledTicks = 0;
   readonly #waits = new Set<() => void>();
 
   constructor(options: DriverOptions) {
@@ -88,6 +90,11 @@ export class RaftDriver {
     return this.#ticks;
   }
 
+  /** For how many ticks WAL writes have been pending without any of them completing. */
+  get stalledTicks(): number {
+    return this.#stalledTicks;
+  }
+
   /** Everything up to this index is committed and can be read. */
   get applied(): number {
     return this.#storage.standing.index;
@@ -107,6 +114,7 @@ export class RaftDriver {
 
   tick(): void {
     this.#ticks += 1;
+    if (this.#pendingSaves > 0) this.#stalledTicks += 1;
     this.#run((node) => node.tick());
   }
 
@@ -228,8 +236,11 @@ export class RaftDriver {
   #save(m: Message): void {
     const { entries, snapshot, responses } = m;
     const saved = this.#storage.save({ hardState: orderedHardState(m), entries, snapshot });
+    this.#pendingSaves += 1;
     saved.then(
       () => {
+        this.#pendingSaves -= 1;
+        this.#stalledTicks = 0;
         if (snapshot && !this.#end) this.#options.onMembers(this.#storage.standing);
         // A write that has only a new commit index has no responses.
         if (responses.length > 0) this.#run(() => responses.forEach((response) => this.#route(response)));

@@ -15,6 +15,7 @@ import { createCredentials } from '../../peers/identity-tls.ts';
 import { checkNode, sameRecord, type MemberRecord, type NodeRecord } from '../../peers/members.ts';
 import { openTransport, type Transport } from '../../peers/transport.ts';
 import { type ClusterLog, type ClusterStatus, type MemberStatus, type NodeHooks } from '../cluster-log.ts';
+import { WriteAlarm } from './alarm.ts';
 import { openGateway, txnAnswer, type EtcdAccess, rangeAnswer } from './gateway.ts';
 import { formatNode, isPresent, LogKeys, one, put, type Life, type Sealer } from './keys.ts';
 import { createOrders } from './orders.ts';
@@ -60,6 +61,7 @@ const SILENCE_MS = 3_000;
 /** After this many looks without progress, another member of etcd is asked for records. */
 const STALLED_LOOKS = 6;
 const PING_TICKS = 2;
+const ALARM_TICKS = 4;
 const PATIENCE_MS = 10_000;
 const POSITION_PATH = 'position';
 
@@ -70,6 +72,7 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
   const gateway = openGateway(etcd, clock);
   const logKeys = new LogKeys(etcd.prefix, origin);
   const keys = logKeys.of(life);
+  const alarm = new WriteAlarm(gateway, keys);
   const listeners = new Set<() => void>();
   /** Up to which index other nodes have applied the log, by their numbers. */
   const positions = new Map<number, number>();
@@ -206,6 +209,7 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
   function tick(): void {
     if (isClosed || failure) return;
     stopLooking = clock.after(LOOK_MS, tick);
+    if (ticks % ALARM_TICKS === 0 && status().way !== undefined) void alarm.probe();
     ticks += 1;
     if (ticks % PING_TICKS === 0) transport?.ping();
     if (ticks % PING_TICKS === 0 && status().leads) askPositions();
@@ -243,6 +247,7 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
       term: sight?.term ?? 0,
       committed: Math.max(appliedIndex, life.base + (sight?.last ?? 0)),
       behind: records.behind,
+      alarm: alarm.error,
       failure,
     };
   }

@@ -273,7 +273,7 @@ function nodeOf(shown: Shown): Node {
     meetPeers: () => undefined,
     distrust: () => undefined,
     trace: undefined,
-    health: () => ({ isReady: true, error: undefined }),
+    health: () => ({ isReady: true, isStateUsable: true, error: undefined }),
     close: () => Promise.resolve(),
   };
 }
