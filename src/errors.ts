@@ -250,7 +250,8 @@ const rows = {
   'store-full': {
     kind: 'world',
     status: 503,
-    meaning: 'The disk is full. Free space and start again: nothing acknowledged is lost.',
+    meaning:
+      'The disk or etcd is full. Free space, and restart the node if it was its disk: nothing acknowledged is lost.',
   },
   'store-failed': {
     kind: 'world',

@@ -98,3 +98,14 @@ export const codeOf = ({ node }: Server): string | undefined => node.health().er
 export const isReady = ({ node }: Server): boolean => node.health().isReady;
 export const has = ({ node }: Server, event: string): boolean =>
   node.membership(digestOf(event)).proof.exists;
+
+/** The status codes of the health endpoints, and the value of `qed_ready`. */
+export async function probes({ addresses }: Server) {
+  const get = (path: string, method = 'HEAD') => fetch(`http://${addresses.metricsAddr}${path}`, { method });
+  return {
+    livez: (await get('/livez')).status,
+    readyz: (await get('/readyz')).status,
+    healthcheck: (await get('/healthcheck')).status,
+    metric: Number(/^qed_ready (\d)$/m.exec(await (await get('/metrics', 'GET')).text())?.[1]),
+  };
+}

@@ -121,6 +121,8 @@ async function tell(directory: string): Promise<void> {
   expect([await health(first), await exitCode(first)]).toEqual([503, 2]);
   first.alert(proven);
   expect([await health(first), await exitCode(first)]).toEqual([409, 1]);
+  for (const path of ['/livez', '/readyz'])
+    expect((await fetch(`http://${first.metricsAddr}${path}`)).status).toBe(200);
   await first.close();
 
   const second = await agentOf({ statePath: directory, vkey: log });

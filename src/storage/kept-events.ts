@@ -12,6 +12,7 @@
 //   'k' u64 version → the event
 //   'r' u64 version → u64: for the first version of a digest the last one, else the one before
 //   'x' u64 first version of a digest → u64 version of the erasure
+//   'X' u64 version of an erasure → empty: exempts it from expiry ('x' names only the latest one)
 //   'j' u64 version of an erasure → u64: the same first version, until the bytes are removed
 //   'b' 'k' → whether the log keeps events, 0 or 1
 //   'b' 't' → u64: all events before this version have expired on this node
@@ -93,6 +94,7 @@ export interface KeptEventsOptions {
 const EVENT = 0x6b;
 const REPEATED = 0x72;
 const ERASED = 0x78;
+const ERASURE = 0x58;
 const JOB = 0x6a;
 const ARE_KEPT_KEY = Uint8Array.of(0x62, 0x6b);
 const EXPIRED_KEY = Uint8Array.of(0x62, 0x74);
@@ -155,7 +157,10 @@ export async function openKeptEvents(options: KeptEventsOptions): Promise<KeptEv
     if (missing !== undefined)
       throw new QedError('server-failed', `the event at version ${missing}, an erasure, was kept back`);
     if (!isNew) linkRepeated(digests, versionFirst);
-    for (const version of erasures) erase(version, versionFirst);
+    for (const version of erasures) {
+      gathered.add([{ type: 'put', key: rowKey(ERASURE, version), value: new Uint8Array(0) }]);
+      erase(version, versionFirst);
+    }
   }
 
   function linkRepeated(digests: Uint8Array, versionFirst: number): void {
@@ -260,7 +265,8 @@ export async function openKeptEvents(options: KeptEventsOptions): Promise<KeptEv
     const from = expiredTo;
     // Why something is missing stays known.
     const erasures: number[] = [];
-    for await (const { value } of rowsOf(store, ERASED)) erasures.push(readU64(value)!);
+    await gathered.flush({ durable: false });
+    for await (const { number } of rowsOf(store, ERASURE, { from, to })) erasures.push(number);
     const stops = [...new Set([...erasures, ...statements()])]
       .filter((stop) => stop >= from && stop < to)
       .sort((a, b) => a - b);

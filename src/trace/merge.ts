@@ -75,8 +75,9 @@ export function mergeTraces(traces: readonly Trace[]): Trace {
   return { head: first?.head.title === undefined ? head : { ...head, title: first.head.title }, events };
 }
 
+/** Includes reads, because the readiness probe issues one every second. */
 function isHeartbeat(event: TraceEvent): boolean {
-  return isMessage(event) && event.type.startsWith('MsgHeartbeat');
+  return isMessage(event) && /^Msg(?:Heartbeat|ReadIndex)/.test(event.type);
 }
 
 /** All nodes that the traces speak of, by their names. */

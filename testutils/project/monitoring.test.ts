@@ -28,6 +28,7 @@ const healthy: Readonly<Record<string, string>> = {
   'qed_leader{instance="a"}': '1x30',
   'qed_leader{instance="b"}': '0x30',
   'qed_ready{instance="a"}': '1x30',
+  'qed_ready{instance="b"}': '1x30',
   'qed_diverged{instance="a"}': '0x30',
   'qed_log_events{instance="a"}': '1000+60x30',
   'qed_log_events{instance="b"}': '990+60x30',
@@ -55,10 +56,11 @@ const healthy: Readonly<Record<string, string>> = {
 };
 
 /** What is otherwise, and which alerts that raises. */
-const cases: readonly (readonly [alerts: string, series: string, values: string])[] = [
+const cases: readonly (readonly [alerts: string, series: string | readonly string[], values: string])[] = [
   ['', 'up{job="other", instance="x"}', '0x30'],
   ['QedDown', 'up{job="qed", instance="b"}', '1x20 0x10'],
   ['QedNoLeader', 'qed_leader{instance="a"}', '1x20 0x10'],
+  ['QedUnavailable', ['qed_ready{instance="a"}', 'qed_ready{instance="b"}'], '1x28 0x2'],
   ['QedNotReady', 'qed_ready{instance="a"}', '1x20 0x10'],
   ['', 'qed_ready{instance="a"}', '1x28 0x2'],
   ['QedDiverged', 'qed_diverged{instance="a"}', '0x29 1'],
@@ -73,6 +75,7 @@ const cases: readonly (readonly [alerts: string, series: string, values: string]
   ['QedWitnessQuorumMissed', 'qed_witness_quorum_total{outcome="missed"}', '0+60x30'],
   ['QedNotPublished', 'qed_published_events{instance="a"}', '600+60x30'],
   ['QedArchiveBehind', 'qed_archived_events{instance="a"}', '0+60x30'],
+  ['QedArchiveBehind', 'qed_archived_events{instance="a"}', '900+60x10 1500x20'],
   ['QedTampering', 'qed_agent_tampering_cases{instance="c"}', '0x29 1'],
   ['QedTampering', 'qed_store_conflicts{instance="d"}', '0x29 1'],
   ['QedAgentAlert', 'qed_agent_alerts_open{instance="c", kind="outage"}', '0x25 1x5'],
@@ -92,7 +95,7 @@ itWithPromtool('each alert is raised by what it is about, and by nothing else', 
     const logs = cases.map(([alert, series, values], log) => ({
       alert,
       log,
-      all: { ...healthy, [series]: values },
+      all: { ...healthy, ...Object.fromEntries([series].flat().map((name) => [name, values])) },
     }));
     const series = logs.flatMap(({ log, all }) =>
       Object.entries(all).map(([name, values]) => ({ series: name.replace('}', `, log="${log}"}`), values })),

@@ -20,6 +20,14 @@ groups:
         annotations:
           summary: 'No node leads, so nothing can be added'
           runbook: docs/operations.md#qednoleader
+      - alert: QedUnavailable
+        # Without a leader, QedNoLeader fires instead.
+        expr: max by (log) (qed_ready) == 0 and sum by (log) (qed_leader) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node is ready, so appends fail'
+          runbook: docs/operations.md#qedunavailable
       - alert: QedNotReady
         expr: qed_ready == 0
         for: 2m

@@ -57,3 +57,25 @@ securityContext:
     {{- end }}
     resources: { requests: { storage: {{ .size }} } }
 {{- end }}
+
+{{- /*
+A node listens only after it has joined its cluster and replayed its log, so the startup probe allows
+a day. Only readiness depends on a quorum; peers connect through a service that ignores readiness.
+*/}}
+{{- define "qed.probes" -}}
+startupProbe:
+  httpGet: { path: /livez, port: metrics }
+  periodSeconds: 5
+  timeoutSeconds: 5
+  failureThreshold: 17280
+livenessProbe:
+  httpGet: { path: /livez, port: metrics }
+  periodSeconds: 20
+  timeoutSeconds: 10
+  failureThreshold: 6
+readinessProbe:
+  httpGet: { path: /readyz, port: metrics }
+  periodSeconds: 5
+  timeoutSeconds: 5
+  failureThreshold: 2
+{{- end }}

@@ -44,7 +44,7 @@ spec:
               valueFrom: { secretKeyRef: { name: {{ $.Values.secrets.apiKeys }}, key: QED_STORE_KEY } }
           ports: [{ name: metrics, containerPort: {{ $metrics }} }]
           # What an agent finds does not make it less ready: its alerts and metrics tell it.
-          readinessProbe: { httpGet: { path: /status, port: metrics } }
+          {{- include "qed.probes" . | nindent 10 }}
           resources: {{- toYaml (index $.Values.agents $role).resources | nindent 12 }}
           volumeMounts: [{ name: data, mountPath: /data }]
   {{- $storage := $.Values.agents.storage }}
@@ -95,7 +95,7 @@ spec:
           ports:
             - { name: http, containerPort: 8888 }
             - { name: metrics, containerPort: 18888 }
-          readinessProbe: { httpGet: { path: /healthcheck, port: metrics } }
+          {{- include "qed.probes" . | nindent 10 }}
           resources: {{- toYaml .Values.store.resources | nindent 12 }}
           volumeMounts: [{ name: data, mountPath: /data }]
   volumeClaimTemplates: {{- include "qed.claim" .Values.store.storage | nindent 4 }}

@@ -99,12 +99,7 @@ spec:
             - { name: raft, containerPort: 8500 }
             - { name: gossip, containerPort: 8400 }
             - { name: metrics, containerPort: 8600 }
-          # There is no probe for liveness: a node that is not ready says why, and starting it again
-          # would not mend that.
-          readinessProbe:
-            httpGet: { path: /healthcheck, port: metrics }
-            periodSeconds: 5
-            timeoutSeconds: 5
+          {{- include "qed.probes" . | nindent 10 }}
           resources: {{- toYaml .Values.nodes.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }

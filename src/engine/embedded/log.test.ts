@@ -19,16 +19,11 @@ interface Member {
 
 const IDS = [1, 2, 3];
 
-/** A cluster that loses messages, crashes and forgets; what it did, and what its members have. */
-async function play(
-  seed: number,
-  onSend: (m: Message) => void = () => undefined,
-): Promise<{ trace: string[]; records: string[][]; fetches: number }> {
+async function formCluster(seed: number, onSend: (m: Message) => void = () => undefined) {
   const random = seededRandom(seed);
   const clock = virtualClock();
   const trace: string[] = [];
-  let loss = 0;
-  let fetches = 0;
+  const link = { loss: 0, fetchMs: 0, fetches: 0 };
   const members = IDS.map((id): Member => {
     const [nodeId, address] = [`n${id}`, `n${id}:1`];
     const nodeKey = new Uint8Array(32).fill(id);
@@ -55,7 +50,7 @@ async function play(
           // A record that is passed on twice would come in the name of its first sender.
           if (m.from !== member.record.id) throw new Error('a message in the name of another');
           const arrive = (): void => void members[m.to - 1]!.log?.receive(m);
-          if (!random.chance(loss)) clock.after(1 + random.below(10), arrive);
+          if (!random.chance(link.loss)) clock.after(1 + random.below(10), arrive);
           return true;
         },
       },
@@ -78,7 +73,8 @@ async function play(
         const peer = members.find(({ position }) => position >= next.missing)!;
         member.records.splice(0, Infinity, ...peer.records);
         member.position = peer.position;
-        fetches += 1;
+        link.fetches += 1;
+        if (link.fetchMs > 0) await new Promise<void>((resolve) => clock.after(link.fetchMs, resolve));
       } else {
         member.records.push(...next.records.map(({ payload }) => Buffer.from(payload).toString()));
         member.position = next.upTo;
@@ -95,7 +91,13 @@ async function play(
     await start(member, { id, members: members.slice(0, id).map(({ record }) => record) });
     await clock.run(() => member.log!.standing().membership.voters.includes(id));
   }
-  loss = 0.05;
+  return { random, clock, trace, link, members, leader, start };
+}
+
+/** A cluster that loses messages, crashes and forgets; what it did, and what its members have. */
+async function play(seed: number, onSend?: (m: Message) => void) {
+  const { random, clock, trace, link, members, leader, start } = await formCluster(seed, onSend);
+  link.loss = 0.05;
   for (let round = 0; round < 12; round++) {
     const down = random.pick(members);
     const { log, disk } = down;
@@ -114,11 +116,11 @@ async function play(
     down.disk = disk.restart('any', random);
     await start(down, 'resume');
   }
-  loss = 0;
+  link.loss = 0;
   const isEven = (): boolean => new Set(members.map(({ position }) => position)).size === 1;
   await clock.run(() => leader() !== undefined && isEven());
   for (const { log } of members) await log!.close();
-  return { trace, records: members.map(({ records }) => records), fetches };
+  return { trace, records: members.map(({ records }) => records), fetches: link.fetches };
 }
 
 it.each([1, 2, 3])('keeps one order on all nodes, and plays a seed the same way again (%i)', async (seed) => {
@@ -130,6 +132,31 @@ it.each([1, 2, 3])('keeps one order on all nodes, and plays a seed the same way 
   expect(fetches).toBeGreaterThan(0);
   expect((await play(seed)).trace).toEqual(trace);
 });
+
+it.each([100, 20_000])(
+  'finishes catch-up under continuous writes when a fetch takes %i ms',
+  async (fetchMs) => {
+    const { random, clock, link, members, start } = await formCluster(5);
+    const [leader, , slow] = members as [Member, Member, Member];
+    async function writeFor(seconds: number): Promise<void> {
+      for (let second = 0; second < seconds; second++) {
+        leader.log!.submit(random.bytes(200));
+        const end = clock.now() + 1_000;
+        await clock.run(() => clock.now() >= end);
+      }
+    }
+    await slow.log!.close();
+    await writeFor(10);
+    await leader.log!.forget(leader.position, true);
+    link.fetchMs = fetchMs;
+    await start(slow, 'resume');
+    await writeFor(45);
+    expect(link.fetches).toBe(1);
+    expect(slow.records).toHaveLength(55);
+    expect(slow.records).toEqual(leader.records);
+    for (const { log } of members) await log!.close();
+  },
+);
 
 it('asks others for their votes only when its own is on its disk', async () => {
   const durable = new Map<number, number>();

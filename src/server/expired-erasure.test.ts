@@ -1,0 +1,22 @@
+import { add, isReady, joining, withWorld } from '../../testutils/servers.ts';
+import { until } from '../../testutils/until.ts';
+import { digestOf } from './bodies.ts';
+
+it('retains every erasure of a repeated event after expiry, so that new nodes can join', () =>
+  withWorld(async (world) => {
+    let now = Date.now() - 10_000;
+    const a = await world.start('a', { storeEvents: true, keepEventsMs: 5_000, now: () => now });
+    const erasures: number[] = [];
+    for (const reason of ['first request', 'second request']) {
+      await add(a, 'repeated');
+      erasures.push((await a.node.erase(a.node.version!, reason)).version);
+    }
+    await add(a, 'last');
+    now = Date.now();
+    const last = () => a.node.keptEvent(a.node.version!, digestOf('last'));
+    await until('the last event expires', () => !(last() instanceof Uint8Array));
+    expect(last()).toEqual({ gone: 'expired' });
+    for (const version of erasures) expect((await a.node.event(version)).event).toBeInstanceOf(Uint8Array);
+    const b = await world.start('b', joining(a));
+    await until('b is ready', () => isReady(b));
+  }));
