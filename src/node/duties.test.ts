@@ -39,7 +39,7 @@ afterEach(async () => {
   for (const close of opened.splice(0).reverse()) await close();
 });
 
-const status = { way: '1/1', term: 1, committed: 0, behind: 0, failure: undefined };
+const status = { way: '1/1', term: 1, committed: 0, behind: 0, alarm: undefined, failure: undefined };
 
 async function untilItLooked(at: World): Promise<void> {
   const looks = at.looks + 3;

@@ -96,6 +96,26 @@ itWith('helm', HELM)(
   },
 );
 
+itWith('helm', HELM)(
+  'the chart forms a cluster before any node is ready, and restarts only on liveness',
+  () => {
+    const probe = (path: string) => ({ httpGet: { path, port: 'metrics' } });
+    const probes = {
+      startupProbe: probe('/livez'),
+      livenessProbe: probe('/livez'),
+      readinessProbe: probe('/readyz'),
+    };
+    const manifest = z.looseObject({ kind: z.string(), metadata: z.object({ name: z.string() }) });
+    const all = readManifests(renderChart('found=true')).map((one) => manifest.parse(one));
+    const ofNodes = (wanted: string) =>
+      all.find(({ kind, metadata }) => kind === wanted && metadata.name.endsWith('-node'));
+    expect(ofNodes('StatefulSet')).toMatchObject({ spec: { podManagementPolicy: 'Parallel' } });
+    expect(ofNodes('Service')).toMatchObject({ spec: { publishNotReadyAddresses: true } });
+    for (const set of all.filter(({ kind }) => kind === 'StatefulSet'))
+      expect(set).toMatchObject({ spec: { template: { spec: { containers: [probes] } } } });
+  },
+);
+
 itWith('kubernetes-validate', 'pip install kubernetes-validate')(
   'Kubernetes knows every field of what the chart makes',
   () =>

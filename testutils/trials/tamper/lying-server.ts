@@ -195,6 +195,7 @@ function nodeOf(shown: Shown): Node {
     term: 1,
     committed: 1,
     behind: 0,
+    alarm: undefined,
     failure: undefined,
   } as const;
   return {
