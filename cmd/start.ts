@@ -41,6 +41,7 @@ function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
         'api-key',
         'api-keys-file',
         'read-key-required',
+        'public-payloads',
         'insecure',
         'rate-limit',
         'cors-origin',

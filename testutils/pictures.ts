@@ -6,6 +6,7 @@ import { type Browser, type Page } from 'playwright-core';
 import { createLogger } from '../cmd/cli/daemon.ts';
 import { buildLab, readLab } from '../cmd/lab/serve.ts';
 import { createClient } from '../src/client/client.ts';
+import { singleKey } from '../src/http/auth.ts';
 import { readConsole } from '../src/server/console.ts';
 import { findBrowser, startBrowser } from './project/browser.ts';
 import { ROOT } from './project/sources.ts';
@@ -136,5 +137,11 @@ await withServedLog(
     await labPicture(browser);
     await browser.close();
   },
-  { origin: 'example.org/payments', storeEvents: true, console: pages, now: () => now },
+  {
+    origin: 'example.org/payments',
+    storeEvents: true,
+    access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: false, publicPayloads: true }),
+    console: pages,
+    now: () => now,
+  },
 );

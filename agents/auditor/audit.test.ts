@@ -115,15 +115,7 @@ function askOf(at: World): LogApi {
         .map((version) => covering(version)),
     incremental: (start: number, end: number) => at.log.incremental(start, end),
     membership: (eventDigest: Uint8Array) => at.log.membership(eventDigest),
-    event: (version: number) => ({
-      version,
-      ...Object.fromEntries(
-        Object.entries(at.log.balloon.entry(version)).map(([name, value]) => [
-          name,
-          typeof value === 'number' ? value : Buffer.from(value).toString('hex'),
-        ]),
-      ),
-    }),
+    eventDigest: (version: number) => at.log.balloon.entry(version).eventDigest,
     tile(name: TileName) {
       at.tiles.push(`${name.level}/${name.index}`);
       const end = (name.index + 1) * 256 - 256 + name.width;
@@ -144,7 +136,7 @@ function askOf(at: World): LogApi {
     published: (from, limit) => answer('published', () => truth.published(from, limit)),
     incremental: (start, end) => answer('incremental', () => truth.incremental(start, end)),
     membership: (digest) => answer('membership', () => truth.membership(digest)),
-    event: (version) => answer('event', () => truth.event(version)),
+    eventDigest: (version) => answer('eventDigest', () => truth.eventDigest(version)),
     tile: (name) => answer('tile', () => truth.tile(name)),
     turn: () => void (at.turns += 1),
     ...at.lies,

@@ -6,7 +6,6 @@
 // follow from the log only by chance, if a question happens to be about the very event that is
 // wrong.
 import { type SignedSnapshot } from '../../src/balloon/proof.ts';
-import { readEventAnswer } from '../../src/client/answers.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { accusationOf } from '../heads/accuse.ts';
 import { type LogApi } from '../log/log-api.ts';
@@ -42,7 +41,7 @@ export function openSample(options: SampleOptions): Copy {
   async function pick(): Promise<Picked | undefined> {
     if (head === undefined) return undefined;
     const version = options.below(head.snapshot.version + 1);
-    const { eventDigest } = readEventAnswer(await ask.event(version));
+    const eventDigest = await ask.eventDigest(version);
     return { eventDigest, version, isFirst: false };
   }
 

@@ -2,6 +2,7 @@
 // verified here.
 //
 // `troubleOf` distinguishes what went wrong: there was no answer, or a false one.
+import { parseList } from '../../src/balloon/list-proof.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/errors.ts';
@@ -19,8 +20,8 @@ export interface LogApi {
   /** A proof, exactly as the log has sent it. */
   readonly incremental: (start: number, end: number) => Promise<unknown>;
   readonly membership: (eventDigest: Uint8Array) => Promise<unknown>;
-  /** The log's answer about the event at a version, exactly as it was sent. */
-  readonly event: (version: number) => Promise<unknown>;
+  /** The event digest at a version, unverified. Needs no permission to read payloads. */
+  readonly eventDigest: (version: number) => Promise<Uint8Array>;
   readonly tile: (name: TileName) => Promise<Uint8Array>;
   /** Makes the next question go to another node first. */
   readonly turn: () => void;
@@ -68,7 +69,11 @@ export function createLogApi(source: Pick<Source, 'caller' | 'published'>, now: 
       }),
     incremental: (start, end) => json(post('/proofs/incremental', { start, end })),
     membership: (eventDigest) => json(post('/proofs/membership', { eventDigest: encodeHex(eventDigest) })),
-    event: (version) => json(get(`/events/${version}`)),
+    async eventDigest(version) {
+      const [entry] = parseList(await json(get(`/events?from=${version}&limit=1`))).proof.entries;
+      if (entry) return entry.eventDigest;
+      throw new QedError('version-unknown', `the node has not reached version ${version}`);
+    },
     tile: async (name) => (await bytes(get(`/${formatTilePath(name)}`))).bytes,
     turn: () => source.caller()?.turn(),
   };

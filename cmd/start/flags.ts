@@ -22,7 +22,8 @@ export const startOptions = {
     describe: 'API key, with every right; better given as QED_API_KEY',
   },
   'api-keys-file': { type: 'string', describe: 'File of API keys: a line for each, name scopes sha256' },
-  'read-key-required': { type: 'boolean', describe: 'Questions need an API key too' },
+  'read-key-required': { type: 'boolean', describe: 'Require an API key for checkpoints and proofs too' },
+  'public-payloads': { type: 'boolean', describe: 'Serve stored payloads without an API key' },
   insecure: { type: 'boolean', describe: 'Listen on other interfaces than loopback without any API key' },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'Data directory' },
   ...memoryOption,
@@ -289,7 +290,9 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
     ...(file === undefined ? [] : readApiKeys(file)),
   ];
   const readsNeedKey = flags['read-key-required'] ?? false;
-  if (keys.length > 0 || !readsNeedKey) return { keys, readsNeedKey };
+  const publicPayloads = flags['public-payloads'] ?? false;
+  if (readsNeedKey && publicPayloads) throw usage('--public-payloads conflicts with --read-key-required');
+  if (keys.length > 0 || !readsNeedKey) return { keys, readsNeedKey, publicPayloads };
   throw usage('--read-key-required: there is no API key', {
     hint: 'Name one with --api-key.',
   });

@@ -25,7 +25,7 @@ export interface PlacedEntry extends Entry {
 
 /**
  * The bytes of an event, or why the answer lacks them: they were erased, they were kept for as long
- * as the log keeps events, or the answer would have become too long.
+ * as the log keeps events, or they were omitted for size or because the caller may not read them.
  */
 export type KeptEvent = Uint8Array | 'erased' | 'expired' | 'omitted';
 

@@ -63,8 +63,7 @@ export interface ListPage extends SignedList {
 
 export async function* list(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
   for await (const { proof, verified } of listPages(session, options)) {
-    for (const entry of proof.entries)
-      if (!isMark(entry.eventDigest)) yield await loggedEvent(session, entry, verified);
+    for (const entry of proof.entries) if (!isMark(entry.eventDigest)) yield asLogged(entry, verified);
   }
 }
 
@@ -82,7 +81,9 @@ export async function* listPages(
   for (let next = first; next <= last;) {
     const limit = Math.min(LIST_ENTRIES_MAX, last - next + 1);
     const page = await askPage(session, { from: next, limit }, at);
-    yield page;
+    const entries = [];
+    for (const entry of page.proof.entries) entries.push({ ...entry, kept: await payloadOf(session, entry) });
+    yield { ...page, proof: { ...page.proof, entries } };
     next += page.proof.entries.length;
   }
 }
@@ -173,9 +174,7 @@ export async function loggedEvent(
   found: FoundEvent,
   verified: boolean,
 ): Promise<LoggedEvent> {
-  const { version, eventDigest } = found;
-  const kept = found.kept === 'omitted' ? await askBytes(session, version, eventDigest) : found.kept;
-  return asLogged({ ...found, kept }, verified);
+  return asLogged({ ...found, kept: await payloadOf(session, found) }, verified);
 }
 
 export function asLogged({ version, time, eventDigest, kept }: FoundEvent, verified: boolean): LoggedEvent {
@@ -222,12 +221,12 @@ export async function checkLogged(
   );
 }
 
-/** For events that an answer had no room for. */
-async function askBytes(
+/** Fetches a payload that the response omitted. Throws if the API key may not read it. */
+async function payloadOf(
   session: Session,
-  version: number,
-  eventDigest: Uint8Array,
+  { version, eventDigest, kept }: FoundEvent,
 ): Promise<KeptEvent | undefined> {
+  if (kept !== 'omitted') return kept;
   try {
     const json = await session.caller.callJson(get(`/events/${version}`), deadline(session));
     const { event } = readEventAnswer(json);

@@ -24,6 +24,8 @@ export interface Access {
   readonly keys: readonly ApiKey[];
   /** True if questions need a key too. */
   readonly readsNeedKey: boolean;
+  /** True if payloads can be read without a key. Default: they need the read scope. */
+  readonly publicPayloads?: boolean;
 }
 
 /** A shorter key can be guessed. */
@@ -89,21 +91,41 @@ export function checkAccess(
   scope: Scope,
   headers: IncomingHttpHeaders,
 ): void {
-  if (keys.length === 0 || (scope === 'read' && !readsNeedKey)) return;
+  if (scope === 'read' && !readsNeedKey) return;
+  const denial = denialOf(keys, scope, headers, 'this');
+  if (denial) throw denial;
+}
+
+/** The error for a request that may not read payloads; undefined if it may. */
+export function payloadDenial(
+  { keys, publicPayloads }: Access,
+  headers: IncomingHttpHeaders,
+): QedError | undefined {
+  return publicPayloads ? undefined : denialOf(keys, 'read', headers, 'reading payloads');
+}
+
+function denialOf(
+  keys: readonly ApiKey[],
+  scope: Scope,
+  headers: IncomingHttpHeaders,
+  operation: string,
+): QedError | undefined {
+  if (keys.length === 0) return undefined;
   const presented = presentedKey(headers);
   if (presented === undefined) {
-    throw new QedError('unauthorized', 'this needs an API key', {
+    return new QedError('unauthorized', `${operation} needs an API key`, {
       hint: 'Give it with -k or in QED_API_KEY; over HTTP in the header Api-Key, or as Authorization: Bearer.',
     });
   }
   const found = findKey(keys, presented);
   if (found === undefined)
-    throw new QedError('unauthorized', 'the API key is not one of this node', {
+    return new QedError('unauthorized', 'the API key is not one of this node', {
       hint: 'Its keys are those of --api-key and --api-keys-file of qed start.',
     });
   if (!found.scopes.includes(scope) && !found.scopes.includes('admin')) {
-    throw new QedError('forbidden', `the API key does not have the scope ${scope}`);
+    return new QedError('forbidden', `the API key does not have the scope ${scope}`);
   }
+  return undefined;
 }
 
 /** True if the request carries a key of this node, whether it needs one or not. */

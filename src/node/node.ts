@@ -164,6 +164,7 @@ export interface Node {
    * Undefined if it never had it.
    */
   readonly keptEvent: (version: number, eventDigest: Uint8Array) => Uint8Array | Gone | undefined;
+  readonly entry: (version: number) => Entry;
   /** Which gateway has which range. */
   readonly ranges: Pick<DurableBalloon['ranges'], 'get' | 'list'>;
   readonly tile: (name: TileName) => Uint8Array;

@@ -6,7 +6,6 @@ import { type Snapshot } from '../balloon/proof.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
-import { type Entry } from '../history/entry.ts';
 import { tileBytes } from '../history/served.ts';
 import { type Metrics } from '../http/metrics.ts';
 import { type DurableBalloon } from '../storage/durable-balloon.ts';
@@ -26,7 +25,7 @@ export interface QuestionsOptions {
   readonly keepsEvents: () => boolean;
 }
 
-export interface Questions extends Pick<
+export type Questions = Pick<
   Node,
   | 'signed'
   | 'snapshot'
@@ -41,9 +40,8 @@ export interface Questions extends Pick<
   | 'keptEvent'
   | 'rotations'
   | 'tile'
-> {
-  readonly entry: (version: number) => Entry;
-}
+  | 'entry'
+>;
 
 export function createQuestions(options: QuestionsOptions): Questions {
   const { durable, hash, signed, neighbours, watch, metrics, keepsEvents } = options;

@@ -1,29 +1,70 @@
-// Puts the bytes of events into answers that list many of them, as long as these stay short.
-import { isMark } from '../balloon/labels.ts';
+// Adds payloads to responses. Every route reads payloads through this module, which enforces the
+// read scope. Entries and proofs hold only digests, so a caller without the scope still gets them.
+import { type IncomingHttpHeaders } from 'node:http';
+import { closedDigest, followsDigest } from '../balloon/closing.ts';
+import { isMark, markOf } from '../balloon/labels.ts';
 import { type PlacedEntry } from '../balloon/placed.ts';
-import { type Node } from '../node/node.ts';
+import { equalBytes } from '../crypto/encoding.ts';
+import { payloadDenial, type Access } from '../http/auth.ts';
+import { type LoggedEvent, type Node } from '../node/node.ts';
 
 /** Bytes of events in one answer. An answer has at most 4 MiB, and JSON can double their length. */
 export const KEPT_BYTES_MAX = 1.5 * 1024 * 1024;
 
-/**
- * The entries with the bytes of their events. Where they would become too long, all further ones
- * are omitted without a look at them, and can be asked for one by one.
- */
-export function withKept(
-  entries: readonly PlacedEntry[],
-  { keepsEvents, keptEvent, version: last = 0 }: Pick<Node, 'keepsEvents' | 'keptEvent' | 'version'>,
-  bytesMax = KEPT_BYTES_MAX,
-): readonly PlacedEntry[] {
-  // What a log says of itself is there in any case: at its beginning and at its end.
-  const mayBeKept = (version: number): boolean => keepsEvents || version === 0 || version === last - 1;
-  if (!entries.some(({ version }) => mayBeKept(version))) return entries;
-  let left = bytesMax;
-  return entries.map((entry) => {
-    if (isMark(entry.eventDigest) || !mayBeKept(entry.version)) return entry;
-    const kept = left < 0 ? undefined : keptEvent(entry.version, entry.eventDigest);
-    if (kept instanceof Uint8Array) left -= kept.length;
-    if (left < 0) return { ...entry, kept: 'omitted' };
-    return kept === undefined ? entry : { ...entry, kept: 'gone' in kept ? kept.gone : kept };
-  });
+export interface PayloadReader {
+  /**
+   * Attaches payloads to entries. One that exceeds `bytesMax` in total, or that the caller may not
+   * read, is marked `omitted`. A client that needs it then requests the single event, and gets the
+   * payload or an authorization error. `fitting` counts the entries before the limit was reached.
+   */
+  readonly attach: (
+    headers: IncomingHttpHeaders,
+    entries: readonly PlacedEntry[],
+    bytesMax: number,
+  ) => { readonly entries: readonly PlacedEntry[]; readonly fitting: number };
+  /** Throws if the event may have a payload that the caller may not read. */
+  readonly event: (headers: IncomingHttpHeaders, version: number) => Promise<LoggedEvent>;
+}
+
+export function createPayloadReader(node: Node, access: () => Access): PayloadReader {
+  const digestAt = (version: number): Uint8Array => node.entry(version).eventDigest;
+
+  /** Rotation, predecessor and closing events. Every verifier needs them to follow the log. */
+  function isPublic(version: number): boolean {
+    const { version: last = 0 } = node;
+    const hasLabel = (label: Uint8Array): boolean =>
+      version < last && equalBytes(digestAt(version + 1), markOf(label, version));
+    return (
+      (version === 0 && hasLabel(followsDigest)) ||
+      (version === last - 1 && hasLabel(closedDigest)) ||
+      node.rotations().some((rotation) => rotation.version === version)
+    );
+  }
+
+  return {
+    attach(headers, entries, bytesMax) {
+      const { keepsEvents, version: last = 0 } = node;
+      const isDenied = keepsEvents && payloadDenial(access(), headers) !== undefined;
+      let left = bytesMax;
+      let fitting = entries.length;
+      const attached = entries.map((entry, index): PlacedEntry => {
+        const { version, eventDigest } = entry;
+        // A log that stores no payloads still stores its predecessor and closing events.
+        if (!(keepsEvents || version === 0 || version === last - 1) || isMark(eventDigest)) return entry;
+        if (left < 0 || (isDenied && !isPublic(version))) return { ...entry, kept: 'omitted' };
+        const kept = node.keptEvent(version, eventDigest);
+        if (kept === undefined) return entry;
+        if ('gone' in kept) return { ...entry, kept: kept.gone };
+        left -= kept.length;
+        if (left < 0) fitting = index;
+        return { ...entry, kept: left < 0 ? 'omitted' : kept };
+      });
+      return { entries: attached, fitting };
+    },
+    async event(headers, version) {
+      const denial = node.keepsEvents ? payloadDenial(access(), headers) : undefined;
+      if (denial && !isMark(digestAt(version)) && !isPublic(version)) throw denial;
+      return node.event(version);
+    },
+  };
 }

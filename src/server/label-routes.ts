@@ -11,7 +11,7 @@ import { JSON_TYPE, sendJson, type App } from '../http/http.ts';
 import { type Node } from '../node/node.ts';
 import { bytesOf, checkMedia, FORM_LIMITS, parseJson } from './bodies.ts';
 import { freshly, freshness } from './freshness.ts';
-import { KEPT_BYTES_MAX, withKept } from './kept.ts';
+import { KEPT_BYTES_MAX, type PayloadReader } from './kept.ts';
 import { prunedJson } from './proof-json.ts';
 import { digest, placedEntry, refusals, signedSnapshotAnswer, version } from './schemas.ts';
 
@@ -71,7 +71,7 @@ const ITEM_BYTES = 84;
 
 const config = { scope: 'read' } as const;
 
-export function labelRoutes(app: App, node: Node): void {
+export function labelRoutes(app: App, node: Node, payloads: PayloadReader): void {
   const onRequest = freshly(node);
   app.post(
     '/proofs/label',
@@ -96,7 +96,11 @@ export function labelRoutes(app: App, node: Node): void {
       const { proof, signed } = node.label({ labelDigest: label, from, to, limit });
       // Strangers can make the tree long. Then there is less room for the events themselves.
       const room = (ANSWER_BYTES_MAX - proof.tree.length * ITEM_BYTES) / 2;
-      const events = withKept(proof.events, node, Math.min(room, KEPT_BYTES_MAX));
+      const { entries: events } = payloads.attach(
+        request.headers,
+        proof.events,
+        Math.min(room, KEPT_BYTES_MAX),
+      );
       const first = `"from":${proof.from},"to":${proof.to},`;
       return sendJson(reply, prunedJson(proof, events, signed, first));
     },

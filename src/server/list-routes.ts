@@ -18,7 +18,7 @@ import { NDJSON, sendJson, type App } from '../http/http.ts';
 import { type Node } from '../node/node.ts';
 import { type Signed } from '../node/signed.ts';
 import { freshly, freshness } from './freshness.ts';
-import { KEPT_BYTES_MAX, withKept } from './kept.ts';
+import { KEPT_BYTES_MAX, type PayloadReader } from './kept.ts';
 import { digest, placedEntry, refusals, signedSnapshotAnswer } from './schemas.ts';
 
 export interface ReadersLimits {
@@ -87,6 +87,7 @@ interface Page {
 export function listRoutes(
   app: App,
   node: Node,
+  payloads: PayloadReader,
   access: () => Access,
   limits: Partial<ReadersLimits> = {},
 ): void {
@@ -132,19 +133,29 @@ export function listRoutes(
   }
 
   /** A page ends before its events become too long, but it has one at least. */
-  function pageFrom(from: number, limit: number, at: number | undefined, bytesMax: number): Page {
+  function pageFrom(
+    request: FastifyRequest,
+    from: number,
+    limit: number,
+    at: number | undefined,
+    bytesMax: number,
+  ): Page {
     const { proof, signed } = node.list({ from, limit }, at);
-    const entries = withKept(proof.entries, node, bytesMax);
-    const end = entries.findIndex(({ kept }) => kept === 'omitted');
-    if (end === 0) return pageFrom(from, 1, at, Infinity);
-    if (end > 0) {
+    const { entries, fitting: end } = payloads.attach(request.headers, proof.entries, bytesMax);
+    if (end < entries.length) {
+      if (end === 0) return pageFrom(request, from, 1, at, Infinity);
       const { history } = node.list({ from, limit: end }, at).proof;
       return { entries: entries.slice(0, end), history, signed };
     }
     return { entries, history: proof.history, signed };
   }
 
-  async function* follow(from: number, signal: AbortSignal, drop: () => void): AsyncGenerator<string> {
+  async function* follow(
+    request: FastifyRequest,
+    from: number,
+    signal: AbortSignal,
+    drop: () => void,
+  ): AsyncGenerator<string> {
     let next = from;
     let text = 'retry: 1000\n\n';
     let limit = LIST_ENTRIES_MAX;
@@ -158,7 +169,7 @@ export function listRoutes(
       await waitFor(next, beatMs, signal);
       text = ': nothing new\n\n';
       if (!holds(next)) continue;
-      const { entries } = pageFrom(next, limit, undefined, STREAM_BYTES_MAX);
+      const { entries } = pageFrom(request, next, limit, undefined, STREAM_BYTES_MAX);
       next += entries.length;
       // Where events are long, few of them fill a page.
       limit = Math.min(2 * entries.length, LIST_ENTRIES_MAX);
@@ -170,7 +181,7 @@ export function listRoutes(
     const last = request.headers['last-event-id'];
     const seen = typeof last === 'string' ? decodeDecimal(last) : undefined;
     const begin = seen === undefined ? (from ?? (node.version ?? -1) + 1) : seen + 1;
-    const messages = follow(begin, enter(reply), () => reply.raw.destroy());
+    const messages = follow(request, begin, enter(reply), () => reply.raw.destroy());
     return reply
       .headers({ 'content-type': EVENT_STREAM, 'cache-control': 'no-store', 'x-accel-buffering': 'no' })
       .send(Readable.from(messages, { highWaterMark: 1 }));
@@ -198,7 +209,7 @@ export function listRoutes(
       const first = from ?? 0;
       if (wait > 0 && !holds(first)) await waitFor(first, wait * 1000, enter(reply));
       const end = at === undefined ? undefined : (await node.covering(at)).signedSnapshot.snapshot.version;
-      const page = pageFrom(first, limit, end, KEPT_BYTES_MAX);
+      const page = pageFrom(request, first, limit, end, KEPT_BYTES_MAX);
       return accept.includes(NDJSON) ? sendLines(reply, page) : sendJson(reply, pageJson(page));
     },
   );

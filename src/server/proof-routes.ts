@@ -13,6 +13,7 @@ import { type LoggedEvent, type Node } from '../node/node.ts';
 import { type Gone } from '../storage/kept-events.ts';
 import { sendTogether } from '../http/together.ts';
 import { freshly, freshness } from './freshness.ts';
+import { type PayloadReader } from './kept.ts';
 import { membershipJson } from './proof-json.ts';
 import {
   byVersion,
@@ -27,7 +28,7 @@ import {
 
 const config = { scope: 'read' } as const;
 
-export function proofRoutes(app: App, node: Node): void {
+export function proofRoutes(app: App, node: Node, payloads: PayloadReader): void {
   const onRequest = freshly(node);
   app.post(
     '/proofs/membership',
@@ -109,12 +110,14 @@ export function proofRoutes(app: App, node: Node): void {
         summary: 'What is logged at a version',
         description:
           'With the event itself if the log keeps events (qed start --store-events). ' +
+          'Such a log requires an API key with the scope `read` here, unless it runs with --public-payloads. ' +
           'Of one that was erased, or is too old, the answer is a refusal with status 410.',
         params: byVersion,
         response: { 200: loggedEventAnswer, ...refusals },
       },
     },
-    async (request, reply) => sendEvent(reply, await node.event(versionOf(request)), versionOf(request)),
+    async (request, reply) =>
+      sendEvent(reply, await payloads.event(request.headers, versionOf(request)), versionOf(request)),
   );
 }
 

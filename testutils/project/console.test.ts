@@ -50,7 +50,13 @@ async function open(
       await work({ ...log, page, client, trouble: listenForTrouble(page, log.url) });
       await context.close();
     },
-    { storeEvents: true, console: pages, now: Date.now, ...options },
+    {
+      storeEvents: true,
+      console: pages,
+      now: Date.now,
+      access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: false, publicPayloads: true }),
+      ...options,
+    },
   );
 }
 
@@ -178,6 +184,22 @@ function inBrowser(browserPath: string): void {
         expect(await page.evaluate('JSON.stringify(localStorage)')).not.toContain(API_KEY);
       },
       { access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: true }) },
+    ));
+
+  it('shows private payloads only after an API key is entered', () =>
+    open(
+      browser,
+      async ({ page, url, client }) => {
+        await client.add('a private payload');
+        await page.goto(url);
+        await shown(page, 'Reading payloads needs an API key');
+        await page.getByRole('link', { name: 'Trust', exact: true }).last().click();
+        await page.getByLabel('API key').fill(API_KEY);
+        await page.keyboard.press('Enter');
+        await page.getByRole('link', { name: 'Log', exact: true }).click();
+        await shown(page, 'a private payload');
+      },
+      { access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: false }) },
     ));
 
   it('says that the node does not answer, and goes on when it does', () =>

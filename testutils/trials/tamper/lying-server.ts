@@ -241,6 +241,7 @@ function nodeOf(shown: Shown): Node {
     },
     grown: (signal) =>
       new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true })),
+    entry: (version) => shown.log.balloon.entry(version),
     keptEvent: () => undefined,
     ending: { close: none, begin: none, end: () => undefined, isClosed: false, follows: undefined },
     incremental: (start, end) => parseIncremental(shown.log.incremental(start, end)),
