@@ -5,7 +5,8 @@ import { writeFileAtomic, writeFileAtomicSync } from './atomic-file.ts';
 
 it.each([writeFileAtomic, writeFileAtomicSync])('%p replaces a file and leaves no temporary file', (write) =>
   withTempDir(async (directory) => {
-    const put = async (name: string, text: string) => await write(join(directory, name), text);
+    const put = (name: string, text: string) =>
+      Promise.resolve().then(() => write(join(directory, name), text));
     await Promise.all([put('file', 'long content'), put('file', 'short')]);
     expect(['long content', 'short']).toContain(readFileSync(join(directory, 'file'), 'utf8'));
     expect(statSync(join(directory, 'file')).mode & 0o777).toBe(0o600);
