@@ -38,6 +38,7 @@ export const modules: readonly Module[] = [
     load: async () => (await import('./serve-archive.ts')).addServeArchive,
   },
   { names: ['restore'], load: async () => (await import('./restore.ts')).addRestore },
+  { names: ['recover'], load: async () => (await import('./recover.ts')).addRecover },
   { names: ['backup'], load: async () => (await import('./backup.ts')).addBackup },
   { names: ['agent'], load: async () => (await import('./agent.ts')).addAgent },
   { names: ['notifierstore'], load: async () => (await import('./notifierstore.ts')).addNotifierstore },

@@ -1,7 +1,9 @@
 // qed restore: makes the data directory of a node from an archive.
 import { resolve } from 'node:path';
 import { type Argv } from 'yargs';
+import type { RestoredMode } from '../src/archive/restore.ts';
 import type { End } from '../src/balloon/succession.ts';
+import { QedError } from '../src/errors.ts';
 import { openFiles, placeOptions } from './archive/places.ts';
 import { openBar } from './cli/bar.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
@@ -13,9 +15,25 @@ const options = {
   backup: { type: 'string', describe: 'Name of a backup; without it the newest state is restored' },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'Data directory: a new one' },
   vkey: { type: 'string', demandOption: true, describe: 'The vkey of the log, or a file with it' },
+  'accept-data-loss': {
+    type: 'boolean',
+    default: false,
+    describe: 'Allow appends. If the archive lacks acknowledged events, this forks the log',
+  },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...placeOptions,
 } as const;
+
+const ADVICE: Readonly<Record<RestoredMode, string>> = {
+  closed: 'Start it with the key of the log: qed start --private-key KEY --path …',
+  writable:
+    'Warning: appends are allowed. If the archive lacks acknowledged events, the next append forks the log.\n' +
+    'Start one node on this directory with qed start. The others join with empty directories.',
+  'read-only':
+    'The directory is read-only: the archive may lack acknowledged events, so an append could fork the log.\n' +
+    'Recommended: continue in a successor log (qed successor --lost-key). To continue this log, repeat with --accept-data-loss. See docs/recovery.md.',
+  superseded: 'The directory is read-only: the log has continued beyond this state. See docs/recovery.md.',
+};
 
 const restoreCommand: Command<typeof options> = {
   command: 'restore',
@@ -24,8 +42,7 @@ const restoreCommand: Command<typeof options> = {
   positional: (command) =>
     command.epilogue(
       'Every entry is verified, and both trees are computed anew. A restore that was cut off goes on where it was when the same command is given again.\n\n' +
-        'Then start the node with --private-key, the key of the log, and with whoever may have seen more of it: --archive, --mirror-url, --witness-policy, --gossip-join-addr. ' +
-        'If the log has signed more than was restored, the node refuses to write a second history.\n\n' +
+        'An archive can lag behind its log, so the directory is read-only unless --accept-data-loss is given. See docs/recovery.md.\n\n' +
         'Exit codes: 0 restored, 1 refused, 2 could not be done, 64 wrong command line.',
     ),
   examples: [
@@ -49,9 +66,14 @@ const restoreCommand: Command<typeof options> = {
       const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
         bar.update(events, of);
       const { path } = flags;
-      const restored = await restore({ files, checkpointPath, path, log, hash, onProgress });
+      const acceptsDataLoss = flags['accept-data-loss'];
+      const restored = await restore({ files, checkpointPath, path, log, hash, acceptsDataLoss, onProgress });
       bar.stop();
-      const { size, note, signed, end } = restored;
+      const { size, note, signed, end, mode } = restored;
+      if (acceptsDataLoss && mode === 'superseded')
+        throw new QedError('head-rollback', `cannot allow appends to ${path}: they would fork the log`, {
+          hint: ADVICE.superseded,
+        });
       const missing = signed - size;
       const lines = [
         `${size} events of ${log.name} are in ${resolve(path)}: they lead to the root that the log has signed`,
@@ -60,12 +82,14 @@ const restoreCommand: Command<typeof options> = {
               `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}. A node must not go on from here.`,
               'Look for a node, a disk or another archive that has them. If nobody has, begin another log: qed successor --lost-key.',
             ]
-          : [
-              ...(end ? [whatEnded(end)] : []),
-              'Start it with the key of the log: qed start --private-key KEY --path … (see qed restore --help)',
-            ]),
+          : [...(end ? [whatEnded(end)] : []), ADVICE[mode]]),
       ];
-      print(world, flags.json, { path: resolve(path), size, missing, checkpoint: note }, lines.join('\n'));
+      print(
+        world,
+        flags.json,
+        { path: resolve(path), size, missing, mode, checkpoint: note },
+        lines.join('\n'),
+      );
     } finally {
       bar.stop();
       await files.close();

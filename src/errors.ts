@@ -329,13 +329,19 @@ const rows = {
     kind: 'refused',
     status: 500,
     meaning:
-      'The etcd cluster under the log no longer holds what the log acknowledged: its data was lost, wiped, or put back from an older copy. The node takes nothing more. See docs/cluster.md, "When etcd has lost its data".',
+      'The etcd cluster under the log no longer holds what the log acknowledged: its data was lost, wiped, or put back from an older copy. The node takes nothing more. See docs/recovery.md.',
   },
   'engine-mismatch': {
     kind: 'caller',
     status: 409,
     meaning:
       'The data belongs to a log on another engine. Start it with that engine, or move the log: docs/cluster.md, "Move to another engine".',
+  },
+  'read-only': {
+    kind: 'world',
+    status: 503,
+    meaning:
+      'The log was restored from an archive that may lack acknowledged events, so an append could fork it. Nothing was logged. See docs/recovery.md.',
   },
   'node-removed': {
     kind: 'world',

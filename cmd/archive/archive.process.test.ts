@@ -107,10 +107,10 @@ async function survive(
 
   await node.kill('SIGKILL');
   await rm(log.data, { recursive: true });
-  await killUntilDone(`restore --from ${target} --vkey ${log.vkeyPath} -p ${log.data}`, env);
-  const joining = processes.start(`start -p ${log.data} --join-addr 127.0.0.1:1 -l warn`);
-  expect(await joining.ended).toBe(1);
-  expect(joining.output()).toContain('--bootstrap-from');
+  await killUntilDone(
+    `restore --from ${target} --vkey ${log.vkeyPath} -p ${log.data} --accept-data-loss`,
+    env,
+  );
   await log.start(`--archive ${target}`);
   expect((await log.info()).version).toBe(added - 1);
   const body = JSON.stringify({ event: `event ${added - 1}` });

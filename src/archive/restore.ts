@@ -21,6 +21,7 @@ import { QedError } from '../errors.ts';
 import { ENTRY_BYTES } from '../history/entry.ts';
 import { TILE_WIDTH } from '../history/position.ts';
 import { readRestored, RESTORED_FILE, RESTORING_FILE } from '../node/engine-data.ts';
+import { clearMarkers, setMarker } from '../node/markers.ts';
 import { type DurableBalloon } from '../storage/durable-balloon.ts';
 import { openDurableBalloon } from '../storage/open-durable-balloon.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -41,9 +42,17 @@ export interface RestoreOptions {
   readonly path: string;
   readonly log: Verifier;
   readonly hash: Hash;
+  /** Allows appends although the archive may lack acknowledged events. */
+  readonly acceptsDataLoss?: boolean | undefined;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
   readonly onEvent?: ((event: BalloonEvent) => void) | undefined;
 }
+
+/**
+ * `closed`: the archive is final. `superseded`: the log is known to have continued, so the
+ * directory is read-only even if data loss was accepted.
+ */
+export type RestoredMode = 'closed' | 'writable' | 'read-only' | 'superseded';
 
 export interface Restored {
   readonly size: number;
@@ -53,6 +62,7 @@ export interface Restored {
   readonly before: number;
   /** The log has signed this size as well, and the archive has not all files of it. */
   readonly signed: number;
+  readonly mode: RestoredMode;
   /** How the log ended, if it ended here. */
   readonly end: End | undefined;
 }
@@ -96,11 +106,20 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     const end = last?.size === durable.balloon.size ? last : undefined;
     if (end) keepClosing(end, durable);
     await durable.endAdoption(durable.balloon.appliedIndex, []);
+    const isSuperseded = last !== undefined || Math.max(further.size, target.laterSize) > size;
+    const mode = modeOf(durable, isSuperseded, options);
+    await (mode === 'closed' || mode === 'writable' ? clearMarkers(path) : setMarker(path, 'read-only'));
     await finish(path, { size, note });
-    return { size, note, before, signed: Math.max(size, further.size), end };
+    return { size, note, before, signed: Math.max(size, further.size), end, mode };
   } finally {
     await durable.close();
   }
+}
+
+function modeOf({ balloon }: DurableBalloon, isSuperseded: boolean, options: RestoreOptions): RestoredMode {
+  if (isClosed(balloon.snapshot)) return 'closed';
+  if (isSuperseded) return 'superseded';
+  return options.acceptsDataLoss ? 'writable' : 'read-only';
 }
 
 interface Restoring extends RestoreOptions {

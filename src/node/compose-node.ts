@@ -28,6 +28,7 @@ import { createGrowth } from './growth.ts';
 import { watchHealth } from './health.ts';
 import { type Identity } from './identity.ts';
 import { registerGauges } from '../http/metrics.ts';
+import { readOnlyError } from './markers.ts';
 import { createMeetings, type MeetingsOptions } from './meetings.ts';
 import { createNeighbours } from './neighbours.ts';
 import { startReadiness, type Readiness } from './readiness.ts';
@@ -47,6 +48,8 @@ export interface NodeParts {
   readonly oldEventsPath?: string | undefined;
   readonly storageBytes: () => Promise<{ readonly database: number; readonly log: number }>;
   readonly meetings?: Pick<MeetingsOptions, 'book' | 'isNew' | 'everyMs'>;
+  /** Rejects appends and new members (markers.ts). */
+  readonly isReadOnly?: boolean | undefined;
   readonly tracing?: Tracing | undefined;
 }
 
@@ -84,6 +87,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     identity.signer.trouble,
     () => readiness?.error(),
   );
+  if (parts.isReadOnly) watch.noteFailedWrite(readOnlyError('append'));
   durable.onMalformed((error) => {
     metrics.malformed.inc();
     watch.warn(error.message);
@@ -185,7 +189,11 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     keepsEvents: identity.keepsEvents,
     limits: options.limits,
     onPrepared: signed.prepare,
-    admit: () => clocks.check(options.now()),
+    async admit() {
+      // Every record passes here, including the one that closes the log.
+      watch.checkTaking();
+      await clocks.check(options.now());
+    },
     onRecord({ events, seconds }) {
       metrics.batchEvents.observe(events);
       metrics.commitSeconds.observe(seconds);
@@ -378,7 +386,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     eventsBehind: async ({ matchIndex = 0 }) =>
       matchIndex === 0 ? undefined : balloon.size - (await durable.eventsBy(matchIndex)),
     onChange: log.onChange,
-    orders: log,
+    orders: parts.isReadOnly ? { ...log, join: () => Promise.reject(readOnlyError('add a member')) } : log,
     linearize,
     setGossipAddr: neighbours.setGossipAddr,
     gossipOfPeers: neighbours.gossip,

@@ -10,9 +10,10 @@
 //   restored.json      left by a restore: the database is whole, and its cluster is gone
 //   restoring.json     there as long as a restore is not finished
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { writeFileAtomic } from '../base/atomic-file.ts';
 import { within } from '../clock.ts';
 import { type ClusterLog, type NodeHooks } from '../engine/cluster-log.ts';
 import { type Engine } from '../engine/engine.ts';
@@ -22,6 +23,7 @@ import { type MemberRecord } from '../peers/members.ts';
 import { type DurableBalloon } from '../storage/durable-balloon.ts';
 import { isSettled, type Identity } from './identity.ts';
 import { type FoundCluster, type JoinHelp, type JoinOptions } from './join.ts';
+import { MEETINGS_FILE } from './meetings.ts';
 
 /** A node whose data is open, and that looks for its log. */
 export interface Arrival {
@@ -40,6 +42,8 @@ export interface Arrival {
   readonly cluster: FoundCluster | undefined;
   readonly help: JoinHelp;
   readonly isMoved: boolean;
+  /** Throws if this node must not begin an empty log. */
+  readonly checkFounding: () => void;
   readonly now: number;
   readonly onJoined: (nodeIds: readonly string[]) => void;
 }
@@ -78,6 +82,26 @@ export async function readRestored(path: string): Promise<string | undefined> {
   const file = join(path, RESTORED_FILE);
   if (!existsSync(file)) return undefined;
   return restoredFile.parse(JSON.parse(await readFile(file, 'utf8'))).checkpoint;
+}
+
+export const isRestored = (path: string): boolean => existsSync(join(path, RESTORED_FILE));
+
+export function checkRestoreFinished(path: string): void {
+  if (!existsSync(join(path, RESTORING_FILE))) return;
+  throw new QedError('node-mismatch', `cannot open ${path}: the restore is incomplete`, {
+    hint: 'Run the same qed restore again to resume it.',
+  });
+}
+
+/** A restore renumbers the records, so its data can only begin a new cluster. */
+export function restoredCannotJoin(path: string, where: string): QedError {
+  return new QedError(
+    'node-mismatch',
+    `cannot start the restored log in ${path}: a cluster exists ${where}`,
+    {
+      hint: 'To join it, use an empty --path and --bootstrap-from. To replace it, see docs/recovery.md.',
+    },
+  );
 }
 
 export const etcdFolder = (path: string): string => join(path, 'etcd');
@@ -119,8 +143,10 @@ export async function writePlace(path: string, { life, id }: Entered): Promise<v
   await mkdir(etcdFolder(path), { recursive: true, mode: 0o700 });
   const file = placePath(path);
   const text = `${JSON.stringify({ format: 'qed etcd place v1', life, id })}\n`;
-  await writeFile(`${file}.new`, text, { flush: true });
-  await rename(`${file}.new`, file);
+  // The counters are stored by member id, and a restored or new etcd assigns the same ids again.
+  if ((await readPlace(path))?.life.id !== life.id)
+    await rm(join(etcdFolder(path), MEETINGS_FILE), { force: true });
+  await writeFileAtomic(file, text);
 }
 
 /** The log has left this engine. Its folder stays, under another name. */

@@ -41,6 +41,7 @@ export interface JoinHelp {
   readonly onRetry: (why: string, tries: number) => void;
 }
 
+const PROBE_TIMEOUT_MS = 5_000;
 const PAUSE_MS = 500;
 const PAUSE_MS_MAX = 10_000;
 
@@ -65,6 +66,32 @@ export async function findClusterOrFound(
     if (error instanceof QedError || help.signal.aborted) throw error;
     return undefined;
   });
+}
+
+/**
+ * Returns the URL of a running node, if there is one. All addresses are probed concurrently, so
+ * that an unresponsive host cannot hide the others.
+ */
+export async function probeCluster(options: JoinOptions, help: JoinHelp): Promise<string | undefined> {
+  const probes = peerUrls(options, help.own).map(async (url) => {
+    try {
+      await inTime(PROBE_TIMEOUT_MS, help.signal, (signal) =>
+        askManagement(`${url}/info`, undefined, { ...options, signal }),
+      );
+      return url;
+    } catch (error) {
+      help.signal.throwIfAborted();
+      if (error instanceof QedError && error.kind !== 'world') throw error;
+      return undefined;
+    }
+  });
+  return (await Promise.all(probes)).find((url) => url !== undefined);
+}
+
+function peerUrls({ addresses, isTls }: JoinOptions, own: Address): readonly string[] {
+  return addresses
+    .map((address) => urlOf(address, { flag: '--join-addr', isTls }))
+    .filter((url) => !leadsTo(url, own));
 }
 
 export function findCluster(options: JoinOptions, help: JoinHelp): Promise<FoundCluster> {
@@ -104,13 +131,11 @@ export function joinCluster(
 }
 
 async function untilAnswered<Found>(
-  { addresses, isTls }: JoinOptions,
+  options: JoinOptions,
   { own, signal, onRetry }: JoinHelp,
   attempt: (url: string) => Promise<Found>,
 ): Promise<Found> {
-  const urls = addresses
-    .map((address) => urlOf(address, { flag: '--join-addr', isTls }))
-    .filter((url) => !leadsTo(url, own));
+  const urls = peerUrls(options, own);
   if (urls.length === 0)
     throw new QedError(
       'option-malformed',

@@ -254,14 +254,14 @@ function blankBook(): MeetingBook {
 
 const numbers = z.record(z.string(), z.int().min(0));
 const bookFile = z.strictObject({ format: z.literal('qed meetings v1'), told: numbers, heard: numbers });
-const NAME = 'meetings.json';
+export const MEETINGS_FILE = 'meetings.json';
 
 /**
  * Opens the book in the directory of the replicated log, so that both are always copied, set aside
  * and restored together.
  */
 export async function openMeetingBook(directory: string, disk: Disk): Promise<MeetingBook> {
-  const path = join(directory, NAME);
+  const path = join(directory, MEETINGS_FILE);
   const known = await readBook(directory, disk).catch((cause: unknown) => {
     throw diskError(`read ${path}`, cause);
   });
@@ -299,8 +299,8 @@ async function readBook(
   disk: Disk,
 ): Promise<Pick<z.output<typeof bookFile>, 'told' | 'heard'>> {
   await disk.makeDirectory(directory);
-  const isThere = (await disk.list(directory)).includes(NAME);
-  const path = join(directory, NAME);
+  const isThere = (await disk.list(directory)).includes(MEETINGS_FILE);
+  const path = join(directory, MEETINGS_FILE);
   return isThere ? parseBook(path, await disk.read(path)) : { told: {}, heard: {} };
 }
 

@@ -10,8 +10,8 @@ import {
   drain,
   engineOf,
   etcdFolder,
+  isRestored,
   readPlace,
-  RESTORED_FILE,
   setAsideEngine,
   type Arrival,
   type WayIn,
@@ -31,7 +31,7 @@ export async function wayToEmbedded(arrival: Arrival): Promise<WayIn> {
     async openLog(hooks) {
       const own = { directory: raftPath, self, nodeKey: identity.nodeKey, listen, beforeListening, start };
       const log = await openClusterLog({ ...own, ...hooks });
-      for (const name of [JOINING, RESTORED_FILE]) await rm(join(path, name), { force: true });
+      await rm(join(path, JOINING), { force: true });
       await setAsideEngine(etcdFolder(path), now);
       return log;
     },
@@ -52,7 +52,9 @@ async function chooseStart(arrival: Arrival): Promise<ClusterLogOptions['start']
       return 'continue';
     }
     if (isSettled(path) || existsSync(marker)) return 'resume';
-    return existsSync(join(path, RESTORED_FILE)) ? 'continue' : 'found';
+    if (isRestored(path)) return 'continue';
+    arrival.checkFounding();
+    return 'found';
   }
   await writeFile(marker, `${cluster.url}\n`);
   const record = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };

@@ -18,7 +18,9 @@ import {
   drain,
   engineOf,
   etcdFolder,
+  isRestored,
   readPlace,
+  restoredCannotJoin,
   setAsideEngine,
   writePlace,
   type Arrival,
@@ -101,10 +103,15 @@ async function enter(
 ): Promise<Entered> {
   const { path, raftPath, self, identity, durable, help, isMoved, now } = arrival;
   const node = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
-  const mayFound = isMoved || (engineOf(path) === undefined && !arrival.join);
+  const mayFound = isMoved || (engineOf(path) === undefined && (!arrival.join || isRestored(path)));
   for (let tries = 1; ; tries++) {
     try {
-      const isFirst = mayFound && !(await findOpenLife(place));
+      const life = await findOpenLife(place);
+      // With an equal base, an interrupted start of this directory has founded the cluster.
+      if (life && isRestored(path) && life.base !== durable.position)
+        throw restoredCannotJoin(path, 'in etcd');
+      const isFirst = mayFound && !life;
+      if (isFirst && durable.position === 0) arrival.checkFounding();
       const isEmbedded = engineOf(path) === 'embedded' && isMoved;
       if (isFirst && isEmbedded) await leaveEmbedded(arrival);
       const entered = await enterEtcd({ ...place, node, appliedIndex: durable.position, mayFound });

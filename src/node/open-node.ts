@@ -1,9 +1,8 @@
 // Opens a node from its data directory: its identity, its data and its place in a cluster. At the
 // first start, the node founds or joins a cluster; after that it knows it. If joining fails because
 // of a refused name or another log, nothing is left behind that would hinder the next attempt.
-import { existsSync } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir, rm, stat } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { QedError, reasonOf } from '../errors.ts';
 import { type ClusterLog, type NodeHooks } from '../engine/cluster-log.ts';
@@ -21,6 +20,7 @@ import { openIdentity, settleIdentity, type Identity, type IdentityOptions } fro
 import {
   findCluster,
   findClusterOrFound,
+  probeCluster,
   type FoundCluster,
   type JoinHelp,
   type JoinOptions,
@@ -33,15 +33,18 @@ import {
   type Address,
   type Reserved,
 } from '../http/listen.ts';
+import { clearMarkers, hasMarker, readOnlyError } from './markers.ts';
 import { openMeetingBook } from './meetings.ts';
 import { composeNode } from './compose-node.ts';
 import { type Node, type NodeOptions } from './node.ts';
 import {
   checkEngine,
+  checkRestoreFinished,
   engineOf,
+  isRestored,
   readRestored,
   RESTORED_FILE,
-  RESTORING_FILE,
+  restoredCannotJoin,
   type Arrival,
   type EngineName,
 } from './engine-data.ts';
@@ -66,6 +69,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly isMoved?: boolean | undefined;
   /** Sets the existing data aside and joins as a new node would. */
   readonly isRebuilt?: boolean | undefined;
+  /** True if the log is known to exist, so that this node must not begin an empty one. */
+  readonly isExistingLog?: boolean | undefined;
   /** Ends the wait for a cluster to join. */
   readonly signal?: AbortSignal | undefined;
   /** Bytes of memory for the hyper tree. */
@@ -93,14 +98,15 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
   }
   try {
     await makeDataDirectory(path);
-    checkRestored(options);
+    checkRestoreFinished(path);
     checkEngine(path, engine, isMoved);
     if (options.isRebuilt) await giveUpData(raftPath, options);
+    checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = await lookForCluster(raftPath, options);
     const host = cluster && !isLoopback({ host: cluster.localHost, port: 0 }) ? cluster.localHost : undefined;
     const { rows: rotations } = await loadRotations(store, nativeHash);
-    const restored = options.isRebuilt ? undefined : await readRestored(path);
+    const restored = await readRestored(path);
     const identity = openIdentity({
       ...options,
       keepsEvents: options.storeEvents,
@@ -127,6 +133,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       cluster,
       help: joinHelp(options),
       isMoved,
+      checkFounding: () => checkFounding(options),
       now: options.now(),
       onJoined: (members) => onEvent({ kind: 'join-accepted', members }),
     };
@@ -135,6 +142,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     async function openLog(hooks: NodeHooks): Promise<ClusterLog> {
       const log = await way.openLog(hooks);
       settleIdentity(path, identity);
+      await rm(join(path, RESTORED_FILE), { force: true });
       return log;
     }
     const storageBytes = async () => ({
@@ -165,6 +173,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       hash: nativeHash,
       storageBytes,
       meetings,
+      isReadOnly: hasMarker(path, 'read-only'),
       oldEventsPath: join(path, 'events'),
     };
     const node = await composeNode(parts, options);
@@ -197,6 +206,8 @@ async function giveUpData(raftPath: string, options: OpenNodeOptions): Promise<v
     throw new QedError('option-malformed', 'a node gets its data from its cluster: name it with --join-addr');
   onEvent({ kind: 'set-aside', places: await setAside({ path, raftPath }, now()) });
   await leavePlace(path);
+  await rm(resolve(path, RESTORED_FILE), { force: true });
+  await clearMarkers(path);
 }
 
 /**
@@ -207,11 +218,13 @@ async function lookForCluster(raftPath: string, options: OpenNodeOptions): Promi
   const { join, engine, path, onEvent = () => undefined } = options;
   if (!join) return undefined;
   const isNew = engine === 'etcd' ? engineOf(path) === undefined : await isNewLog(raftPath);
-  if (isNew) {
-    const cluster = await (options.isRebuilt ? findCluster : findClusterOrFound)(join, joinHelp(options));
-    if (cluster) refuseRestored(options);
-    return cluster;
+  if (isNew && isRestored(path)) {
+    // Deployments give all nodes the same --join-addr, so a restored node only probes it.
+    const running = await probeCluster(join, joinHelp(options));
+    if (running) throw restoredCannotJoin(path, `at ${running}`);
+    return undefined;
   }
+  if (isNew) return (options.isRebuilt ? findCluster : findClusterOrFound)(join, joinHelp(options));
   onEvent({ kind: 'join-ignored' });
   return undefined;
 }
@@ -258,21 +271,22 @@ async function sizeOf(directory: string): Promise<number> {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-function checkRestored(options: OpenNodeOptions): void {
-  if (existsSync(join(options.path, RESTORING_FILE)))
-    throw new QedError('node-mismatch', `the restore to ${options.path} was cut off`, {
-      hint: 'Give the same qed restore again: it goes on where it was.',
+function checkMarkers({ path, engine }: OpenNodeOptions): void {
+  if (hasMarker(path, 'recovering'))
+    throw new QedError('node-mismatch', `cannot open ${path}: the recovery is incomplete`, {
+      hint: 'Run qed recover again. If another node was recovered instead, run qed rebuild.',
     });
-  if (options.join && options.join.foundsAfterMs === undefined) refuseRestored(options);
+  // On etcd, any other node could register itself and append.
+  if (engine === 'etcd' && hasMarker(path, 'read-only')) throw readOnlyError('start with --engine etcd');
 }
 
-/**
- * Restored batches are numbered anew, and not as in the log of the old cluster. So they can only
- * begin another one.
- */
-function refuseRestored({ path, isRebuilt }: OpenNodeOptions): void {
-  if (isRebuilt || !existsSync(join(path, RESTORED_FILE))) return;
-  throw new QedError('node-mismatch', `${path} was restored to begin a cluster, so it cannot join one`, {
-    hint: 'Join with an empty --path, and name the archive with --bootstrap-from.',
-  });
+function checkFounding({ isExistingLog }: OpenNodeOptions): void {
+  if (!isExistingLog) return;
+  throw new QedError(
+    'option-malformed',
+    'cannot found a cluster with --bootstrap-from: it would fork the archived log',
+    {
+      hint: 'Join a running cluster with --join-addr. If no node is left, see docs/recovery.md.',
+    },
+  );
 }

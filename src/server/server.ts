@@ -90,6 +90,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
       http: ports.http.wanted.address,
       management: ports.management.wanted.address,
     },
+    isExistingLog: options.bootstrapFrom !== undefined,
     archived:
       bootstrap &&
       ((log) =>

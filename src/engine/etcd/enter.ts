@@ -26,6 +26,7 @@ import {
   type Life,
   type Sealer,
 } from './keys.ts';
+import { look, type Sight } from './sight.ts';
 
 export interface EnterOptions {
   readonly etcd: EtcdPlace;
@@ -49,10 +50,48 @@ export function enterEtcd(options: EnterOptions): Promise<Entered | undefined> {
         return { life, id: await register(gateway, keys, life, seal, node) };
       }
       if (!mayFound) return undefined;
-      const next = { id: randomBytes(8).toString('hex'), base: appliedIndex, isOpen: true };
-      if (!(await writeLife(gateway, keys, seal, next, revision))) continue;
-      if (life) await gateway.ask('kv/txn', { success: [remove(under(keys.of(life).all))] }, txnAnswer);
+      await beginLife(gateway, keys, seal, { life, lifeRevision: revision }, appliedIndex);
     }
+  });
+}
+
+/** Returns undefined if the log's key in etcd has changed since `previous` was read. */
+async function beginLife(
+  gateway: Gateway,
+  keys: LogKeys,
+  seal: Sealer,
+  previous: Pick<Sight, 'life' | 'lifeRevision'> | undefined,
+  base: number,
+): Promise<Life | undefined> {
+  const next = { id: randomBytes(8).toString('hex'), base, isOpen: true };
+  if (!(await writeLife(gateway, keys, seal, next, previous?.lifeRevision ?? 0))) return undefined;
+  if (previous?.life)
+    await gateway.ask('kv/txn', { success: [remove(under(keys.of(previous.life).all))] }, txnAnswer);
+  return next;
+}
+
+/** The state of the log in etcd, or undefined if etcd has none. */
+export function inspectEtcd(
+  options: Pick<EnterOptions, 'etcd' | 'origin' | 'seal'>,
+): Promise<Sight | undefined> {
+  return withGateway(options, async (gateway, keys) => {
+    const { life } = await readLife(gateway, keys, options.seal);
+    return life && look(gateway, keys.log, life, keys.of(life), options.seal);
+  });
+}
+
+/** Replaces what `inspectEtcd` has found with a cluster without members that begins at `base`. */
+export async function replaceLife(
+  options: Pick<EnterOptions, 'etcd' | 'origin' | 'seal'>,
+  found: Sight | undefined,
+  base: number,
+): Promise<Life> {
+  const life = await withGateway(options, (gateway, keys) =>
+    beginLife(gateway, keys, options.seal, found, base),
+  );
+  if (life) return life;
+  throw new QedError('busy', 'cannot replace the log in etcd: it was changed concurrently', {
+    hint: 'Stop all nodes and retry.',
   });
 }
 

@@ -16,6 +16,7 @@ import { checkNode, sameRecord, type MemberRecord, type NodeRecord } from '../..
 import { openTransport, type Transport } from '../../peers/transport.ts';
 import { type ClusterLog, type ClusterStatus, type MemberStatus, type NodeHooks } from '../cluster-log.ts';
 import { WriteAlarm } from './alarm.ts';
+import { createContinuity, REVISION_PATH } from './continuity.ts';
 import { openGateway, txnAnswer, type EtcdAccess, rangeAnswer } from './gateway.ts';
 import { formatNode, isPresent, LogKeys, one, put, type Life, type Sealer } from './keys.ts';
 import { createOrders } from './orders.ts';
@@ -128,6 +129,16 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
     onSurprise: () => void lookNow(),
   });
 
+  const peers = () =>
+    known()
+      .filter(({ id }) => id !== ownId)
+      .map((member) => ways().peer(member));
+  const continuity = createContinuity({
+    now: clock.now,
+    peers,
+    readRevision: async () => (await readIndex(within(PATIENCE_MS))) - life.base,
+  });
+
   function ways(): Transport {
     if (transport) return transport;
     throw new QedError('busy', 'this node is starting');
@@ -158,6 +169,11 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
       transport?.setPeers(next.members);
       onEvent({ kind: 'members', members: members() });
     }
+    continuity.observe(next.last);
+    continuity.confirm().then(tell, (error: unknown) => {
+      if (error instanceof QedError && error.code === 'etcd-lost') fail(error);
+      else trouble(error);
+    });
     tell();
     watchProgress(next);
     await announce(next);
@@ -176,9 +192,13 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
   function contradiction(next: Sight): QedError | undefined {
     if (next.lifeRevision === 0) return lost('there is nothing of the log at all');
     if (next.life?.id !== life.id || !(next.life.isOpen || options.isLeaving))
-      return new QedError('engine-mismatch', 'the log has moved away from this etcd', {
-        hint: 'Start this node with the engine that the log has now: docs/cluster.md, "Move to another engine".',
-      });
+      return new QedError(
+        'engine-mismatch',
+        'the log has moved away from this etcd, or was recovered without this node',
+        {
+          hint: 'After qed recover, run qed rebuild. Otherwise start this node with the engine that the log has now: docs/cluster.md, "Move to another engine".',
+        },
+      );
     const seen = Math.max(sight?.last ?? 0, appliedIndex - life.base);
     if (next.last < seen) return lost(`it ends at revision ${next.last}, and this node has seen ${seen}`);
     if (next.members.some(({ id }) => id === ownId)) return undefined;
@@ -241,7 +261,7 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
     const isHeard =
       sight !== undefined && !failure && !isClosed && clock.now() - gateway.heardAt < SILENCE_MS;
     return {
-      way: isHeard ? `${life.id}/${gateway.turn}` : undefined,
+      way: continuity.isConfirmed() && isHeard ? `${life.id}/${gateway.turn}` : undefined,
       leads,
       role: leads ? 'leader' : 'follower',
       term: sight?.term ?? 0,
@@ -332,8 +352,10 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
           .map(({ id }) => ({ id, isRemoved: false })),
       onMessage: () => false,
       onOrder: () => Promise.reject(new QedError('not-found', 'nodes on etcd take no orders of others')),
-      onFetch: (path) =>
-        path === POSITION_PATH ? Promise.resolve(encodeU64(records.applied)) : options.serve(path),
+      async onFetch(path) {
+        if (path === REVISION_PATH) return continuity.respond();
+        return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
+      },
       onRefused: (why, remote) => onEvent({ kind: 'peer-refused', why, remote }),
       onConnected: () => undefined,
       onUnreachable: () => undefined,
@@ -359,7 +381,11 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
       assert(record.length > 0 && record.length <= RECORD_BYTES_MAX, `a record of ${record.length} bytes`);
       return status().way !== undefined && send(record);
     },
-    committed: records.committed,
+    async committed(from) {
+      const next = await records.committed(from);
+      if ('records' in next) continuity.observe((next.records.at(-1)?.index ?? 0) - life.base);
+      return next;
+    },
     readIndex,
     async forget(upTo) {
       const revision = Math.max(0, upTo - life.base);
@@ -370,10 +396,7 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
     async resign(signal) {
       if (status().leads) await orders.transferLeadership(undefined, signal);
     },
-    peers: () =>
-      known()
-        .filter(({ id }) => id !== ownId)
-        .map((member) => ways().peer(member)),
+    peers,
     leader: () => known().find(({ nodeId }) => nodeId === leaderName(sight?.leader)),
     members,
     join: () =>

@@ -1,0 +1,96 @@
+// qed recover: continues the log from one stopped node after a loss of quorum or of etcd's data.
+import { type Argv } from 'yargs';
+import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
+import type { RecoveryReport } from '../src/server/recover.ts';
+import { addCommand, print, type Command } from './cli/command.ts';
+import { keepPrivate } from './cli/daemon.ts';
+import { readMemory, splitList, usage } from './cli/flags.ts';
+import { type World } from './cli/world.ts';
+import { readArchive, readEtcd, readMirrors, readWitnesses, startOptions } from './start/flags.ts';
+
+const options = {
+  'dry-run': { type: 'boolean', default: false, describe: 'Run the checks and report what this node holds' },
+  'accept-data-loss': {
+    type: 'boolean',
+    default: false,
+    describe: 'Recover, although events that never reached this node are lost and their versions are reused',
+  },
+  'skip-check': { type: 'string', describe: 'Comma-separated names of checks to skip, as in the report' },
+  json: { type: 'boolean', default: false, describe: 'Print JSON' },
+  // All of them, so that the node's configuration file can be used unchanged.
+  ...startOptions,
+} as const;
+
+const recoverCommand: Command<typeof options> = {
+  command: 'recover',
+  describe: 'Continue the log from one stopped node after losing quorum or etcd',
+  options,
+  positional: (command) =>
+    command
+      .group(Object.keys(startOptions), 'As for qed start:')
+      .epilogue(
+        'Stop all nodes first. The node keeps its whole WAL and becomes the only member of a new cluster. ' +
+          'Recovery is rejected if the archive, a mirror or a witness has a checkpoint that the node lacks. See docs/recovery.md.\n\n' +
+          'Exit codes: 0 all checks passed, 1 a check failed, 2 a check could not be completed, 64 wrong command line.',
+      ),
+  examples: [
+    ['$0 recover --config qed.json --dry-run', 'on each survivor, to find the most recent one'],
+    ['$0 recover --config qed.json --accept-data-loss', 'on that node only'],
+  ],
+  async run(flags, world) {
+    keepPrivate('qed recover');
+    if (!flags['dry-run'] && !flags['accept-data-loss'])
+      throw usage('--dry-run or --accept-data-loss is required');
+    const { recover } = await import('../src/server/recover.ts');
+    const archive = await readArchive(flags);
+    try {
+      const report = await recover({
+        path: flags.path,
+        raftPath: flags.raftpath,
+        logKeyPath: flags['private-key'],
+        passphrase: process.env['QED_KEY_PASSPHRASE'],
+        origin: flags.origin,
+        nodeId: flags['node-id'],
+        memory: readMemory(flags.memory),
+        etcd: readEtcd(flags),
+        archive,
+        mirrors: await readMirrors(flags),
+        witnesses: await readWitnesses(flags),
+        isDryRun: flags['dry-run'],
+        skippedChecks: splitList(flags['skip-check']),
+      });
+      print(world, flags.json, report, formatReport(report));
+      world.exit(VERDICT_EXIT_CODES[report.status]);
+    } finally {
+      await archive?.files.close();
+    }
+  },
+};
+
+function formatReport(report: RecoveryReport): string {
+  const { nodeId, last, size, time, pending, checks, skippedChecks } = report;
+  const since = time === undefined ? '' : `, logged at ${new Date(time).toISOString()} or later`;
+  return [
+    `${nodeId}: term ${last.term}, index ${last.index}, ${size} entries` +
+      (pending > 0 ? ` and up to ${pending} more in the WAL` : ''),
+    ...checks.map(({ name, status, message }) => `  ${status.padEnd(10)} ${name}: ${message}`),
+    ...skippedChecks.map((name) => `  skipped    ${name}`),
+    ...(report.hasExternalCheck ? [] : ['Warning: no archive, mirror or witness was checked.']),
+    `If this node lagged, acknowledged events may be missing: from version ${size} on${since}.`,
+    nextStep(report),
+  ].join('\n');
+}
+
+function nextStep({ status, isRecovered, oldMembers }: RecoveryReport): string {
+  if (status === 'failed')
+    return 'Not recovered: continuing from this node would fork the log. See docs/recovery.md.';
+  if (status === 'incomplete')
+    return 'Not recovered: a check could not be completed. Fix the cause, or name it with --skip-check.';
+  if (!isRecovered) return 'Dry run. To recover from this node, use --accept-data-loss instead of --dry-run.';
+  const removed = oldMembers.length > 0 ? ` Removed members: ${oldMembers.join(', ')}.` : '';
+  return `Recovered.${removed} Start this node with qed start, then the others with qed rebuild.`;
+}
+
+export function addRecover(main: Argv, world: World): Argv {
+  return addCommand(main, recoverCommand, world);
+}

@@ -1,0 +1,262 @@
+// Offline recovery: makes a stopped node the only member of a new cluster that continues its log.
+//
+// The whole WAL is kept. A follower learns of a commit after the leader has acknowledged it, so
+// records beyond the local commit index may be acknowledged. Applying them cannot be undone. The
+// checks therefore run first, against the largest size that these records can produce, and their
+// checkpoints are compared again with the result. In between, a marker keeps the node from starting.
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { decodeLogItem, entryCountOf } from '../balloon/record.ts';
+import { checkFromError, decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
+import { inTime } from '../clock.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { recoverWal } from '../engine/embedded/recovery.ts';
+import { type CommittedRecord } from '../engine/engine.ts';
+import { inspectEtcd, replaceLife } from '../engine/etcd/enter.ts';
+import { type EngineRecovery } from '../engine/recovery.ts';
+import { QedError } from '../errors.ts';
+import { checkRestoreFinished, engineOf, readPlace, readRestored, writePlace } from '../node/engine-data.ts';
+import { relationOf, type Head } from '../node/heads.ts';
+import { openIdentity, type Identity } from '../node/identity.ts';
+import { clearMarkers, setMarker } from '../node/markers.ts';
+import { findPlace } from '../node/on-etcd.ts';
+import { type DurableBalloon } from '../storage/durable-balloon.ts';
+import { openLevelStore } from '../storage/level.ts';
+import { openDurableBalloon } from '../storage/open-durable-balloon.ts';
+import { hyperOnDisk } from '../storage/open-hyper.ts';
+import { nodeDisk } from '../wal/disk.ts';
+import { openWal } from '../wal/wal.ts';
+import {
+  archiveCheck,
+  memberCheck,
+  mirrorCheck,
+  witnessChecks,
+  type RecoveryCheck,
+} from './recovery-checks.ts';
+import { type ServerOptions } from './server.ts';
+
+type NodeSettings = 'path' | 'raftPath' | 'logKeyPath' | 'passphrase' | 'origin' | 'nodeId' | 'memory';
+
+export interface RecoverOptions extends Pick<
+  ServerOptions,
+  NodeSettings | 'etcd' | 'archive' | 'mirrors' | 'witnesses'
+> {
+  /** Runs the checks, and leaves the node a member of its old cluster. */
+  readonly isDryRun?: boolean | undefined;
+  /** Names of checks that the operator has waived. */
+  readonly skippedChecks?: readonly string[] | undefined;
+}
+
+export interface RecoveryReport extends Verdict {
+  readonly isRecovered: boolean;
+  readonly nodeId: string;
+  readonly last: EngineRecovery['last'];
+  readonly size: number;
+  /** The time of the last entry, in milliseconds since 1970. */
+  readonly time: number | undefined;
+  /** The most entries that WAL records which are not applied yet can add to `size`. */
+  readonly pending: number;
+  readonly oldMembers: readonly string[];
+  readonly skippedChecks: readonly string[];
+  /** False if no archive, mirror or witness was compared with this node. */
+  readonly hasExternalCheck: boolean;
+}
+
+interface StoppedNode {
+  readonly identity: Identity;
+  readonly durable: DurableBalloon;
+  readonly engine: EngineRecovery & { readonly checks?: readonly RecoveryCheck[] };
+}
+
+const TIMEOUT_MS = 30_000;
+
+export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
+  const { path, raftPath = join(path, 'raft') } = options;
+  checkRestoreFinished(path);
+  const restored = await readRestored(path);
+  if (engineOf(path) === undefined && restored === undefined)
+    throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`);
+  const store = await openLevelStore(join(path, 'db'));
+  const opened: { readonly close: () => Promise<void> }[] = [store];
+  try {
+    const openHyper = hyperOnDisk(join(path, 'hyper'), options.memory);
+    const durable = await openDurableBalloon({ store, hash, openHyper, durable: false });
+    opened.push(durable);
+    if (durable.divergence) throw durable.divergence;
+    if (durable.isAdopting)
+      throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
+        hint: 'Recover another node, or restore the archive.',
+      });
+    const identity = openIdentity({ ...options, restored, rotations: durable.rotations.rows });
+    identity.signer.follow(() => durable.rotations.rows);
+    if (engineOf(path) !== 'embedded')
+      return await recoverNode(
+        { identity, durable, engine: await withoutWal(identity, durable, options) },
+        options,
+      );
+    const wal = await openWal({ directory: raftPath, disk: nodeDisk, random: randomBytes });
+    opened.push(wal);
+    const engine = recoverWal(wal, identity.nodeId, durable.position);
+    return await recoverNode({ identity, durable, engine }, options);
+  } finally {
+    for (const part of opened.reverse()) await part.close();
+  }
+}
+
+async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<RecoveryReport> {
+  const { identity, durable, engine } = node;
+  const { path, isDryRun = false, skippedChecks = [] } = options;
+  await applyUpTo(engine.commitIndex, node);
+  let pending = 0;
+  for (const records of engine.records(durable.position, engine.last.index))
+    for (const record of records) pending += entriesIn(record);
+
+  const external = externalChecks(node, options);
+  const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), ...external];
+  const unknown = skippedChecks.find((skipped) => !all.some(({ name }) => name === skipped));
+  if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
+  const checks = all.filter(({ name }) => !skippedChecks.includes(name));
+  const outcomes = await Promise.all(checks.map(runCheck));
+  const local: CheckResult = { name: 'data', status: 'verified', message: `${path} is readable` };
+  const evaluate = (): Verdict =>
+    decideVerdict(
+      [local, ...checks].map(({ name }) => name),
+      [local, ...outcomes.map((outcome) => compare(outcome, durable, pending))],
+    );
+
+  if (!isDryRun && evaluate().status === 'verified') {
+    await setMarker(path, 'recovering');
+    await applyUpTo(engine.last.index, node);
+    pending = 0;
+  }
+  const verdict = evaluate();
+  const isRecovered = !isDryRun && verdict.status === 'verified';
+  if (isRecovered) {
+    await engine.forceNewCluster();
+    await clearMarkers(path);
+  }
+  return {
+    ...verdict,
+    isRecovered,
+    nodeId: identity.nodeId,
+    last: engine.last,
+    size: durable.balloon.size,
+    time: durable.balloon.snapshot?.time,
+    pending,
+    oldMembers: engine.peers.map(({ nodeId }) => nodeId),
+    skippedChecks,
+    hasExternalCheck: external.some((check) => checks.includes(check)),
+  };
+}
+
+async function applyUpTo(index: number, { durable, engine }: StoppedNode): Promise<void> {
+  for (const records of engine.records(durable.position, index)) {
+    for (let at = 0; at < records.length;) at += await durable.applyAll(records.slice(at));
+    await durable.flush();
+  }
+  durable.skipTo(index);
+  await durable.flush({ durable: true });
+}
+
+/** An upper bound, because a repeated request adds nothing. */
+function entriesIn({ payload }: CommittedRecord): number {
+  try {
+    const item = decodeLogItem(payload);
+    const requests = item && 'requests' in item ? item.requests : [];
+    return requests.reduce((sum, request) => sum + entryCountOf(request), 0);
+  } catch {
+    // Every node skips a malformed record.
+    return 0;
+  }
+}
+
+function externalChecks(
+  { identity: { signer }, durable: { balloon } }: StoppedNode,
+  { archive, mirrors = [], witnesses }: RecoverOptions,
+): readonly RecoveryCheck[] {
+  const checks = mirrors.map((mirror) => mirrorCheck(mirror, signer.verifier));
+  if (archive) checks.push(archiveCheck(archive.files, signer.verifier));
+  if (!witnesses) return checks;
+  const committed = { size: balloon.size, checkpoint: signer.signCheckpoint(balloon.view.history) };
+  return [...checks, ...witnessChecks(witnesses, committed, (start, end) => balloon.incremental(start, end))];
+}
+
+interface Outcome {
+  readonly result: CheckResult;
+  readonly heads: readonly Head[];
+}
+
+async function runCheck({ name, success, run }: RecoveryCheck): Promise<Outcome> {
+  // Reads from an archive take no signal.
+  async function timeout(signal: AbortSignal): Promise<never> {
+    await once(signal, 'abort');
+    throw new QedError('unreachable', `no response within ${TIMEOUT_MS / 1000} s`);
+  }
+  try {
+    const heads = await inTime(TIMEOUT_MS, new AbortController().signal, (signal) =>
+      Promise.race([run(signal), timeout(signal)]),
+    );
+    return { result: { name, status: 'verified', message: success }, heads };
+  } catch (error) {
+    return { result: checkFromError(name, error), heads: [] };
+  }
+}
+
+function compare({ result, heads }: Outcome, { balloon }: DurableBalloon, pending: number): CheckResult {
+  const rootAt = (size: number): Uint8Array => balloon.snapshotAt(size - 1).snapshot.historyDigest;
+  const fail = (message: string): CheckResult => ({
+    ...result,
+    status: 'failed',
+    code: 'head-rollback',
+    message,
+  });
+  if (heads.some((head) => relationOf(head, { size: balloon.size, rootAt }) === 'other'))
+    return fail('has a checkpoint of a different history');
+  const signed = Math.max(0, ...heads.map(({ size }) => size));
+  const available = balloon.size + pending;
+  if (signed > available)
+    return fail(`has a checkpoint of size ${signed}: this node lacks versions ${available} to ${signed - 1}`);
+  if (signed <= balloon.size) return result;
+  return { ...result, message: `has a checkpoint of size ${signed}, to be compared once the WAL is applied` };
+}
+
+/** A node on etcd, or a restored directory, which founds a cluster at its first start anyway. */
+async function withoutWal(
+  identity: Identity,
+  { position }: DurableBalloon,
+  { path, etcd }: RecoverOptions,
+): Promise<StoppedNode['engine']> {
+  const local = { last: { term: 0, index: position }, commitIndex: position, records: () => [] };
+  const entered = await readPlace(path);
+  if (!entered) return { ...local, peers: [], forceNewCluster: () => Promise.resolve() };
+  if (!etcd) throw new QedError('option-malformed', `cannot recover ${path}: --etcd-endpoints is required`);
+  const place = await findPlace(etcd, identity, AbortSignal.timeout(TIMEOUT_MS));
+  const found = await inspectEtcd(place);
+  function objection(): string | undefined {
+    if (!found?.life) return undefined;
+    const { life, members, last } = found;
+    // An interrupted recovery leaves a new cluster without members.
+    if (!life.isOpen || (life.id !== entered?.life.id && members.length > 0))
+      return 'holds another cluster of this log: the log was already recovered or moved';
+    if (life.base + last <= position) return undefined;
+    return `has records up to index ${life.base + last}: start this node once so that it applies them`;
+  }
+  const check: RecoveryCheck = {
+    name: 'etcd',
+    success: 'has no record that this node lacks',
+    run() {
+      const message = objection();
+      return message === undefined
+        ? Promise.resolve([])
+        : Promise.reject(new QedError('head-rollback', message));
+    },
+  };
+  return {
+    ...local,
+    peers: found?.members.filter(({ nodeId }) => nodeId !== identity.nodeId) ?? [],
+    checks: [check],
+    // The node registers at its next start. Old members cannot write under the new id.
+    forceNewCluster: async () => writePlace(path, { life: await replaceLife(place, found, position), id: 0 }),
+  };
+}

@@ -1,0 +1,111 @@
+// The checks of `qed recover`: no old member is running, and no archive, mirror or witness knows a
+// checkpoint that the recovered log would lack.
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { CHECKPOINT, NEXT, readNote } from '../archive/archiver.ts';
+import { readEnd } from '../archive/end.ts';
+import { type Files } from '../archive/files.ts';
+import { presentKey } from '../archive/rotations.ts';
+import { openCheckpoint } from '../crypto/checkpoint.ts';
+import { nativeVerify } from '../crypto/ed25519-node.ts';
+import { keyAfter } from '../crypto/log-key.ts';
+import { type Verifier } from '../crypto/vkey.ts';
+import { QedError } from '../errors.ts';
+import { parseAddress } from '../http/listen.ts';
+import { type Head } from '../node/heads.ts';
+import { type MemberRecord } from '../peers/members.ts';
+import { type Mirror, type WitnessesWanted } from '../publish/publishing.ts';
+import { createWitnesses, type Shown, type WitnessesOptions } from '../publish/witnesses.ts';
+
+export interface RecoveryCheck {
+  /** The name for --skip-check. */
+  readonly name: string;
+  /** What a successful check has established. */
+  readonly success: string;
+  /** Resolves with the checkpoints that the recovered log must contain. */
+  readonly run: (signal: AbortSignal) => Promise<readonly Head[]>;
+}
+
+const CONNECT_TIMEOUT_MS = 2_000;
+const NOTHING_NEWER = 'has no checkpoint that this node lacks';
+
+export function memberCheck({ nodeId, raftAddr }: MemberRecord): RecoveryCheck {
+  return {
+    name: nodeId,
+    success: `does not accept connections at ${raftAddr}`,
+    async run() {
+      const { host = '', port } = parseAddress(raftAddr, '--raft-addr');
+      const socket = connect({ host, port, signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+      const isListening = await once(socket, 'connect').then(
+        () => true,
+        () => false,
+      );
+      socket.destroy();
+      if (isListening) throw new QedError('busy', `still accepts connections at ${raftAddr}; stop it first`);
+      return [];
+    },
+  };
+}
+
+export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
+  return {
+    name: 'archive',
+    success: NOTHING_NEWER,
+    async run() {
+      if ((await readEnd(files, log))?.closedAt === null)
+        throw new QedError('head-rollback', 'a successor log has replaced this log');
+      const key = await presentKey(files, log);
+      return openNotes([await readNote(files, CHECKPOINT), await readNote(files, NEXT)], key);
+    },
+  };
+}
+
+export function mirrorCheck({ name, checkpoint, rotations }: Mirror, log: Verifier): RecoveryCheck {
+  return {
+    name,
+    success: NOTHING_NEWER,
+    run: async (signal) =>
+      openNotes([await checkpoint(signal)], keyAfter(log, (await rotations?.(signal)) ?? [])),
+  };
+}
+
+/** An empty source proves nothing: it may be a wrong path or a volume that is not mounted. */
+function openNotes(notes: readonly (string | undefined)[], key: Verifier): readonly Head[] {
+  const heads = notes.flatMap((note) => (note === undefined ? [] : openCheckpoint(note, key, nativeVerify)));
+  if (heads.length === 0) throw new QedError('not-found', 'has no checkpoint');
+  return heads;
+}
+
+/** A witness reveals its size only in response to a checkpoint, so `committed` is sent to it. */
+export function witnessChecks(
+  { policy, post }: WitnessesWanted,
+  committed: Shown,
+  incremental: WitnessesOptions['incremental'],
+): readonly RecoveryCheck[] {
+  const ignore = (): void => undefined;
+  return policy.witnesses.flatMap((witness) => {
+    let cosigned: number | 'other' = 0;
+    const client = createWitnesses({
+      // Each witness is its own quorum here, so that the operator hears of every objection.
+      policy: { logs: [], witnesses: [witness], quorum: { kind: 'witness', verifier: witness.verifier } },
+      post,
+      incremental,
+      isOpen: false,
+      onAnswer: ignore,
+      onQuorum: ignore,
+      onTrouble: ignore,
+      onForeign: (seen) => Promise.resolve(void (cosigned = seen)),
+      now: () => performance.now(),
+      jitter: Math.random,
+    });
+    return client.sources(committed).map(({ name, ask }) => ({
+      name,
+      success: NOTHING_NEWER,
+      async run(signal: AbortSignal) {
+        await ask(signal);
+        if (cosigned === 'other') throw new QedError('head-rollback', 'has cosigned a different history');
+        return [{ size: cosigned, root: undefined }];
+      },
+    }));
+  });
+}
