@@ -88,7 +88,7 @@ function nextStep({ status, isRecovered, oldMembers }: RecoveryReport): string {
     return 'Not recovered: a check could not be completed. Fix the cause, or name it with --skip-check.';
   if (!isRecovered) return 'Dry run. To recover from this node, use --accept-data-loss instead of --dry-run.';
   const removed = oldMembers.length > 0 ? ` Removed members: ${oldMembers.join(', ')}.` : '';
-  return `Recovered.${removed} Start this node with qed start, then the others with qed rebuild.`;
+  return `Recovered.${removed} Start this node with qed start, then the others with empty data directories or qed rebuild.`;
 }
 
 export function addRecover(main: Argv, world: World): Argv {

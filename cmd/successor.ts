@@ -26,6 +26,7 @@ const options = {
     describe: 'The private key of the new log, which the old one has named',
   },
   path: { alias: 'p', type: 'string', demandOption: true, describe: 'Data directory of the new log' },
+  'node-id': { type: 'string', describe: 'Name of the first node of the new log, as for qed start' },
   'store-events': { type: 'boolean', describe: 'The new log keeps events, not only digests' },
   'lost-key': {
     type: 'string',
@@ -68,6 +69,7 @@ const successor: Command<typeof options> = {
       keyPath,
       passphrase: readPassphrase(),
       path,
+      nodeId: flags['node-id'],
       storeEvents: flags['store-events'],
       now: world.now,
     });

@@ -161,6 +161,10 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
       logger.warn({ err: event.error }, 'nothing more is written to the file of --trace');
       return;
     case 'failed':
+      if (event.error.code === 'read-only') {
+        logger.warn(`${event.error.message}. ${event.error.hint ?? ''}`);
+        return;
+      }
       logger.error(
         { err: event.error },
         event.error.kind === 'refused'

@@ -30,13 +30,14 @@ export interface SuccessorOptions {
   readonly passphrase?: string | undefined;
   /** The data directory of the new log. */
   readonly path: string;
+  readonly nodeId?: string | undefined;
   readonly storeEvents?: boolean | undefined;
   readonly now: () => number;
 }
 
 /** Resolves when the new log has its first event. */
 export async function beginSuccessor(options: SuccessorOptions): Promise<void> {
-  const { old, end, keyPath, passphrase, path, storeEvents, now } = options;
+  const { old, end, keyPath, passphrase, path, nodeId, storeEvents, now } = options;
   const { successor, size, root } = end;
   const origin = old.name;
   if (!successor)
@@ -46,7 +47,15 @@ export async function beginSuccessor(options: SuccessorOptions): Promise<void> {
     throw new QedError('node-mismatch', `${old.name} goes on as ${formatVkey(successor)}`, {
       hint: `${keyPath} holds another key.`,
     });
-  const node = await openFirstNode({ path, origin: successor.name, keyPath, passphrase, storeEvents, now });
+  const node = await openFirstNode({
+    path,
+    nodeId,
+    origin: successor.name,
+    keyPath,
+    passphrase,
+    storeEvents,
+    now,
+  });
   try {
     await node.ending.begin({ origin, size, root });
   } finally {

@@ -4,9 +4,13 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { add, has, isReady, withWorld, type World } from '../../testutils/servers.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/processes/etcd.ts';
+import { memoryFiles } from '../../testutils/memory-files.ts';
 import { until } from '../../testutils/until.ts';
 import { codeOfPromise } from '../../testutils/code-of.ts';
 import { type Snapshot } from '../balloon/proof.ts';
+import { restore } from '../archive/restore.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 
 function withEtcd(work: (world: World, etcd: TestEtcd, on: Partial<ServerOptions>) => Promise<void>) {
@@ -57,6 +61,71 @@ itHere(`goes on from what the nodes hold when etcd has lost everything, if that 
     await world.stop(other);
     const last = await world.start('b', on);
     await until('it is an ordinary start', () => isReady(last));
+  }),
+);
+
+itHere('keeps a stale node from appending to a restored etcd, and fences it after recovery', () =>
+  withEtcd(async (world, etcd, on) => {
+    const recoverNode = (name: string) =>
+      recover({ ...on, path: join(world.path, name), logKeyPath: join(world.path, 'log_key.pem') });
+    const rejectedByEtcd: unknown = expect.objectContaining({ name: 'etcd', code: 'head-rollback' });
+    const [a, b] = [await world.start('a', on), await world.start('b', on)];
+    await untilAdded(b, 'one');
+    await world.stop(b);
+    const restoreSnapshot = etcd.snapshot();
+    await untilAdded(a, 'two');
+    expect((await recoverNode('b')).checks).toContainEqual(rejectedByEtcd);
+    await restoreSnapshot();
+
+    const withPeer = await world.start('b', on);
+    await until('b detects the restore', () => withPeer.node.health().error?.code === 'etcd-lost');
+    await world.stop(withPeer, a);
+    const codes: string[] = [];
+    const alone = await world.start('b', {
+      ...on,
+      onEvent: (event) => void (event.kind === 'etcd-trouble' && codes.push(event.error.code)),
+    });
+    await until('b waits for a majority', () => codes.includes('no-leader'));
+    expect(alone.node.status().way).toBeUndefined();
+    await world.stop(alone);
+
+    expect(await recoverNode('a')).toMatchObject({ isRecovered: true, size: 2 });
+    await untilAdded(await world.start('a', on), 'three');
+    expect(await codeOfPromise(world.start('b', on))).toBe('engine-mismatch');
+    expect((await recoverNode('b')).checks).toContainEqual(rejectedByEtcd);
+    const rebuilt = await world.start('b', { ...on, isRebuilt: true });
+    await until('b has caught up', () => rebuilt.node.version === 2);
+  }),
+);
+
+itHere('continues on an empty etcd after a recovery or a restore, but not with --bootstrap-from', () =>
+  withEtcd(async (world, etcd, on) => {
+    const under = (prefix: string) => ({ ...on, etcd: { endpoints: [etcd.url], prefix } });
+    const files = memoryFiles();
+    const a = await world.start('a', { ...on, archive: { files, everyMs: 50 } });
+    await untilAdded(a, 'one');
+    await until('it is archived', () => files.content.has('checkpoint'));
+    await world.stop(a);
+    expect(await codeOfPromise(world.start('b', { ...under('b'), bootstrapFrom: files }))).toBe(
+      'option-malformed',
+    );
+
+    await recover({
+      ...under('a'),
+      path: join(world.path, 'a'),
+      logKeyPath: join(world.path, 'log_key.pem'),
+    });
+    const log = a.node.identity.signer.verifier;
+    await restore({ files, log, hash, path: join(world.path, 'c'), acceptsDataLoss: true });
+    expect(await codeOfPromise(world.start('c', on))).toBe('node-mismatch');
+    for (const name of ['a', 'c']) {
+      const server = await world.start(name, {
+        ...under(name),
+        join: { addresses: ['127.0.0.1:1'], isTls: false },
+      });
+      await untilAdded(server, 'two');
+      expect(server.node.version).toBe(1);
+    }
   }),
 );
 

@@ -2,7 +2,7 @@
 // by its process id.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../temp.ts';
@@ -17,6 +17,8 @@ export interface TestEtcd {
   readonly start: () => Promise<void>;
   /** Another start finds nothing. */
   readonly wipe: () => void;
+  /** Copies the data. The returned function restarts etcd from that copy. */
+  readonly snapshot: () => () => Promise<void>;
   readonly directory: string;
   /** Calls the JSON gateway. */
   readonly call: (path: string, body: unknown) => Promise<unknown>;
@@ -73,6 +75,18 @@ export async function openEtcd(...flags: readonly string[]): Promise<TestEtcd> {
     kill,
     start,
     wipe: () => rmSync(directory, { recursive: true, force: true }),
+    snapshot() {
+      const copy = mkdtempSync(join(parent, 'snapshot-'));
+      child?.kill('SIGSTOP');
+      cpSync(directory, copy, { recursive: true });
+      child?.kill('SIGCONT');
+      return async () => {
+        await kill();
+        rmSync(directory, { recursive: true });
+        cpSync(copy, directory, { recursive: true });
+        await start();
+      };
+    },
     async close() {
       await kill();
       rmSync(parent, { recursive: true, force: true });

@@ -1,0 +1,155 @@
+// Executes the runbooks of docs/recovery.md with the shipped configuration. Each host is a
+// directory, and `systemctl` starts and stops a process.
+import { execFileSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { createKeyFiles } from '../src/crypto/keys.ts';
+import { LOG_KEY } from '../src/crypto/vkey.ts';
+import { etcdMissing, openEtcd } from '../testutils/processes/etcd.ts';
+import {
+  untilAnswers,
+  withProcesses,
+  type Processes,
+  type RunningProcess,
+} from '../testutils/processes/processes.ts';
+import { freePort } from '../testutils/temp.ts';
+import { until } from '../testutils/until.ts';
+import { readSettings } from './cli/settings.ts';
+
+const ROOT = join(import.meta.dirname, '..');
+const HOSTS = ['node1', 'node2', 'node3'];
+const added = z.object({ version: z.number() });
+
+function commandsOf(heading: string): readonly (readonly [host: string, line: string])[] {
+  const sections = readFileSync(join(ROOT, 'docs/recovery.md'), 'utf8').split(/^#+ /m);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? '';
+  const commands = Array.from(
+    section.matchAll(/^(\w+)\$ (.*)$/gm),
+    ([, host, line]) => [host!, line!] as const,
+  );
+  expect(commands).not.toEqual([]);
+  return commands;
+}
+
+async function deploy(processes: Processes, directory: string, settings: object = {}) {
+  const address = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
+  const addresses = new Map<string, Record<'http-addr' | 'mgmt-addr' | 'raft-addr', string>>();
+  for (const host of HOSTS)
+    addresses.set(host, {
+      'http-addr': await address(),
+      'mgmt-addr': await address(),
+      'raft-addr': await address(),
+    });
+  const services = new Map<string, RunningProcess>();
+  const url = (host: string): string => `http://${addresses.get(host)!['http-addr']}`;
+  const localize = (host: string, text: string): string =>
+    text.replaceAll(/\/etc\/qed|\/var\/lib\/qed/g, `${directory}/${host}$&`).replaceAll('/mnt', directory);
+
+  mkdirSync(join(directory, 'keys'));
+  createKeyFiles(join(directory, 'keys/log_key.pem'), { name: 'example.org/audit', type: LOG_KEY });
+  const shipped = Object.entries(readSettings(join(ROOT, 'deploy/qed.json')));
+  for (const host of HOSTS) {
+    cpSync(join(directory, 'keys'), localize(host, '/etc/qed'), { recursive: true });
+    const config = {
+      ...Object.fromEntries(shipped.filter(([name]) => !/^(tls|api)-/.test(name))),
+      ...addresses.get(host),
+      'node-id': host,
+      'join-addr': Array.from(addresses.values(), (one) => one['mgmt-addr']).join(','),
+      'metrics-addr': '127.0.0.1:0',
+      'gossip-addr': 'off',
+      archive: '/mnt/archive',
+      ...settings,
+    };
+    writeFileSync(localize(host, '/etc/qed/qed.json'), localize(host, JSON.stringify(config)));
+    // Without --join-addr, the first start need not wait for the other nodes.
+    const founding = JSON.stringify({ ...config, 'join-addr': undefined });
+    writeFileSync(localize(host, '/etc/qed/founder.json'), localize(host, founding));
+  }
+
+  async function start(host: string, config = 'qed'): Promise<void> {
+    services.set(host, processes.start(localize(host, `start --config /etc/qed/${config}.json`)));
+    await untilAnswers(`${url(host)}/healthcheck`);
+  }
+
+  async function run(host: string, line: string): Promise<void> {
+    const [program, ...args] = localize(host, line).split(' ');
+    if (line === 'systemctl start qed') await start(host);
+    else if (line === 'systemctl stop qed') await services.get(host)?.kill('SIGTERM');
+    else if (program === 'qed') expect([line, await processes.start(args).ended]).toEqual([line, 0]);
+    else execFileSync(program!, args);
+  }
+
+  await start('node1', 'founder');
+  return {
+    startOthers: () => Promise.all([start('node2'), start('node3')]),
+    async destroy(host: string, signal: 'SIGKILL' | 'SIGTERM') {
+      await services.get(host)?.kill(signal);
+      rmSync(localize(host, '/var/lib/qed'), { recursive: true });
+    },
+    async follow(heading: string) {
+      for (const [host, line] of commandsOf(heading)) await run(host, line);
+    },
+    /** Returns the version of the new event. */
+    async append(host: string): Promise<number> {
+      const request = {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: '{"event":"paid"}',
+      };
+      return added.parse(await (await fetch(`${url(host)}/events`, request)).json()).version;
+    },
+    archived: () =>
+      until('the archive has a checkpoint', () => existsSync(join(directory, 'archive/checkpoint'))),
+    info: async (host: string): Promise<unknown> => (await fetch(`${url(host)}/info`)).json(),
+  };
+}
+
+it('quorum loss: keeps the events that only the survivor has', () =>
+  withProcesses(async (processes, directory) => {
+    const cluster = await deploy(processes, directory);
+    await cluster.append('node1');
+    await Promise.all([cluster.startOthers(), cluster.archived()]);
+    const last = await cluster.append('node1');
+    await Promise.all(['node2', 'node3'].map((host) => cluster.destroy(host, 'SIGKILL')));
+    await cluster.follow('Quorum loss');
+    expect(await cluster.append('node3')).toBe(last + 1);
+  }));
+
+it('total loss: continues in a successor log', () =>
+  withProcesses(async (processes, directory) => {
+    const cluster = await deploy(processes, directory);
+    await cluster.append('node1');
+    await cluster.destroy('node1', 'SIGTERM');
+    await cluster.follow('Continue in a successor log');
+    await cluster.append('node1');
+    expect(await cluster.info('node1')).toMatchObject({ origin: 'example.org/audit-2' });
+  }));
+
+it('total loss: continues the same log', () =>
+  withProcesses(async (processes, directory) => {
+    const cluster = await deploy(processes, directory);
+    const last = await cluster.append('node1');
+    await cluster.destroy('node1', 'SIGTERM');
+    await cluster.follow('Continue the same log');
+    expect(await cluster.append('node3')).toBe(last + 1);
+  }));
+
+if (etcdMissing !== undefined) it.skip(`etcd loss: ${etcdMissing}`, () => undefined);
+else
+  it('etcd loss: keeps the events that the snapshot lacks', () =>
+    withProcesses(async (processes, directory) => {
+      const etcd = await openEtcd();
+      try {
+        const cluster = await deploy(processes, directory, { engine: 'etcd', 'etcd-endpoints': etcd.url });
+        await cluster.append('node1');
+        await Promise.all([cluster.startOthers(), cluster.archived()]);
+        const restoreSnapshot = etcd.snapshot();
+        const last = await cluster.append('node1');
+        await restoreSnapshot();
+        await cluster.follow('Etcd loss');
+        expect(await cluster.append('node3')).toBe(last + 1);
+      } finally {
+        await etcd.close();
+      }
+    }));
