@@ -3,7 +3,7 @@
 // The whole WAL is kept. A follower learns of a commit after the leader has acknowledged it, so
 // records beyond the local commit index may be acknowledged. Applying them cannot be undone. The
 // checks therefore run first, against the largest size that these records can produce, and their
-// checkpoints are compared again with the result. In between, a marker keeps the node from starting.
+// checkpoints are compared again with the result. In between, a marker prevents a start.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';

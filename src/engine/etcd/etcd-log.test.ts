@@ -1,6 +1,5 @@
 // What can happen to a log because it is on somebody else's etcd: others compact it, write into it,
 // stop it, lose its data, or put an older copy of it back.
-import { cpSync, rmSync } from 'node:fs';
 import { nodesOnEtcd, type NodesOnEtcd } from '../../../testutils/on-etcd.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../../testutils/processes/etcd.ts';
 import { until } from '../../../testutils/until.ts';
@@ -152,17 +151,13 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     const first = await addSome(a, 'kept');
     await until('both have that', () => b.records.length === first.length);
     await b.log.close();
-    await etcd.kill();
-    cpSync(etcd.directory, `${etcd.directory}.copy`, { recursive: true });
-    await etcd.start();
+    const restoreSnapshot = etcd.snapshot();
     await addSome(a, 'lost');
     await a.log.close();
-    await etcd.kill();
-    rmSync(etcd.directory, { recursive: true });
-    cpSync(`${etcd.directory}.copy`, etcd.directory, { recursive: true });
-    await etcd.start();
-    // Node b never saw what was lost, so it cannot know.
+    await restoreSnapshot();
+    // Nodes b and c are a majority that never saw the lost records.
     const again = await openOne('b', b);
+    await openOne('c');
     await addSome(again, 'instead', 30);
     expect(again.log.status().failure).toBeUndefined();
     await expectLoss(openOne('a', a));

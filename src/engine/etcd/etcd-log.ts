@@ -363,7 +363,11 @@ export async function openEtcdLog(options: EtcdLogOptions): Promise<ClusterLog> 
     });
     // If etcd does not answer, the node still starts and shows what it has.
     for (let tries = 0; !sight && !failure && tries < etcd.endpoints.length; tries++) await lookNow();
-    if (failure) throw failure;
+    if (failure) {
+      // The reader also reports lost records when a recovery has replaced them. Report the cause.
+      const cause = await look(gateway, logKeys.log, life, keys, seal).then(contradiction, () => undefined);
+      throw cause ?? failure;
+    }
     tick();
   } catch (error) {
     await close();
