@@ -22,18 +22,24 @@ function eventOf({ lsn, data }) {
 /** After a start, the log may have transactions that were not confirmed to the database. */
 let isUnsure = true;
 
-async function isLogged(text) {
+/** Checks every event: that one of a batch is logged says nothing about the others. */
+async function withoutLogged(events) {
   try {
-    return (await log.membership(text)).exists;
+    const logged = await log.memberships(
+      events.map(({ text }) => text),
+      { linearizable: true },
+    );
+    return events.filter((_, index) => logged.events[index] === null);
   } catch (error) {
-    if (error.code === 'log-empty') return false;
+    if (error.code === 'log-empty') return events;
     throw error;
   }
 }
 
-async function add(events) {
+async function add(batch) {
+  const events = isUnsure ? await withoutLogged(batch) : batch;
+  if (events.length === 0) return;
   const texts = events.map(({ text }) => text);
-  if (isUnsure && (await isLogged(texts[0]))) return;
   // What is sent again under the same key is logged once.
   const idempotencyKey = createHash('sha256').update(texts.join()).digest('hex').slice(0, 32);
   await log.addBulk(texts, { labels: events.map(({ labels }) => labels), idempotencyKey });

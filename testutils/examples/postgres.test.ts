@@ -31,7 +31,12 @@ if (binaries === undefined) {
         const example = copyExample('postgres', directory);
         const env = { DATABASE_URL: database, QED_URL: url, QED_VKEY: vkey! };
         const startRelay = () => processes.start([], { script: join(example, 'relay.js'), env });
-        const log = createClient({ endpoints: [url], trust: vkey!, transport: nodeTransport().transport });
+        const log = createClient({
+          endpoints: [url],
+          trust: vkey!,
+          sendEvents: true,
+          transport: nodeTransport().transport,
+        });
         async function payments(): Promise<number[]> {
           const numbers: number[] = [];
           if ((await log.info()).version === null) return numbers;
@@ -63,14 +68,26 @@ if (binaries === undefined) {
 
         // As if the relay had been killed each time before it confirmed anything.
         await second.kill('SIGKILL');
-        await until('the slot is free', () => {
-          return sql(`SELECT count(*) FROM pg_replication_slots WHERE active`) === '0';
-        });
+        const isSlotFree = () => sql(`SELECT count(*) FROM pg_replication_slots WHERE active`) === '0';
+        await until('the slot is free', isSlotFree);
         sql(`SELECT pg_drop_replication_slot('audit');
              SELECT pg_copy_logical_replication_slot('as_it_was', 'audit'); ${pay(60)}`);
-        startRelay();
+        const third = startRelay();
         await until('the new event is in the log', async () => (await payments()).includes(60));
         expect(await payments()).toEqual(upTo(61));
+
+        // Only the first event of a transaction is already logged. The rest must not be skipped.
+        await third.kill('SIGKILL');
+        await until('the slot is free', isSlotFree);
+        const event = '{"number":61,"labels":["account:42"]}';
+        const output = sql(
+          `BEGIN; SELECT pg_logical_emit_message(true, 'audit', '${event}'); ${pay(62)} COMMIT; ${pay(63)}`,
+        );
+        const [lsn] = /\w+\/\w+/.exec(output)!;
+        await log.add(`{"lsn":"${lsn}","event":${event}}`, { labels: ['account:42'] });
+        startRelay();
+        await until('the next transaction is in the log', async () => (await payments()).includes(63));
+        expect(await payments()).toEqual(upTo(64));
       }),
     ),
   );
