@@ -2,8 +2,7 @@
 // each entry. The last row proves all of them at once, so whoever has the log's vkey can check the
 // file without the log.
 //
-// CSV is read by spreadsheets, which run cells that begin like a formula. So such a cell gets an
-// apostrophe in front, which is taken away again when the file is checked.
+// In CSV the proof is a column of the last entry's row, so every row is an entry.
 import { isMark } from '../balloon/labels.ts';
 import { LIST_HASHES_MAX } from '../balloon/list-proof.ts';
 import { checkKept, formatPlaced, readPlaced, type PlacedEntry } from '../balloon/placed.ts';
@@ -30,6 +29,7 @@ import { QedError } from '../errors.ts';
 import { encodeEntry } from '../history/entry.ts';
 import { leafHash } from '../history/merkle.ts';
 import { joinedProof, Part } from '../history/part.ts';
+import { formatCsvRow, parseCsvRow } from './csv.ts';
 import { listPages, type ListOptions, type ListPage } from './list.ts';
 import { type Session } from './session.ts';
 
@@ -37,6 +37,7 @@ export type ExportFormat = 'ndjson' | 'csv';
 
 const FORMAT = 'qed-export/v1';
 const COLUMNS = ['version', 'time', 'eventDigest', 'hyperDigest', 'event', 'eventBase64', 'bytes'] as const;
+const CSV_HEADER = `${COLUMNS.join(',')},proof\r\n`;
 
 export interface ExportOptions extends ListOptions {
   /** Default: `ndjson`. */
@@ -50,11 +51,15 @@ export async function* exportPart(
 ): AsyncGenerator<string, void> {
   let first: ListPage | undefined;
   let last: ListPage | undefined;
+  /** The last entry is held back, because it is written together with the proof. */
+  let pending: PlacedEntry | undefined;
   for await (const page of listPages(session, part)) {
-    if (first === undefined && format === 'csv') yield row(COLUMNS);
+    if (first === undefined && format === 'csv') yield CSV_HEADER;
     first ??= page;
     last = page;
-    yield page.proof.entries.map((entry) => writeEntry(entry, format)).join('');
+    const entries = [...(pending ? [pending] : []), ...page.proof.entries];
+    pending = entries.pop();
+    if (entries.length > 0) yield entries.map((entry) => writeRows(format, entry)).join('');
   }
   if (first === undefined || last === undefined) {
     throw new QedError('version-unknown', 'there is nothing to export: the log holds no such version');
@@ -62,38 +67,27 @@ export async function* exportPart(
   const [from, lastFrom] = [first, last].map(({ proof }) => proof.entries[0]!.version) as [number, number];
   const history = joinedProof(from, first.proof.history, lastFrom, last.proof.history);
   const vkey = session.trust ? formatVkey(session.trust.log) : null;
-  yield writeEnd({ vkey, from, history, signedSnapshot: last.signedSnapshot }, format);
+  yield writeRows(format, pending, { vkey, from, history, signedSnapshot: last.signedSnapshot });
 }
 
-function writeEnd({ vkey, from, history, signedSnapshot }: ExportEnd, format: ExportFormat): string {
-  const json = JSON.stringify({
+function writeEnd({ vkey, from, history, signedSnapshot }: ExportEnd): string {
+  return JSON.stringify({
     format: FORMAT,
     vkey,
     from,
     history: history.map(encodeHex),
     signedSnapshot: formatSignedSnapshot(signedSnapshot),
   });
-  return format === 'csv' ? row([FORMAT, json]) : `${json}\n`;
 }
 
-function writeEntry(entry: PlacedEntry, format: ExportFormat): string {
-  const json = formatPlaced(entry);
-  if (format === 'ndjson') return `${JSON.stringify(json)}\n`;
-  const cells = { ...json, time: new Date(json.time).toISOString() };
-  return row(COLUMNS.map((name) => cells[name]));
-}
-
-function row(cells: readonly (string | number | undefined)[]): string {
-  return `${cells.map(writeCell).join(',')}\r\n`;
-}
-
-const FORMULA = /^['=+\-@\t\r]/;
-
-function writeCell(value: string | number | undefined): string {
-  if (typeof value !== 'string') return value === undefined ? '' : String(value);
-  const safe = FORMULA.test(value) ? `'${value}` : value;
-  // An empty text is an event, and an empty cell is none.
-  return /[",\r\n]/.test(safe) || safe === '' ? `"${safe.replaceAll('"', '""')}"` : safe;
+/** One CSV row, or an NDJSON line each for the entry and the proof. */
+function writeRows(format: ExportFormat, entry: PlacedEntry | undefined, end?: ExportEnd): string {
+  const json = entry && formatPlaced(entry);
+  const proof = end && writeEnd(end);
+  if (format === 'ndjson')
+    return (json ? `${JSON.stringify(json)}\n` : '') + (proof === undefined ? '' : `${proof}\n`);
+  const cells = json && { ...json, time: new Date(json.time).toISOString() };
+  return formatCsvRow([...COLUMNS.map((name) => cells?.[name]), proof]);
 }
 
 export interface VerifiedExport extends VerifiedSnapshot {
@@ -117,15 +111,12 @@ export async function verifyExport(
   let part: Part | undefined;
   let [from, events] = [0, 0];
   let end: ExportEnd | undefined;
-  for await (const { json, text, format } of readRows(parts)) {
+  for await (const { entryJson, endJson, text, format } of readRows(parts)) {
     if (end) throw malformed('the file', 'goes on behind its proof');
-    end = readEnd(json);
-    if (end) {
-      checkSpelling(writeEnd(end, format), text);
-      continue;
-    }
-    const entry = guarded(() => readPlaced(json));
-    checkSpelling(writeEntry(entry, format), text);
+    end = endJson === undefined ? undefined : readEnd(endJson);
+    const entry = entryJson === undefined ? undefined : guarded(() => readPlaced(entryJson));
+    checkSpelling(writeRows(format, entry, end), text);
+    if (entry === undefined) continue;
     if (part === undefined) {
       from = entry.version;
       part = new Part(hash, from);
@@ -168,8 +159,7 @@ interface ExportEnd {
   readonly signedSnapshot: SignedSnapshot;
 }
 
-function readEnd(json: unknown): ExportEnd | undefined {
-  if (typeof json !== 'object' || json === null || !('format' in json)) return undefined;
+function readEnd(json: unknown): ExportEnd {
   return guarded(() => {
     const fields = readObject(json, 'the proof', ['format', 'vkey', 'from', 'history', 'signedSnapshot']);
     if (fields['format'] !== FORMAT) throw malformed('the file', `is not of the format ${FORMAT}`);
@@ -184,8 +174,13 @@ function readEnd(json: unknown): ExportEnd | undefined {
   });
 }
 
-interface Row {
-  readonly json: unknown;
+/** A row has an entry, the proof, or both. */
+interface RowContent {
+  readonly entryJson?: unknown;
+  readonly endJson?: unknown;
+}
+
+interface Row extends RowContent {
   readonly text: string;
   readonly format: ExportFormat;
 }
@@ -197,13 +192,11 @@ async function* readRows(parts: AsyncIterable<string> | Iterable<string>): Async
     if (format === undefined) {
       format = text.startsWith('{') ? 'ndjson' : 'csv';
       if (format === 'csv') {
-        if (text !== row(COLUMNS)) throw malformed('the file', 'is neither NDJSON nor CSV of this format');
+        if (text !== CSV_HEADER) throw malformed('the file', 'is neither NDJSON nor CSV of this format');
         continue;
       }
     }
-    const json = format === 'csv' ? readCells(cellsOf(text)) : decodeJson(text);
-    if (json === undefined) throw malformed('the file', 'has a row that is no JSON');
-    yield { json, text, format };
+    yield { ...(format === 'csv' ? readCsvRow(text) : readJsonRow(text)), text, format };
   }
 }
 
@@ -235,31 +228,30 @@ async function* readLines(parts: AsyncIterable<string> | Iterable<string>): Asyn
 /** An event has 1 MiB at most, which can take six times as many characters. */
 const LINE_CHARS_MAX = 8 * 1024 * 1024;
 
-/** Undefined for an empty cell. */
-function cellsOf(text: string): (string | undefined)[] {
-  const line = text.replace(/\r?\n$/, '');
-  const cells: (string | undefined)[] = [];
-  const cell = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
-  while (cell.lastIndex <= line.length) {
-    const match = cell.exec(line);
-    if (match === null) throw malformed('the file', 'has a row that is no CSV');
-    const [, quoted, plain, comma] = match;
-    const value = quoted?.replaceAll('""', '"') ?? (plain === '' ? undefined : plain);
-    cells.push(value?.startsWith("'") ? value.slice(1) : value);
-    if (comma === '') return cells;
-  }
-  return cells;
+function readJson(text: string): unknown {
+  const json = decodeJson(text);
+  if (json === undefined) throw malformed('the file', 'has a row with invalid JSON');
+  return json;
 }
 
-function readCells(cells: readonly (string | undefined)[]): unknown {
-  if (cells[0] === FORMAT && cells.length === 2) return decodeJson(cells[1] ?? '');
-  if (cells.length !== COLUMNS.length)
-    throw malformed('the file', 'has a row with too few or too many cells');
+function readJsonRow(text: string): RowContent {
+  const json = readJson(text);
+  return typeof json === 'object' && json !== null && 'format' in json
+    ? { endJson: json }
+    : { entryJson: json };
+}
+
+function readCsvRow(text: string): RowContent {
+  const cells = parseCsvRow(text);
+  if (cells?.length !== COLUMNS.length + 1)
+    throw malformed('the file', `has a row that is not CSV with ${COLUMNS.length + 1} columns`);
   const [version, time, ...others] = cells;
+  const proof = others.pop();
   const texts = COLUMNS.slice(2).map((name, i) => [name, others[i]] as const);
-  return {
+  const entryJson = {
     version: Number(version),
     time: Date.parse(time ?? ''),
-    ...Object.fromEntries(texts.filter(([, text]) => text !== undefined)),
+    ...Object.fromEntries(texts.filter(([, value]) => value !== undefined)),
   };
+  return { entryJson, endJson: proof === undefined ? undefined : readJson(proof) };
 }

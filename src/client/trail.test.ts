@@ -7,6 +7,7 @@ import { openTestApi, type TestApi } from '../../testutils/test-node.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { verifyBundle } from './bundle.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
+import { parseCsvRow } from './csv.ts';
 import { verifyExport } from './export.ts';
 import { type LoggedEvent } from './list.ts';
 
@@ -240,6 +241,24 @@ describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
       expect([why, await codeOfPromise(verify(lie))]).toEqual([why, expect.not.stringMatching('accepted')]);
     }
   });
+});
+
+it('exports rectangular CSV with one row per entry and the proof in the last row', async () => {
+  await open();
+  const client = clientOf();
+  await client.addBulk(['a', 'b;=1+1']);
+  let text = '';
+  for await (const piece of client.export({ format: 'csv' })) text += piece;
+  const rows = text.trimEnd().split('\r\n').map(parseCsvRow);
+  expect(rows.map((row) => [row?.length, row?.[0], row?.[7]])).toEqual([
+    [8, 'version', 'proof'],
+    [8, '0', undefined],
+    [8, '1', expect.stringContaining('qed-export/v1')],
+  ]);
+  expect(text).toContain(`"b;'=1+1"`);
+  const trust = { log: api.node.identity.signer.verifier };
+  expect(await codeOfPromise(verifyExport([text], trust))).toBe('accepted');
+  expect(await codeOfPromise(verifyExport([text.replace(";'=", ';=')], trust))).toBe('proof-malformed');
 });
 
 it('shows what the log no longer has', async () => {
