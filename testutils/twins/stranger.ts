@@ -18,6 +18,8 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 const ENTRY = 72;
 const WIDTH = 256;
+/** Not derivable from the entries: requests, record ids, gateways, rotations and erasures. */
+const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bv', 'x'].map((prefix) => Buffer.from(prefix).toString('hex'));
 
 /**
  * Compares the hyper tree only after every `hyperEvery` batches, because that is slow, and always
@@ -51,7 +53,7 @@ export function checkAsStranger(rows: readonly Row[], hyperEvery = 1): StrangerR
     problems.push('the position is before the last batch');
   checkKept(entries, take('bk'), stored, problems);
   for (const key of stored.keys())
-    if (!key.startsWith('6271') && !key.startsWith('6269'))
+    if (!UNCHECKED_TABLES.some((prefix) => key.startsWith(prefix)))
       problems.push(`a row that should not be there: ${key}`);
   return {
     size,

@@ -4,26 +4,33 @@ import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from '
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { checkServed } from '../../../cmd/cluster/judge.ts';
-import { dataPath, type Cluster, type ClusterNode } from '../../../cmd/cluster/layout.ts';
+import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/layout.ts';
 import { killNode, pauseNode, resumeNode, startNode, stopNode } from '../../../cmd/cluster/processes.ts';
 import { seconds } from '../../../cmd/cluster/show.ts';
 import { order, until, viewOf } from '../../../cmd/cluster/views.ts';
 import { QedError } from '../../../src/errors.ts';
-import { ETCD_CASES, type EtcdCaseName } from './etcd-cases.ts';
+import { ETCD_CASES } from './etcd-cases.ts';
+import { detachArchive, killGateway, loseQuorum, replace, rotate } from './feature-cases.ts';
+import { request } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './scene.ts';
 import { type Random } from '../../random.ts';
 
-export type CaseName = 'kill' | 'pause' | 'partition' | 'slow' | 'disk' | 'damage' | EtcdCaseName;
+export type CaseName = keyof typeof CASES;
 const FULL_MS = 30_000;
 const READY_MS = 10_000;
 
-export const CASES: Readonly<Record<CaseName, (round: Round) => Promise<string>>> = {
+export const CASES = {
   kill,
+  rotate,
+  replace,
   pause: pauseOne,
   partition,
   slow,
   disk: fillDisk,
   damage,
+  quorum: loseQuorum,
+  gateway: killGateway,
+  archive: detachArchive,
   ...ETCD_CASES,
 };
 
@@ -95,12 +102,12 @@ async function fillDisk({ cluster, disk, load, round, leader }: Round): Promise<
   const leads = round % 2 === 0;
   if (leads !== (leader === node)) {
     const heir = leads ? node : cluster.nodes[0]!;
-    await order(cluster, leader, '/transfer-leadership', { nodeId: heir.nodeId });
+    await request(cluster, `${urlOf(leader, 'mgmt')}/transfer-leadership`, { body: { nodeId: heir.nodeId } });
   }
   await disk.fill();
   const begin = performance.now();
   const why = await until(
-    { what: `${node.nodeId} notices that its disk is full`, limitMs: FULL_MS },
+    { what: `${node.nodeId} notices that its disk is full`, limitMs: FULL_MS, everyMs: 200 },
     async () => {
       const view = await viewOf(cluster, node);
       return view.isReady ? undefined : (view.reason ?? view.process);
@@ -152,7 +159,7 @@ function editSomeFile(path: string, random: Random): string {
 async function lookClosely(cluster: Cluster, node: ClusterNode): Promise<string> {
   const other = cluster.nodes.find((one) => one !== node)!;
   try {
-    await until({ what: 'the node is ready', limitMs: READY_MS }, async () => {
+    await until({ what: 'the node is ready', limitMs: READY_MS, everyMs: 200 }, async () => {
       const { isReady, process } = await viewOf(cluster, node);
       return isReady || process === 'stopped' ? true : undefined;
     });

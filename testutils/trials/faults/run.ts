@@ -1,241 +1,167 @@
-// `npm run faults -- --rounds 5 --seed 1 [--etcd]`: runs three real nodes under load, and breaks
-// them: some or all of them crash or pause, the network between them is cut or slow, a disk is
-// full. After each round, all nodes must reach the same digests. At the end:
-//
-// - every acknowledged event must be in the log once, at the version that was returned for it
-// - every snapshot that any node ever signed must be of that one log
-// - the database of each node must lead to the same digests when everything is computed again
-//
-// The seed repeats what is done to which node, but not the timing.
+// `npm run faults -- --faults 30 --seed 1 [--etcd]`: injects faults into three nodes, a gateway and
+// an archive under load. Checks liveness after each fault, and safety at the end. The properties
+// are listed in docs/cluster.md. The seed determines the faults, but not their timing.
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { judge, type Verdict } from '../../../cmd/cluster/judge.ts';
-import { createCluster, dataPath, type Cluster } from '../../../cmd/cluster/layout.ts';
+import { judge } from '../../../cmd/cluster/judge.ts';
+import { createCluster, dataPath, type Program } from '../../../cmd/cluster/layout.ts';
 import { startAll, stopAll } from '../../../cmd/cluster/lifecycle.ts';
-import { noteSnapshot, startLoad, type Load } from '../../../cmd/cluster/load.ts';
+import { stopNode } from '../../../cmd/cluster/processes.ts';
 import { seconds } from '../../../cmd/cluster/show.ts';
-import { ask, signedOf, until, untilAgree, untilSettled } from '../../../cmd/cluster/views.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/balloon/proof.ts';
-import { openLevelStore } from '../../../src/storage/level.ts';
-import { describeMachine } from '../machine.ts';
-import { openFullDisk, type FullDisk } from './disk.ts';
-import { openNetwork, type FaultNetwork } from './network.ts';
-import { CASES, type CaseName } from './cases.ts';
-import { ETCD_CASES } from './etcd-cases.ts';
-import { type Scene } from './scene.ts';
+import { untilAgree, untilSettled } from '../../../cmd/cluster/views.ts';
 import { seededRandom } from '../../random.ts';
-import { checkAsStranger } from '../../twins/stranger.ts';
+import { describeMachine } from '../machine.ts';
+import { CASES, type CaseName } from './cases.ts';
+import { auditArchive, checkDatabases, checkErasure, checkLinearizability, checkPayloads } from './checks.ts';
+import {
+  createGateway,
+  installProgram,
+  PRELOADED_EVENTS,
+  setArchiveAvailable,
+  withAllFeatures,
+} from './deployment.ts';
+import { openFullDisk } from './disk.ts';
+import { ETCD_CASES } from './etcd-cases.ts';
+import { APPEND_LIMIT_MS, RECOVERY, waitForCatchUp } from './liveness.ts';
+import { openNetwork } from './network.ts';
+import { clientOf } from './requests.ts';
+import { type Scene } from './scene.ts';
+import { Workload } from './workload.ts';
 
-const QED = new URL('../../../dist/cmd/qed.js', import.meta.url).pathname;
 const NODES = 3;
-const MEMBERS = 3;
-const SETTLED_MS = 120_000;
-const WATCH_MS = 50;
+const PRELOAD_BATCH = 2_000;
 
-export interface FaultOptions {
-  readonly rounds: number;
-  readonly seed: number;
-  readonly only: readonly CaseName[];
-  readonly rate: number;
-  readonly isPlain: boolean;
-  /** The log is on three members of etcd. */
-  readonly isOnEtcd: boolean;
-  readonly signal: AbortSignal;
-  readonly tell: (line: string) => void;
-}
+const { values } = parseArgs({
+  options: {
+    faults: { type: 'string', default: '30' },
+    seed: { type: 'string', default: String(Date.now() % 100_000) },
+    only: { type: 'string' },
+    rate: { type: 'string', default: '20' },
+    plain: { type: 'boolean', default: false },
+    etcd: { type: 'boolean', default: false },
+    'stale-reads': { type: 'boolean', default: false },
+  },
+});
+const integer = z.coerce.number().int();
+const { faults, seed, rate } = z
+  .object({ faults: integer.min(1), seed: integer.min(0), rate: integer.min(1) })
+  .parse(values);
+const available = Object.keys(CASES).filter((name): name is CaseName => values.etcd || !(name in ETCD_CASES));
+const selected = z.array(z.enum(available)).parse(values.only?.split(',') ?? available);
 
-/** All that was acknowledged and signed, over all cases. */
-interface Collected {
-  readonly acknowledged: Map<string, number>;
-  readonly snapshots: Map<number, SignedSnapshot>;
-  readonly problems: string[];
-}
+const startedAt = performance.now();
+const tell = (line: string): void =>
+  console.log(`${seconds(performance.now() - startedAt).padStart(9)}  ${line}`);
+// Mounts, namespaces and detached processes must be cleaned up before the exit.
+const interrupted = new AbortController();
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.once(signal, () => interrupted.abort(new Error('interrupted')));
 
-export async function runFaults(options: FaultOptions): Promise<Verdict> {
-  const { tell, isPlain, isOnEtcd } = options;
-  const directory = mkdtempSync(join(tmpdir(), 'qed-faults-'));
-  const etcdMembers = isOnEtcd ? MEMBERS : 0;
-  const network = openNetwork([process.execPath, QED], NODES + etcdMembers, isPlain);
-  tell(network.name);
+async function run(directory: string): Promise<string[]> {
+  const cleanups: (() => unknown)[] = [];
   try {
+    const program = installProgram(directory);
+    const etcdMembers = values.etcd ? NODES : 0;
+    const network = openNetwork(withAllFeatures(program, directory), NODES + etcdMembers, values.plain);
+    cleanups.push(network.close);
+    tell(network.name);
     const { hosts, launcher, etcdLauncher } = network;
     const etcd = { etcdMembers, etcdHosts: hosts?.slice(NODES), etcdLauncher };
-    const made = await createCluster({ directory, count: NODES, hosts, launcher, ...etcd });
-    const verdict = await withDisk(made, network, options);
-    if (verdict.problems.length === 0) rmSync(directory, { recursive: true, force: true });
-    else tell(`what the nodes said is kept in ${join(directory, 'logs')}`);
-    return verdict;
-  } catch (error) {
-    tell(`what the nodes said is kept in ${join(directory, 'logs')}`);
-    throw error;
-  } finally {
-    network.close();
-  }
-}
-
-async function withDisk(made: Cluster, network: FaultNetwork, options: FaultOptions): Promise<Verdict> {
-  const disk = openFullDisk(dataPath(made, made.nodes.at(-1)!));
-  const cluster = { ...made, isFounded: true };
-  const collected: Collected = { acknowledged: new Map(), snapshots: new Map(), problems: [] };
-  try {
-    await startAll(made);
-    await runCases(cluster, network, disk, collected, options);
-    const verdict = await judge(cluster, collected, 0);
-    await stopAll(cluster);
-    return { ...verdict, problems: [...verdict.problems, ...(await askStranger(cluster))] };
-  } finally {
-    await stopAll(cluster);
-    disk.close();
-  }
-}
-
-async function runCases(
-  cluster: Cluster,
-  network: FaultNetwork,
-  disk: FullDisk,
-  collected: Collected,
-  { rounds, seed, only, rate, tell, signal }: FaultOptions,
-): Promise<void> {
-  const watch = watchSnapshots(cluster, collected);
-  try {
-    for (const name of only) {
-      const load = startLoad(cluster, { workers: 16, rate });
-      const scene: Scene = {
-        cluster,
-        network,
-        disk,
-        load,
-        random: seededRandom(seed * 16 + Object.keys(CASES).indexOf(name)),
-        tell,
-      };
-      try {
-        await until({ what: 'the first add is answered', limitMs: SETTLED_MS }, () =>
-          Promise.resolve(load.acknowledged.size > 0 ? true : undefined),
-        );
-        for (let round = 0; round < rounds; round++) {
-          signal.throwIfAborted();
-          const said = await oneRound(name, round, scene);
-          tell(`${name} ${round + 1}/${rounds}: ${said}`);
-          if (said.startsWith('skipped')) break;
-        }
-      } finally {
-        await load.stop();
-      }
-      gather(load, collected);
-      await untilAgree(cluster, 'latest', { limitMs: SETTLED_MS });
-    }
-  } finally {
-    await watch.stop();
-  }
-}
-
-async function oneRound(name: CaseName, round: number, scene: Scene): Promise<string> {
-  const { cluster, network, load } = scene;
-  const { node: leader } = await untilSettled(cluster, SETTLED_MS);
-  load.takeGap();
-  const done = await CASES[name]({ ...scene, round, leader });
-  if (done.startsWith('skipped')) return done;
-  await network.heal(cluster);
-  const begin = performance.now();
-  const { node } = await untilSettled(cluster, SETTLED_MS);
-  const { version } = await signedOf(cluster, node, 'latest');
-  const agreed = await untilAgree(cluster, version, { limitMs: SETTLED_MS });
-  return (
-    `${done}; no add was answered for ${seconds(load.takeGap())}; all nodes are back after ${seconds(performance.now() - begin)}, ` +
-    `${node.nodeId} leads, the digests agree at version ${agreed.version.toLocaleString('en')}`
-  );
-}
-
-function gather(load: Load, { acknowledged, snapshots, problems }: Collected): void {
-  for (const [digest, version] of load.acknowledged) acknowledged.set(digest, version);
-  for (const signed of load.snapshots.values()) noteSnapshot(signed, snapshots, problems);
-  problems.push(...load.problems);
-}
-
-/**
- * Keeps asking every node what it signs. A node that was cut off may still believe that it leads.
- */
-function watchSnapshots(
-  cluster: Cluster,
-  { snapshots, problems }: Collected,
-): { readonly stop: () => Promise<void> } {
-  let isStopped = false;
-  const watched = Promise.all(
-    cluster.nodes.map(async (node) => {
-      while (!isStopped) {
-        await ask(cluster, node, 'http', '/snapshots/latest', z.unknown(), 1_000).then(
-          (json) => {
-            if (typeof json === 'object' && json !== null && 'checkpoint' in json)
-              noteSnapshot(parseSignedSnapshot(json), snapshots, problems);
-          },
-          () => undefined,
-        );
-        await pause(WATCH_MS);
-      }
-    }),
-  );
-  return {
-    async stop() {
-      isStopped = true;
-      await watched;
-    },
-  };
-}
-
-/** Derives everything again from what lies in each database. */
-async function askStranger(cluster: Cluster): Promise<string[]> {
-  const problems: string[] = [];
-  const digests = new Set<string>();
-  for (const node of cluster.nodes) {
-    const store = await openLevelStore(join(dataPath(cluster, node), 'db'));
-    const rows: (readonly [Uint8Array, Uint8Array])[] = [];
-    for await (const row of store.range({})) rows.push(row);
-    await store.close();
-    const report = checkAsStranger(rows, Number.MAX_SAFE_INTEGER);
-    digests.add(`${report.size} ${report.historyDigest}`);
-    problems.push(
-      ...report.problems.slice(0, 5).map((problem) => `the database of ${node.nodeId}: ${problem}`),
+    const created = await createCluster({ directory, count: NODES, hosts, launcher, ...etcd });
+    const cluster = { ...created, isFounded: true };
+    const gateway = await createGateway(cluster, program);
+    const disk = openFullDisk(dataPath(cluster, cluster.nodes.at(-1)!));
+    cleanups.push(
+      disk.close,
+      () => stopAll(cluster),
+      () => stopNode(cluster, gateway),
     );
+    setArchiveAvailable(directory, true);
+    await startAll(created);
+    await gateway.start();
+    const client = clientOf(cluster, cluster.nodes);
+    for (let count = 0; count < PRELOADED_EVENTS; count += PRELOAD_BATCH)
+      await client.addBulk(Array.from({ length: PRELOAD_BATCH }, () => randomBytes(8).toString('hex')));
+    const load = new Workload(cluster, gateway, { rate, staleReads: values['stale-reads'] });
+    cleanups.push(() => load.stop());
+    const scene = { cluster, gateway, network, disk, load, random: seededRandom(seed), tell };
+    await expectRecovery(scene);
+    await injectFaults(scene);
+    await load.stop();
+    return await verify(scene, program);
+  } finally {
+    for (const cleanup of cleanups.reverse()) await cleanup();
   }
-  if (digests.size > 1) problems.push(`the databases differ: ${[...digests].join(', ')}`);
+}
+
+/** Cycles through the cases, so that each also runs after a rotation and a replacement. */
+async function injectFaults(scene: Scene): Promise<void> {
+  const { cluster, network, load, random } = scene;
+  const queue = selected.map((name) => ({ name, round: seed }));
+  for (let injected = 0; injected < faults;) {
+    interrupted.signal.throwIfAborted();
+    const next = queue.shift();
+    if (!next) throw new Error('cannot inject faults: all selected cases were skipped');
+    const { name, round } = next;
+    const { node: leader } = await untilSettled(cluster, RECOVERY.limitMs);
+    const erasure = load.erase(random.pick([...load.payloads.keys()]));
+    const description = await CASES[name]({ ...scene, round, leader });
+    if (!description.startsWith('skipped')) {
+      injected += 1;
+      queue.push({ name, round: round + 1 });
+    }
+    tell(`${injected}/${faults} ${name}: ${description}`);
+    await network.heal(cluster);
+    await erasure;
+    await expectRecovery(scene);
+  }
+}
+
+async function expectRecovery({ cluster, gateway, load }: Scene): Promise<void> {
+  const start = performance.now();
+  await untilSettled(cluster, RECOVERY.limitMs);
+  await Promise.all(cluster.nodes.map((node) => load.expectAppend(node)));
+  const version = await waitForCatchUp(cluster, gateway);
+  for (const [{ nodeId }, { longestMs }] of load.stalls)
+    if (longestMs > APPEND_LIMIT_MS)
+      throw new Error(`${nodeId} reported ready for ${seconds(longestMs)} without acknowledging an append`);
+  if (load.problems.length > 0) throw new Error([...new Set(load.problems)].join('\n'));
+  tell(`  nodes, gateway and archive reached version ${version} in ${seconds(performance.now() - start)}`);
+}
+
+async function verify(scene: Scene, program: Program): Promise<string[]> {
+  const { cluster, gateway, load } = scene;
+  await waitForCatchUp(cluster, gateway);
+  await untilAgree(cluster, 'latest', RECOVERY);
+  const verdict = await judge(cluster, load, 0);
+  const problems = [...verdict.problems, ...(await checkPayloads(scene)), ...(await checkErasure(scene))];
+  await stopAll(cluster);
+  problems.push(
+    ...(await auditArchive(cluster, program)),
+    ...(await checkDatabases(cluster)),
+    ...(await checkLinearizability(scene)),
+  );
+  const stallMs = Math.max(...[...load.stalls.values()].map(({ longestMs }) => longestMs));
+  tell(`longest time ready without an append: ${seconds(stallMs)} (limit ${seconds(APPEND_LIMIT_MS)})`);
+  tell(
+    `${load.spooled.length} gateway events, ${load.erased.size} erasures, ${verdict.checkpoints} signed snapshots`,
+  );
+  tell(`${verdict.acknowledged} acknowledged events, ${verdict.lost} lost, ${verdict.doubled} duplicated`);
   return problems;
 }
 
-if (process.argv[1] === new URL(import.meta.url).pathname) {
-  const { values } = parseArgs({
-    options: {
-      rounds: { type: 'string', default: '5' },
-      seed: { type: 'string', default: String(Date.now() % 100_000) },
-      only: { type: 'string' },
-      rate: { type: 'string', default: '300' },
-      plain: { type: 'boolean', default: false },
-      etcd: { type: 'boolean', default: false },
-    },
-  });
-  const names = Object.keys(CASES).filter(
-    (name): name is CaseName => name in CASES && (values.etcd || !(name in ETCD_CASES)),
-  );
-  const only = values.only?.split(',') ?? names;
-  const begin = performance.now();
-  const interrupted = new AbortController();
-  // What was mounted and cut is put back first.
-  process.once('SIGINT', () => interrupted.abort(new Error('interrupted')));
-  console.log(`${describeMachine()}, seed ${values.seed}`);
-  const verdict = await runFaults({
-    rounds: Number(values.rounds),
-    seed: Number(values.seed),
-    only: names.filter((name) => only.includes(name)),
-    rate: Number(values.rate),
-    isPlain: values.plain,
-    isOnEtcd: values.etcd,
-    signal: interrupted.signal,
-    tell: (line) => console.log(`${seconds(performance.now() - begin).padStart(9)}  ${line}`),
-  });
-  console.log(JSON.stringify(verdict, null, 2));
-  console.log(`${verdict.lost} acknowledged events lost, ${verdict.doubled} doubled`);
-  process.exitCode = verdict.problems.length === 0 ? 0 : 1;
+console.log(`${describeMachine()}, seed ${seed}`);
+const directory = mkdtempSync(join(tmpdir(), 'qed-faults-'));
+const problems = await run(directory).catch((error: unknown) => [error]);
+for (const problem of problems) console.error(problem);
+if (problems.length === 0) {
+  rmSync(directory, { recursive: true });
+  tell(`PASS: ${faults} faults on the ${values.etcd ? 'etcd' : 'embedded'} engine`);
+} else {
+  tell(`FAIL: logs and data are in ${directory}`);
+  process.exitCode = 1;
 }

@@ -1,20 +1,23 @@
 // What the cases of a fault round work with.
 import { type Cluster, type ClusterNode, type Runner } from '../../../cmd/cluster/layout.ts';
-import { type Load } from '../../../cmd/cluster/load.ts';
 import { type Random } from '../../random.ts';
+import { type Gateway } from './deployment.ts';
 import { type FullDisk } from './disk.ts';
 import { type FaultNetwork } from './network.ts';
+import { type Workload } from './workload.ts';
 
 export interface Scene {
   readonly cluster: Cluster;
   readonly network: FaultNetwork;
   readonly disk: FullDisk;
-  readonly load: Load;
+  readonly gateway: Gateway;
+  readonly load: Workload;
   readonly random: Random;
   readonly tell: (line: string) => void;
 }
 
 export interface Round extends Scene {
+  /** Selects the variant of a case. Starts at the seed. */
   readonly round: number;
   readonly leader: ClusterNode;
 }
