@@ -1,6 +1,6 @@
 // What can happen to the nodes in a fault round, with a function for each case. A function breaks
 // something, waits, repairs what the network cannot repair by itself, and says what it did.
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { checkServed } from '../../../cmd/cluster/judge.ts';
@@ -135,6 +135,9 @@ async function damage({ cluster, random }: Round): Promise<string> {
   const outcome = await startNode(cluster, node).then(() => lookClosely(cluster, node), describeEnd);
   await stopNode(cluster, node);
   await startNode(cluster, node, { command: 'rebuild' });
+  // Erasure does not cover the data that a rebuild sets aside. The operator removes it.
+  for (const name of readdirSync(dataPath(cluster, node)))
+    if (name.includes('.set-aside-')) rmSync(join(dataPath(cluster, node), name), { recursive: true });
   return `edited ${edited} of ${node.nodeId}, which ${outcome}; then rebuilt it`;
 }
 

@@ -34,14 +34,14 @@ export function installProgram(directory: string): Program {
   const dist = join(directory, 'dist');
   cpSync(join(ROOT, 'dist'), dist, { recursive: true });
   for (const name of ['node_modules', 'package.json']) symlinkSync(join(ROOT, name), join(directory, name));
-  const files = readdirSync(dist, { recursive: true, encoding: 'utf8' })
-    .map((name) => join(dist, name))
+  const files = readdirSync(join(dist, 'bin'), { recursive: true, encoding: 'utf8' })
+    .map((name) => join(dist, 'bin', name))
     .filter((path) => path.endsWith('.js') && readFileSync(path).includes(MEMORY_MINIMUM));
   if (files.length === 0)
     throw new Error(`cannot lower the minimum of --memory: "${MEMORY_MINIMUM}" not found`);
   for (const path of files)
     writeFileSync(path, readFileSync(path, 'utf8').replace(MEMORY_MINIMUM, 'bytes > 0'));
-  return [process.execPath, join(dist, 'cmd', 'qed.js')];
+  return [process.execPath, join(dist, 'bin', 'qed.js')];
 }
 
 export function withAllFeatures(program: Program, directory: string): Program {
