@@ -75,8 +75,12 @@ export interface KeptEvents {
   readonly expire: (to: number) => Promise<void>;
   /** Something must still go from the files, or from the replicated log. */
   readonly isUnclean: boolean;
-  /** To be called when a record with events comes again: some of them may be gone since. */
-  readonly noteCopy: () => void;
+  /**
+   * Call this for a request that took no effect. The replicated log is purged only if one of its
+   * payloads is erased or expired. A lagging node resubmits its records, so a purge for every
+   * duplicate would keep removing the entries that it needs to catch up.
+   */
+  readonly noteCopy: (request: Request) => void;
   /** Removes from all files of the store what is erased. */
   readonly removeErased: () => Promise<void>;
   /** What `litter` was before the replicated log was cleared; undefined if it need not be. */
@@ -139,8 +143,10 @@ export async function openKeptEvents(options: KeptEventsOptions): Promise<KeptEv
   const put = (key: Uint8Array, number: number): Write => ({ type: 'put', key, value: encodeU64(number) });
 
   function addRequests(requests: readonly Request[], outcomes: readonly Outcome[]): void {
-    for (const [i, { events, labels }] of requests.entries()) {
+    for (const [i, request] of requests.entries()) {
+      const { events, labels } = request;
       const { kind, versionFirst } = outcomes[i]!;
+      if (kind !== 'logged') noteCopy(request);
       if (kind !== 'logged' || !events) continue;
       const versions = labels && versionsOf(labels, versionFirst);
       add(events.map((event, at) => ({ version: versions?.[at] ?? versionFirst + at, event })));
@@ -286,6 +292,17 @@ export async function openKeptEvents(options: KeptEventsOptions): Promise<KeptEv
     });
   }
 
+  function noteCopy({ events = [] }: Request): void {
+    if (!hasErasures && expiredTo === 0) return;
+    const isGone = (event: Uint8Array): boolean => {
+      const digest = hash.digest(event);
+      // A payload that was never logged has no expiry of its own, so it counts as the oldest.
+      const first = balloon.firstVersion(digest) ?? 0;
+      return first < expiredTo || erasedBy(first, digest) !== undefined;
+    };
+    if (events.some(isGone)) noteLitter();
+  }
+
   function noteLitter(): void {
     litter = (litter ?? 0) + 1;
     gathered.add([put(LITTER_KEY, litter)]);
@@ -311,9 +328,7 @@ export async function openKeptEvents(options: KeptEventsOptions): Promise<KeptEv
     get isUnclean() {
       return jobCount > 0 || litter !== undefined;
     },
-    noteCopy() {
-      if (hasErasures || expiredTo > 0) noteLitter();
-    },
+    noteCopy,
     removeErased,
     get litter() {
       return litter;

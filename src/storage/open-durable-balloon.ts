@@ -220,7 +220,7 @@ export async function openDurableBalloon(options: DurableBalloonOptions): Promis
     const id = recordId(hash, item.front);
     if (!isClosed(balloon.snapshot) && records.isNew(id, item.since)) return planNew(index, item, id);
     // Its events may have been erased since the first copy.
-    return item.requests.some(({ events }) => events) ? { ...idle, write: kept.noteCopy } : idle;
+    return { ...idle, write: () => item.requests.forEach(kept.noteCopy) };
   }
 
   /** Returns undefined for an item that changes nothing on any node. */

@@ -19,7 +19,9 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
 const ENTRY = 72;
 const WIDTH = 256;
 /** Not derivable from the entries: requests, record ids, gateways, rotations and erasures. */
-const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bv', 'x'].map((prefix) => Buffer.from(prefix).toString('hex'));
+const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bv', 'x', 'X'].map((prefix) =>
+  Buffer.from(prefix).toString('hex'),
+);
 
 /**
  * Compares the hyper tree only after every `hyperEvery` batches, because that is slow, and always
