@@ -14,10 +14,11 @@ import { type Client } from '../../src/client/client.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { QedError } from '../../src/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
+import { EXIT_UNCHECKED } from '../cli/exit.ts';
 import { usage } from '../cli/flags.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions } from './connect.ts';
-import { readLines } from './lines.ts';
+import { openLineReader, type LineReader } from './pipe.ts';
 import { printSnapshot, printVerified } from './print.ts';
 import {
   chunkKey,
@@ -31,10 +32,13 @@ import {
 
 /** Keeps a request with --send-events below the size limit of the API. */
 const CHUNK_BYTES_MAX = 2 * 1024 * 1024;
+/** How long a line waits for its chunk to fill. */
+const FLUSH_MS = 500;
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
 const options = {
   file: { type: 'string', describe: 'File with an event on each line; otherwise standard input' },
-  chunk: { type: 'number', default: 1000, describe: 'Events in one request' },
+  chunk: { type: 'number', default: 1000, describe: 'Maximum events per request' },
   resume: { type: 'boolean', default: false, describe: 'Go on where the last run was cut off' },
   'progress-file': {
     type: 'string',
@@ -50,7 +54,7 @@ const options = {
 } as const;
 
 interface Source {
-  readonly lines: AsyncGenerator<Uint8Array, undefined>;
+  readonly lines: LineReader;
   /** Undefined for standard input. */
   readonly bytes: number | undefined;
   readonly progressPath: string | undefined;
@@ -73,21 +77,30 @@ export const addBulk: Command<typeof options> = {
   ],
   async run(flags, world) {
     const chunkEvents = readChunkEvents(flags.chunk);
-    const source = openSource(flags, world);
+    const stopping = new AbortController();
+    const stop = (): void => stopping.abort();
+    const source = openSource(flags, world, stopping.signal);
     const before = openProgress(source.progressPath, flags.resume);
     const { client, vkey, close } = await connect(flags, world, { sendEvents: flags['send-events'] });
     const bar = await openBar(source, world);
+    // A file can be read again, but lines taken from a pipe exist only in this process.
+    if (source.bytes === undefined) for (const signal of STOP_SIGNALS) process.once(signal, stop);
     try {
       const progress = before ?? newProgress(world.random(16), vkey, chunkEvents);
       if (client.trust) checkLog(progress, vkeysOf(client.trust.log));
       const done = await addAll(source, progress, { client, bar });
       bar.stop();
-      if (source.progressPath !== undefined) removeProgress(source.progressPath);
+      if (source.lines.wasInterrupted()) {
+        world.err('qed: interrupted before the end of the input; all complete lines read so far were added');
+        world.exit(EXIT_UNCHECKED);
+      } else if (source.progressPath !== undefined) removeProgress(source.progressPath);
       report(done, flags.json, world);
     } catch (error) {
       bar.stop();
       throw withAdvice(error, source.progressPath);
     } finally {
+      for (const signal of STOP_SIGNALS) process.off(signal, stop);
+      source.lines.close();
       await close();
     }
   },
@@ -101,16 +114,21 @@ function readChunkEvents(chunk: number): number {
 function openSource(
   flags: { file?: string | undefined; 'progress-file'?: string | undefined },
   world: World,
+  stop: AbortSignal,
 ): Source {
   const { file } = flags;
   if (file === undefined || file === '-') {
     if (world.isStdinTerminal) throw usage('name the events: --file, or standard input');
-    return { lines: readLines(world.stdin), bytes: undefined, progressPath: flags['progress-file'] };
+    return {
+      lines: openLineReader(world.stdin, stop),
+      bytes: undefined,
+      progressPath: flags['progress-file'],
+    };
   }
   const stat = statSync(file, { throwIfNoEntry: false });
   if (stat?.isFile() !== true) throw usage(`--file: there is no file ${file}`);
   const progressPath = flags['progress-file'] ?? `${file}.qed-progress`;
-  return { lines: readLines(createReadStream(file)), bytes: stat.size, progressPath };
+  return { lines: openLineReader(createReadStream(file), stop), bytes: stat.size, progressPath };
 }
 
 /** A run that was cut off needs --resume, so that nobody resumes or repeats it by accident. */
@@ -174,13 +192,13 @@ async function addAll(
 
 /** Skips the events that are done, and checks that they have not changed since. */
 async function skipDone(
-  lines: AsyncGenerator<Uint8Array, undefined>,
+  lines: LineReader,
   { events, digest }: Progress,
   over: Hash,
   bar: Bar,
 ): Promise<void> {
   for (let count = 0; count < events; count++) {
-    const { value } = await lines.next();
+    const value = await lines.next();
     if (value === undefined) throw changed();
     over.update(hash('sha256', value, 'buffer'));
     bar.advance([value]);
@@ -189,7 +207,7 @@ async function skipDone(
 }
 
 async function readChunk(
-  lines: AsyncGenerator<Uint8Array, undefined>,
+  lines: LineReader,
   { chunkEvents, pending }: Progress,
 ): Promise<{ events: Uint8Array[]; digests: Uint8Array }> {
   const events: Uint8Array[] = [];
@@ -199,12 +217,17 @@ async function readChunk(
     pending === null
       ? events.length === chunkEvents || bytes >= CHUNK_BYTES_MAX
       : events.length === pending.events;
+  let timer: NodeJS.Timeout | undefined;
+  let flush: Promise<undefined> | undefined;
   while (!isFull()) {
-    const { value } = await lines.next();
+    const value = await lines.next(flush);
     if (value === undefined) break;
     events.push(value);
     bytes += value.length;
+    if (pending === null)
+      flush ??= new Promise((resolve) => (timer = setTimeout(resolve, FLUSH_MS, undefined)));
   }
+  clearTimeout(timer);
   return { events, digests: Buffer.concat(events.map((event) => hash('sha256', event, 'buffer'))) };
 }
 

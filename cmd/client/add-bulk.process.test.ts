@@ -1,0 +1,39 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createClient } from '../../src/client/client.ts';
+import { programArgs } from '../../testutils/processes/programs.ts';
+import { API_KEY, withServedLog } from '../../testutils/served-log.ts';
+import { until } from '../../testutils/until.ts';
+import { EXIT_UNCHECKED } from '../cli/exit.ts';
+
+it('flushes an open pipe after a delay and on SIGTERM, but never an incomplete line', () =>
+  withServedLog(
+    async ({ url, vkey, directory }) => {
+      const flags = ['--send-events', '-e', url, '-k', API_KEY, '--vkey', vkey];
+      const child = spawn(process.execPath, [...programArgs('qed'), 'client', 'add-bulk', ...flags], {
+        env: { ...process.env, XDG_CONFIG_HOME: directory },
+        stdio: ['pipe', 'ignore', 'ignore'],
+      });
+      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+      async function logged(): Promise<unknown[]> {
+        const texts = [];
+        for await (const { text } of client.list()) texts.push(text);
+        return texts;
+      }
+      try {
+        child.stdin.write('a\nb\n');
+        await until(
+          'the lines are logged',
+          async () => (await logged().catch(() => [])).length === 2,
+          60_000,
+        );
+        await new Promise((resolve) => child.stdin.write('c\nincomplete', resolve));
+        child.kill('SIGTERM');
+        expect(await once(child, 'exit')).toEqual([EXIT_UNCHECKED, null]);
+        expect(await logged()).toEqual(['a', 'b', 'c']);
+      } finally {
+        child.kill('SIGKILL');
+      }
+    },
+    { storeEvents: true },
+  ));
