@@ -4,6 +4,7 @@
 //
 // Agents and nodes can be started in any order. Whatever is missing is tried again in the
 // background.
+import { rootCertificates } from 'node:tls';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type FastifyBaseLogger } from 'fastify';
@@ -45,6 +46,8 @@ export interface AgentOptions {
   readonly apiKey?: string | undefined;
   /** API key for snapshot stores, including those that receive alerts. */
   readonly storeKey?: string | undefined;
+  /** CA certificates in PEM. The public CAs remain trusted, because webhooks need them. */
+  readonly ca?: string | undefined;
   readonly vkey?: Verifier | undefined;
   readonly alertsUrls: readonly string[];
   /** Without a path, state is kept in memory and lost at the end. */
@@ -114,7 +117,8 @@ async function composeAgent(
   const identity = openAgentIdentity(options.identityPath, name, options.passphrase);
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  const { transport, close: closeTransport } = nodeTransport();
+  const ca = options.ca === undefined ? undefined : [options.ca, ...rootCertificates].join('\n');
+  const { transport, close: closeTransport } = nodeTransport({ ca });
   closeLater(closeTransport);
   const clock = { now: Date.now, jitter: Math.random };
   const source = createSource({

@@ -57,7 +57,10 @@ async function run(flags: Flags, following: Flags | undefined): Promise<string |
   const askEveryMs = readSeconds(flags['ask-every'], '--ask-every', 0.01);
   checkWitnessFlags(flags);
   const { 'bootstrap-from': archive } = flags;
-  const bootstrapFrom = archive === undefined ? undefined : await openFiles(archive, '--bootstrap-from', {});
+  const bootstrapFrom =
+    archive === undefined
+      ? undefined
+      : await openFiles(archive, '--bootstrap-from', { 'tls-ca': flags['tls-ca'] });
   const next = following && { urls: readUrls(following.qedUrls, '--qedUrls'), policies: [] };
   return runAgent(flags, { role: 'auditor', port: PORT, qedUrls, next }, async (agent) => {
     const auditor = startAuditor(agent, {

@@ -7,7 +7,7 @@ import type { Agent, AgentOptions } from '../../agents/agent/agent.ts';
 import type { EndOptions } from '../../agents/agent/end.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, keepPrivate, logOption, readWanted, untilStopped } from '../cli/daemon.ts';
-import { readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
+import { readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
 import { createParser } from '../cli/parser.ts';
 import { readSettings } from '../cli/settings.ts';
 import { software } from '../version.ts';
@@ -34,6 +34,7 @@ export function agentOptions(port: number) {
       type: 'string',
       describe: 'API key of the snapshot stores; better given as QED_STORE_KEY',
     },
+    'tls-ca': { type: 'string', describe: 'Additional CA certificates for nodes, stores and webhooks, PEM' },
     vkey: {
       type: 'string',
       describe: 'The vkey of the log, or a file with it; without it the first one seen is trusted',
@@ -139,13 +140,18 @@ async function readFollowed({ state, follow }: AgentFlags): Promise<string | und
   return (await readFile(join(state, FOLLOWED), 'utf8')).trim();
 }
 
-/** The keys are the same unless the file names others. */
+/** The keys and CA certificates are the same unless the file names others. */
 async function readFollowing<Table extends Record<string, Options>>(
   table: Table,
-  { 'api-key': apiKey, 'store-key': storeKey, state }: AgentFlags,
+  { 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, state }: AgentFlags,
   path: string,
 ): Promise<InferredOptionTypes<Table> & AgentFlags> {
-  const settings = { 'api-key': apiKey, 'store-key': storeKey, ...readSettings(path, '--follow') };
+  const settings = {
+    'api-key': apiKey,
+    'store-key': storeKey,
+    'tls-ca': ca,
+    ...readSettings(path, '--follow'),
+  };
   const next = await createParser([]).options(table).config(settings).parseAsync();
   const read = next as unknown as InferredOptionTypes<Table> & AgentFlags;
   if (state === undefined || read.state !== state) return read;
@@ -183,6 +189,7 @@ export async function runAgent(
     qedUrls,
     apiKey: flags['api-key'],
     storeKey: flags['store-key'],
+    ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     vkey: flags.vkey === undefined ? undefined : readVkey(flags.vkey),
     alertsUrls: readUrls(flags.alertsUrls, '--alertsUrls'),
     statePath: state,

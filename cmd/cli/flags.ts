@@ -24,15 +24,23 @@ export function splitList(given: string | readonly string[] = []): readonly stri
     .filter((text) => text !== '');
 }
 
-/** HTTP URLs without a slash at the end. `host:port` is read as one too. */
+/** HTTP URLs without a slash at the end. Also accepts `host:port` and TCP multiaddrs. */
 export function readUrls(given: string | readonly string[] | undefined, flag: string): readonly string[] {
   return splitList(given).map((text) => {
-    const url = /^[a-z]+:\/\//i.test(text) ? text : `http://${text}`;
-    if (URL.canParse(url) && /^https?:$/.test(new URL(url).protocol)) return url.replace(/\/+$/, '');
+    const url = multiaddrUrl(text) ?? (/^(?:[a-z]+:\/|https?\/)/i.test(text) ? text : `http://${text}`);
+    // The URL parser alone would repair missing or extra slashes, and find a host in a path.
+    if (/^https?:\/\/[^/\s]\S*$/i.test(url) && URL.canParse(url)) return url.replace(/\/+$/, '');
     throw usage(`${flag}: ${JSON.stringify(text.slice(0, 120))} is not an HTTP URL`, {
       hint: 'It looks like http://127.0.0.1:8800.',
     });
   });
+}
+
+function multiaddrUrl(text: string): string | undefined {
+  const match = /^\/(ip[46]|dns[46]?)\/([\w.:-]+)\/tcp\/(\d+)(?:\/http|(\/https|\/tls\/http))?$/.exec(text);
+  if (!match) return undefined;
+  const [, protocol, host = '', port = '', tls] = match;
+  return `${tls ? 'https' : 'http'}://${protocol === 'ip6' ? `[${host}]` : host}:${port}`;
 }
 
 export function readBytes(path: string, flag: string, hint?: string): Uint8Array {
