@@ -48,6 +48,8 @@ export interface NodeArchive {
   };
   /** Keeps the archive up from now on. `published`: the note that was published last. */
   readonly begin: (published: () => string | undefined) => void;
+  /** A lower bound on the number of archived entries. Never waits for the archive. */
+  readonly size: () => number;
   readonly backups: Backups;
   readonly close: () => Promise<void>;
 }
@@ -71,6 +73,20 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   let archiver: Archiver | undefined;
   let keeping: KeepingUp | undefined;
   let isStopping = false;
+  let polledSize = 0;
+  let nextPollAt = 0;
+
+  /** Followers do not write the archive, so they have to read its size. */
+  async function pollSize(): Promise<void> {
+    nextPollAt = Infinity;
+    try {
+      const note = await readNote(files, CHECKPOINT);
+      if (note !== undefined) polledSize = openCheckpoint(note, log, nativeVerify).size;
+    } catch (error) {
+      logger.debug({ err: error }, `cannot read the checkpoint of the archive ${files.name}`);
+    }
+    nextPollAt = performance.now() + everyMs;
+  }
 
   function makeArchiver(published: () => string | undefined): Archiver {
     const events = openNodeEvents(node);
@@ -131,6 +147,10 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
           logger.error({ err: error }, `the log could not be archived to ${files.name}; trying again`);
         },
       });
+    },
+    size() {
+      if (!node.status().leads && performance.now() >= nextPollAt) void pollSize();
+      return Math.max(archiver?.size ?? 0, polledSize);
     },
     backups: {
       create: (name = nameOfNow(options.now())) => createBackup(place, archiver!, name),

@@ -67,6 +67,10 @@ function retryAfterMs(text: string | undefined): number | undefined {
 function serverError(answer: TransportAnswer, url: string): QedError {
   const said = readError(answer.bytes);
   const where = `${url} answered ${answer.status}`;
+  if (said === undefined && answer.status === 413)
+    return new QedError('body-too-large', `${where}: request body too large`, {
+      hint: 'Send fewer events per request, or raise the body size limit of the proxy.',
+    });
   if (said === undefined)
     return new QedError(
       answer.status === 404 ? 'not-found' : 'server-failed',

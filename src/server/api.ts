@@ -28,6 +28,8 @@ export interface ApiOptions extends AppOptions, InfoOptions, OtlpOptions {
   readonly readers?: Partial<ReadersLimits> | undefined;
   /** Where agents may have left alerts. Default: nowhere. */
   readonly mirrors?: readonly Mirror[] | undefined;
+  /** The number of entries known to be archived. Undefined without an archive. */
+  readonly archivedSize?: (() => number) | undefined;
   /** The pages at /. Default: none. */
   readonly console?: ConsolePages | undefined;
 }
@@ -46,7 +48,7 @@ export async function buildApi(node: Node, options: ApiOptions): Promise<App> {
   labelRoutes(app, node, payloads);
   listRoutes(app, node, payloads, options.access, options.readers);
   outboxRoutes(app, outbox);
-  gatewayRoutes(app, node);
+  gatewayRoutes(app, node, options.archivedSize);
   infoRoutes(app, node, options);
   membersRoute(app, node);
   alertsRoute(app, options.mirrors ?? []);

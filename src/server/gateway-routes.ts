@@ -38,6 +38,12 @@ const gatewayRow = z
   })
   .meta({ id: 'Gateway' });
 
+const gatewayPosition = gatewayRow
+  .extend({
+    archivedSize: version.optional().describe('the number of archived entries; absent without an archive'),
+  })
+  .meta({ id: 'GatewayPosition' });
+
 const gatewayList = z
   .strictObject({
     gateways: z.array(gatewayRow).describe('in the order of their ranges'),
@@ -63,7 +69,7 @@ export const gatewayHeaders = z.object({
 
 const config = { scope: 'read' } as const;
 
-export function gatewayRoutes(app: App, node: Node): void {
+export function gatewayRoutes(app: App, node: Node, archivedSize?: () => number): void {
   const onRequest = freshly(node);
   /** What was taken once stays so. Without this, each question would look at all ranges again. */
   let free: number | null = 1;
@@ -103,14 +109,15 @@ export function gatewayRoutes(app: App, node: Node): void {
             .describe('decimal')
             .meta({ examples: ['1'] }),
         }),
-        response: { 200: gatewayRow, ...refusals },
+        response: { 200: gatewayPosition, ...refusals },
       },
     },
     (request, reply) => {
       const asked = rangeOf((request.params as { readonly range: string }).range);
       const unknown = { range: asked, owner: null, next: 0, chain: '0'.repeat(2 * DIGEST_BYTES) };
       const row = node.ranges.get(asked);
-      return sendJson(reply, JSON.stringify(row ? formatRow(row) : unknown));
+      const position = { ...(row ? formatRow(row) : unknown), archivedSize: archivedSize?.() };
+      return sendJson(reply, JSON.stringify(position));
     },
   );
 }

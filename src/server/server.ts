@@ -158,6 +158,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     const { corsOrigins, otlpLabels, console: pages } = options;
     const api = await buildApi(node, {
       ...shared,
+      archivedSize: archive?.size,
       tls,
       isTls,
       outbox,
