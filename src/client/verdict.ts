@@ -54,6 +54,18 @@ export function judge(answer: TransportAnswer, url: string, isJson: boolean): Ve
   return { kind: 'mistake', error, maybeDone: false };
 }
 
+const REJECTIONS: readonly ErrorCode[] = [
+  'bad-request',
+  'body-too-large',
+  'batch-too-large',
+  'digest-malformed',
+];
+
+/** True if an append failed because of its content, so that the same request can never succeed. */
+export function isRejection(error: unknown): error is QedError {
+  return error instanceof QedError && REJECTIONS.includes(error.code);
+}
+
 /** Reads only the form with seconds. A date would rely on two clocks. */
 function retryAfterMs(text: string | undefined): number | undefined {
   if (text === undefined || !/^[0-9]{1,6}$/.test(text)) return undefined;

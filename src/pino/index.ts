@@ -15,7 +15,9 @@ import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LABELS_MAX, labelDigest, reservedStart } from '../balloon/labels.ts';
+import { hasLabels } from '../client/has-labels.ts';
 import { createClient, type Client, type ClientOptions } from '../client/index.ts';
+import { isRejection } from '../client/verdict.ts';
 import { decodeJson } from '../crypto/encoding.ts';
 import { portableHash } from '../crypto/hash.ts';
 import { QedError, reasonOf } from '../errors.ts';
@@ -79,7 +81,7 @@ export default function transport(options: PinoTransportOptions): Writable {
   function keepGap(): string | undefined {
     if (lost === 0) return undefined;
     const msg = `${lost} lines are missing here, because they could not be kept`;
-    const why = spool.append(JSON.stringify({ level: 50, time: Date.now(), name: 'qed/pino', msg }));
+    const why = spool.append(noticeLine(msg, Date.now()));
     if (why !== undefined) return why;
     say(`${lost} lines were lost. The log has an event that says so`);
     lost = 0;
@@ -119,10 +121,7 @@ function createCourier(log: Client, spool: Spool, directory: string): Courier {
 
   async function run(): Promise<void> {
     try {
-      for (let batch = spool.next(); batch && !isStopped; batch = spool.next()) {
-        if (!(await deliver(batch))) return;
-        spool.remove(batch);
-      }
+      for (let batch = spool.next(); batch && !isStopped; batch = spool.next()) await deliver(batch);
     } catch (error) {
       say(`${directory} cannot be read: ${reasonOf(error)}`);
     } finally {
@@ -131,23 +130,41 @@ function createCourier(log: Client, spool: Spool, directory: string): Courier {
     }
   }
 
-  /** True when the log has the batch, and false if we were stopped. */
-  async function deliver(batch: Batch): Promise<boolean> {
+  /** Content that is rejected permanently must not block the lines after it. */
+  async function send(batch: Batch): Promise<void> {
+    try {
+      await add(log, batch);
+      spool.remove(batch);
+    } catch (error) {
+      if (!isRejection(error)) throw error;
+      if (batch.lines.length > 1) {
+        spool.split(batch);
+        return;
+      }
+      // If the notice is rejected too, the line is not the cause, and is retried.
+      const notice = noticeLine(`the line in ${batch.name} was rejected`, Math.floor(batch.time));
+      await add(log, { name: `${batch.name}/rejected`, lines: [notice] });
+      say(`a line was rejected: ${error.message}. It is in ${spool.setAside(batch)}`);
+    }
+  }
+
+  /** Retries until the batch has left the queue, or delivery is stopped. */
+  async function deliver(batch: Batch): Promise<void> {
     const startedAt = Date.now();
     for (let tries = 0; !isStopped; tries++) {
-      const since = tries === 0 ? batch.time : startedAt;
+      const since = batch.wasLeft ? batch.time : startedAt;
       const mayBeThere = (tries > 0 || batch.wasLeft) && Date.now() - since > KEY_MS;
       try {
-        if (!mayBeThere || !(await isLogged(log, batch.lines))) await add(log, batch);
+        if (mayBeThere && (await isLogged(log, batch.lines))) spool.remove(batch);
+        else await send(batch);
         if (tries > 0) say('the log takes lines again');
-        return true;
+        return;
       } catch (error) {
         if (tries === 0) say(`${explain(error)}. Lines are kept in ${directory} until the log takes them`);
         const pause = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** tries);
         await sleep(pause, undefined, { signal: hurry.signal }).catch(() => undefined);
       }
     }
-    return false;
   }
 
   function start(): void {
@@ -170,7 +187,11 @@ function createCourier(log: Client, spool: Spool, directory: string): Courier {
   };
 }
 
-async function add(log: Client, { name, lines }: Batch): Promise<void> {
+function noticeLine(msg: string, time: number): string {
+  return JSON.stringify({ level: 50, time, name: 'qed/pino', msg });
+}
+
+async function add(log: Client, { name, lines }: Pick<Batch, 'name' | 'lines'>): Promise<void> {
   await log.addBulk(lines, { labels: lines.map(labelsOf), idempotencyKey: `qed/pino/${name}` });
 }
 
@@ -180,6 +201,11 @@ async function isLogged(log: Client, lines: readonly string[]): Promise<boolean>
     for (let at = 0; at < different.length; at += MEMBERSHIPS_MAX) {
       const { events } = await log.memberships(different.slice(at, at + MEMBERSHIPS_MAX));
       if (events.includes(null)) return false;
+      const expected = events.map((event, i) => ({
+        version: event!.version,
+        labels: labelsOf(different[at + i]!),
+      }));
+      if ((await hasLabels(log, portableHash, expected)).includes(false)) return false;
     }
     return true;
   } catch (error) {

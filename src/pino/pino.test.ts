@@ -145,6 +145,37 @@ it('asks before it sends what is older than the log remembers keys', async () =>
   );
 });
 
+it('sets a rejected line aside, and delivers the others in order', () =>
+  withServedLog(
+    async ({ url, vkey, directory }) => {
+      const options = { endpoints: [url], trust: vkey, apiKey: API_KEY, directory, closeMs: 60_000 };
+      const poison = `{"erased":{"eventDigest":"${'0'.repeat(64)}","reason":"r","version":1}}`;
+      await new Promise<void>((resolve) => transport(options).end(`a\n${poison}\nb\nc\n`, resolve));
+      const texts: unknown[] = [];
+      for await (const { text } of createClient(options).list()) texts.push(text);
+      expect(texts).toEqual(['a', expect.stringContaining('was rejected'), 'b', 'c']);
+      expect(readdirSync(directory)).toEqual([expect.stringMatching(/\.rejected$/)]);
+    },
+    { storeEvents: true },
+  ));
+
+it.each([[[]], [['user:alice']]])(
+  'resends an old line only if its label is missing: logged with %j',
+  (labels) =>
+    withServedLog(async ({ url, vkey, directory }) => {
+      const options = { endpoints: [url], trust: vkey, apiKey: API_KEY, directory, closeMs: 60_000 };
+      const [log, line] = [createClient(options), '{"labels":["user:alice"]}'];
+      await log.add(line, { labels });
+      const path = join(directory, '00000000000000-00000000-4194304999-ab.ndjson');
+      writeFileSync(path, `${line}\n`);
+      utimesSync(path, 1, 1);
+      await new Promise<void>((resolve) => transport(options).end(resolve));
+      const found = [];
+      for await (const event of log.find('user:alice')) found.push(event);
+      expect(found).toHaveLength(1);
+    }),
+);
+
 describe('the files of lines', () => {
   const open = (directory: string, bytesMax = 1_000_000) => {
     let id = 0;
@@ -196,6 +227,20 @@ describe('the files of lines', () => {
       return Promise.resolve();
     });
   });
+
+  it('complete a split that a crash interrupted', () =>
+    withTempDir((directory) => {
+      writeFileSync(join(directory, ended), 'a\nb\n');
+      writeFileSync(join(directory, ended.replace('ab', 'ab0')), 'a\n');
+      const spool = open(directory);
+      const batches = [];
+      for (let batch = spool.next(); batch; batch = spool.next()) {
+        batches.push(batch.lines);
+        spool.remove(batch);
+      }
+      expect(batches).toEqual([['a'], ['b']]);
+      return Promise.resolve();
+    }));
 
   it('may be taken over by two processes at once', () => {
     return withTempDir((directory) => {

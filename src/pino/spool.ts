@@ -14,11 +14,13 @@ import {
   openSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { writeFileAtomicSync } from '../base/atomic-file.ts';
 import { reasonOf } from '../errors.ts';
 
 export interface Batch {
@@ -37,6 +39,10 @@ export interface Spool {
   /** The oldest batch. Nothing is added to it any more. */
   readonly next: () => Batch | undefined;
   readonly remove: (batch: Batch) => void;
+  /** Replaces the oldest batch with its two halves, each with its own idempotency key. */
+  readonly split: (batch: Batch) => void;
+  /** Renames the file so that it is kept but no longer sent. Returns its new path. */
+  readonly setAside: (batch: Batch) => string;
 }
 
 export interface SpoolOptions {
@@ -93,8 +99,28 @@ export function openSpool(options: SpoolOptions): Spool {
 
   function remove({ name }: Pick<Batch, 'name'>): void {
     rmSync(pathOf(name), { force: true });
+    dequeue(name);
+  }
+
+  function dequeue(name: string): void {
     const at = kept.findIndex((one) => one.name === name);
     if (at !== -1) bytesKept -= kept.splice(at, 1)[0]!.bytes;
+  }
+
+  /** Deterministic, so that another process can repeat it after a crash. */
+  function split({ name, lines, wasLeft }: Batch): void {
+    const middle = Math.ceil(lines.length / 2);
+    const halves = [lines.slice(0, middle), lines.slice(middle)].map((half, i): Kept => {
+      const content = `${half.join('\n')}\n`;
+      writeFileAtomicSync(pathOf(halfName(name, i)), content);
+      return { name: halfName(name, i), bytes: Buffer.byteLength(content), wasLeft };
+    });
+    remove({ name });
+    for (const half of halves.reverse()) {
+      dequeue(half.name);
+      kept.unshift(half);
+      bytesKept += half.bytes;
+    }
   }
 
   /** A line that was cut off by an error is the last one of its file, where nobody reads it. */
@@ -128,15 +154,28 @@ export function openSpool(options: SpoolOptions): Spool {
     },
     next() {
       if (kept.length === 0) finish();
-      for (const one of [...kept]) {
+      for (let [one] = kept; one; [one] = kept) {
         const batch = readBatch(pathOf(one.name), one);
-        if (batch && batch.lines.length > 0) return batch;
-        remove(one);
+        if (!batch || batch.lines.length === 0) remove(one);
+        else if (existsSync(pathOf(halfName(one.name, 0)))) split(batch);
+        else return batch;
       }
       return undefined;
     },
     remove,
+    split,
+    setAside({ name }) {
+      const path = pathOf(`${name}.rejected`);
+      // Another process may have taken over the same file.
+      if (existsSync(pathOf(name))) renameSync(pathOf(name), path);
+      dequeue(name);
+      return path;
+    },
   };
+}
+
+function halfName(name: string, half: number): string {
+  return name.replace('.ndjson', `${half}.ndjson`);
 }
 
 /** Undefined if another process has taken the file over too, and has already sent it. */
