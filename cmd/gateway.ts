@@ -12,7 +12,7 @@ import type { GatewayEvent } from '../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { createLogger, keepPrivate, logOption, untilStopped } from './cli/daemon.ts';
 import { EXIT_FAILED } from './cli/exit.ts';
-import { readPolicy, readUrls, readVkey, usage } from './cli/flags.ts';
+import { readPolicy, readText, readUrls, readVkey, usage } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { formatTable } from './cli/table.ts';
 import { type World } from './cli/world.ts';
@@ -63,6 +63,12 @@ const options = {
     default: false,
     describe: 'When the log is closed, go on with the next one; name its nodes with --to as well',
   },
+  'accept-loss': {
+    type: 'boolean',
+    default: false,
+    describe: 'With --follow: also follow a log that lost its newest events; name its archive with --to',
+  },
+  'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
   ...logOption,
 } as const;
 
@@ -82,6 +88,8 @@ const statusAnswer = z.object({
   next: z.int(),
   acknowledged: z.int(),
   waiting: z.int(),
+  retained: z.int(),
+  lostAt: z.int().nullable(),
   bytes: z.int(),
   bytesMax: z.int(),
   troubleSince: z.int().nullable(),
@@ -159,8 +167,14 @@ function describeStatus(now: z.output<typeof statusAnswer>): string {
     `Range:        ${now.range === null ? 'none yet' : `${now.range}; see qed client find --label ${now.label}`}`,
     `Next offset:  ${now.next}`,
     `Acknowledged: ${now.acknowledged}`,
-    `Waiting:      ${now.waiting} events, ${megabytes(now.bytes)} of ${megabytes(now.bytesMax)}`,
+    `Waiting:      ${now.waiting} events`,
+    `Retained:     ${now.retained} events, until they are archived`,
+    `Spool:        ${megabytes(now.bytes)} of ${megabytes(now.bytesMax)}`,
   ];
+  if (now.lostAt !== null)
+    lines.push(
+      `Lost:         released events were missing from the log at ${new Date(now.lostAt).toISOString()}`,
+    );
   if (now.refused > 0) lines.push(`Refused:      ${now.refused}; see refused.ndjson in the spool`);
   if (now.troubleSince === null) lines.push('Log:          reached');
   else lines.push(`Log:          away since ${new Date(now.troubleSince).toISOString()}: ${now.trouble}`);
@@ -199,13 +213,17 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
   // People set QED_API_KEY to nothing when there is no key.
   const key = flags['api-key'] === '' ? undefined : flags['api-key'];
   const wanted = readListen(flags.listen, key !== undefined);
-  const to = readUrls(flags.to ?? process.env['NODE_URLS'] ?? 'http://127.0.0.1:8800', '--to');
+  const to = readUrls(
+    flags.to ?? process.env['NODE_URLS'] ?? 'http://127.0.0.1:8800',
+    flags.to ? '--to' : 'NODE_URLS',
+  );
   if (to.length === 0) throw usage('--to names no node');
   const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
   if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
   const log = flags.vkey === undefined ? undefined : readVkey(flags.vkey);
   const policies = (flags.policy ?? []).map((path) => readPolicy(path, '--policy')!);
   if (policies.length > 0 && !log) throw usage('--policy needs --vkey');
+  if (flags['accept-loss'] && !flags.follow) throw usage('--accept-loss requires --follow');
   const { createGateway } = await import('../src/gateway/gateway.ts');
   const { buildGatewayApi } = await import('../src/gateway/api.ts');
   let fail = (_error: QedError): void => undefined;
@@ -218,6 +236,8 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
     trust: log && { log, policy: policyFor(policies, formatVkey(log)) },
     policies,
     follow: flags.follow,
+    acceptLoss: flags['accept-loss'],
+    ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     bytesMax: flags['spool-max'] * MEGABYTE,
     onEvent(event) {
       const [level, text] = describeEvent(event);
@@ -260,12 +280,21 @@ function describeEvent(event: GatewayEvent): readonly ['info' | 'warn' | 'error'
       return ['info', `range ${event.range} is ours: find the events with --label gateway:${event.range}`];
     case 'left':
       return ['error', `range ${event.range} is left, because ${event.why}. Events go on under a new one`];
+    case 'rollback':
+      return ['error', `the log was restored or forked: ${event.error.message}`];
+    case 'rewound':
+      return ['warn', `the log is missing ${event.count} events from offset ${event.offset}; redelivering`];
+    case 'lost':
+      return [
+        'error',
+        `the log is missing events before offset ${event.offset} that are no longer in the spool`,
+      ];
     case 'followed':
       return ['info', `${event.next.old} was closed: events go on to ${event.next.vkey}`];
     case 'refused':
       return [
         'error',
-        `the log refuses event ${event.offset} for ever: ${event.error.message}. It is in refused.ndjson`,
+        `cannot deliver event ${event.offset}: ${event.error.message}. It is in refused.ndjson`,
       ];
     case 'trouble':
       return ['warn', `events are kept, but cannot be delivered: ${String(event.error)}`];

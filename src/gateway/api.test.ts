@@ -1,5 +1,8 @@
 // A gateway in front of a real node, both asked without a network: what applications see of it.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { createClient } from '../client/client.ts';
+import { type Transport } from '../client/transport.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { type App } from '../http/http.ts';
@@ -17,21 +20,28 @@ interface Opened {
   readonly app: App;
   /** The log answers nothing while this is true. */
   isAway: boolean;
+  readonly spool: string;
+  readonly events: string[];
 }
 
 async function withGateway(
   work: (opened: Opened) => Promise<void>,
-  options: Partial<GatewayOptions> & { readonly storeEvents?: boolean } = {},
+  options: Partial<GatewayOptions> & {
+    readonly storeEvents?: boolean;
+    readonly proxy?: (log: Transport) => Transport;
+  } = {},
 ): Promise<void> {
   await withTempDir(async (spool) => {
     const log = await openTestApi({ storeEvents: options.storeEvents ?? false });
-    const reach = injectTransport(log.app);
-    const opened = { log, isAway: false };
+    const direct = injectTransport(log.app);
+    const reach = options.proxy?.(direct) ?? direct;
+    const opened = { log, isAway: false, spool, events: [] as string[] };
     const gateway = await createGateway({
       to: ['http://log'],
       spool,
       transport: (...request) =>
         opened.isAway ? Promise.reject(new Error('the log is away')) : reach(...request),
+      onEvent: ({ kind }) => void opened.events.push(kind),
       ...options,
     });
     const access = () => ({ keys: [], readsNeedKey: false });
@@ -166,3 +176,112 @@ it('delivers what it holds when it is drained, and takes no more', () =>
     expect((await post(app, '/events', { event: 'late' })).status).toBe(503);
     await gateway.drained;
   }));
+
+const statuses = (app: App): Promise<number[]> =>
+  Promise.all(
+    ['/livez', '/readyz', '/healthcheck'].map(async (url) => (await app.inject({ url })).statusCode),
+  );
+
+const refusedIn = (spool: string): unknown => JSON.parse(readFileSync(join(spool, 'refused.ndjson'), 'utf8'));
+
+it('returns the receipt of a repeated request when the spool is full', () =>
+  withGateway(
+    async (opened) => {
+      opened.isAway = true;
+      const add = (text: string, idempotencyKey: string) =>
+        opened.gateway.add(text.repeat(800), { idempotencyKey });
+      const [first, concurrent] = await Promise.all([add('a', 'one'), add('a', 'one')]);
+      expect([concurrent, await add('a', 'one')]).toEqual([first, first]);
+      await expect(add('b', 'one')).rejects.toMatchObject({ code: 'key-reused' });
+      await expect(add('a', 'two')).rejects.toMatchObject({ code: 'spool-full' });
+      expect(await statuses(opened.app)).toEqual([200, 503, 503]);
+    },
+    { bytesMax: 1_000 },
+  ));
+
+it("splits batches after a proxy's 413, and sets aside an event that never fits", () =>
+  withGateway(
+    async (opened) => {
+      const events = [600, 601, 2_000, 602].map((length) => 'x'.repeat(length));
+      await post(opened.app, '/events/bulk', { events });
+      await delivered(opened);
+      const logged = events.map((event) => opened.log.node.membership(nativeDigest(event)).proof.exists);
+      expect(logged).toEqual([true, true, false, true]);
+      expect(refusedIn(opened.spool)).toMatchObject({ offset: 2, eventBase64: btoa(events[2]!) });
+    },
+    {
+      storeEvents: true,
+      proxy:
+        (log) =>
+        (...request) =>
+          (request[3]?.length ?? 0) > 1_000
+            ? Promise.resolve({ status: 413, headers: {}, bytes: Buffer.from('<html>') })
+            : log(...request),
+    },
+  ));
+
+it('reports an event that was logged without its labels', () =>
+  withGateway(
+    async (opened) => {
+      for (const user of ['bob', 'mallory']) await opened.gateway.add(user, { labels: [`user:${user}`] });
+      await delivered(opened);
+      expect(opened.gateway.status().refused).toBe(1);
+      expect(refusedIn(opened.spool)).toMatchObject({ offset: 1, labels: ['user:mallory'] });
+    },
+    {
+      proxy: (log) => (method, url, headers, body, signal) => {
+        const changed =
+          body && Buffer.from(Buffer.from(body).toString().replace('user:mallory', 'user:alice'));
+        return log(method, url, headers, changed, signal);
+      },
+    },
+  ));
+
+it('reports one continuous failure and backs off when reads succeed but writes fail', async () => {
+  let attempts: number[] | undefined;
+  await withGateway(
+    async (opened) => {
+      const { gateway, app, events } = opened;
+      await gateway.add('first');
+      await delivered(opened);
+      const times: number[] = (attempts = []);
+      await gateway.add('second');
+      await until('five attempts', () => times.length >= 5);
+      expect(times[4]! - times[3]!).toBeGreaterThan(190);
+      expect(events).toEqual(['claimed', 'trouble']);
+      const { status } = gateway;
+      expect(status().troubleSince).toBeLessThanOrEqual(times[1]!);
+      Object.assign(gateway, { status: () => ({ ...status(), troubleSince: Date.now() - 10_000 }) });
+      expect(await statuses(app)).toEqual([200, 200, 503]);
+      Object.assign(gateway, { status });
+      attempts = undefined;
+      await until('delivery resumes', () => events.includes('recovered'));
+      expect(await statuses(app)).toEqual([200, 200, 200]);
+    },
+    {
+      proxy:
+        (log) =>
+        (...request) => {
+          if (!attempts || !request[1].endsWith('/events/bulk')) return log(...request);
+          attempts.push(Date.now());
+          return Promise.resolve({ status: 401, headers: {}, bytes: new Uint8Array(0) });
+        },
+    },
+  );
+});
+
+it('removes released payloads from all files', () =>
+  withGateway(async (opened) => {
+    const db = join(opened.spool, 'db');
+    const isStored = () => readdirSync(db).some((name) => readFileSync(join(db, name)).includes('diagnosis'));
+    await opened.gateway.add('diagnosis');
+    expect(isStored()).toBe(true);
+    await delivered(opened);
+    await opened.gateway.close();
+    expect(isStored()).toBe(false);
+  }));
+
+it('rejects a malformed URL at startup', async () => {
+  const started = withTempDir((spool) => createGateway({ to: ['log:8800'], spool }));
+  await expect(started).rejects.toMatchObject({ code: 'option-malformed' });
+});

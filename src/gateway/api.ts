@@ -14,10 +14,12 @@ import { takeRequest } from './intake.ts';
 
 const config = { scope: 'append' } as const;
 const open = { config: { scope: 'anyone' } } as const;
+/** Shorter delivery failures, such as during an election, do not fail the health check. */
+const DELIVERY_GRACE_MS = 10_000;
 
 export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions, 'metrics'>): Promise<App> {
   const registry = new Registry();
-  registerFigures(registry, gateway.status);
+  registerFigures(registry, gateway);
   const app = await createApp({ ...options, metrics: { requestSeconds: requestSeconds([registry]) } });
 
   async function takePart(...part: Parameters<AddPart>): Promise<void> {
@@ -40,6 +42,15 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     const offsets = [offset, offset + count - 1];
     const receipt = { eventDigests, range, offsets, chain: chain ? encodeHex(chain) : null };
     return sendJson(reply.code(202), JSON.stringify(receipt));
+  }
+
+  function sendHealth(reply: FastifyReply, graceMs: number): FastifyReply {
+    const { trouble, troubleSince } = gateway.status();
+    const warning = trouble === null ? undefined : `cannot deliver events: ${trouble}`;
+    const isFailing = troubleSince !== null && Date.now() - troubleSince >= graceMs;
+    const error = gateway.obstacle() ?? (isFailing ? { code: 'unreachable', message: warning } : undefined);
+    if (!error) return sendJson(reply, JSON.stringify({ status: 'ready', warning }));
+    return sendJson(reply.code(503), JSON.stringify({ code: error.code, message: error.message }));
   }
 
   app.post('/events', { config }, async (request, reply) => {
@@ -65,11 +76,10 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     return sendJson(reply, JSON.stringify(gateway.status()));
   });
   app.get('/status', open, (_request, reply) => sendJson(reply, JSON.stringify(gateway.status())));
-  app.get('/healthcheck', open, (_request, reply) => {
-    const { trouble } = gateway.status();
-    // It still takes events while the log is away.
-    return sendJson(reply, JSON.stringify({ status: 'ready', ...(trouble ? { warning: trouble } : {}) }));
-  });
+  app.get('/livez', open, (_request, reply) => sendJson(reply, JSON.stringify({ status: 'alive' })));
+  // Applications must still be routed here while the log is unreachable.
+  app.get('/readyz', open, (_request, reply) => sendHealth(reply, Infinity));
+  app.get('/healthcheck', open, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
   app.get('/metrics', open, async (_request, reply) => {
     const text = await registry.metrics();
     return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
@@ -77,7 +87,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   return app;
 }
 
-function registerFigures(registry: Registry, status: () => GatewayStatus): void {
+function registerFigures(registry: Registry, { status, obstacle }: Gateway): void {
   const gauge = (name: string, help: string, read: (status: GatewayStatus) => number): void => {
     const made: Gauge = new Gauge({
       name,
@@ -92,7 +102,14 @@ function registerFigures(registry: Registry, status: () => GatewayStatus): void 
     (now) => now.next,
   );
   gauge('qed_gateway_waiting', 'Events that are not proven to be in the log yet.', (now) => now.waiting);
-  gauge('qed_gateway_spool_bytes', 'Bytes of these events.', (now) => now.bytes);
+  gauge('qed_gateway_retained', 'Delivered events that are not archived yet.', (now) => now.retained);
+  gauge('qed_gateway_ready', '1 if the gateway accepts events, else 0.', () => (obstacle() ? 0 : 1));
+  gauge(
+    'qed_gateway_last_loss_timestamp_seconds',
+    'When released events were last found missing from the log; 0 if never.',
+    (now) => (now.lostAt ?? 0) / 1000,
+  );
+  gauge('qed_gateway_spool_bytes', 'Bytes of waiting and retained events.', (now) => now.bytes);
   gauge('qed_gateway_spool_bytes_max', 'Bytes of events that may wait.', (now) => now.bytesMax);
   gauge(
     'qed_gateway_refused',

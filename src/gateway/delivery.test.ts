@@ -1,13 +1,18 @@
-import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { ownerOf } from '../balloon/gateway-step.ts';
+import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../storage/memory.ts';
 import { seededRandom, type Random } from '../../testutils/random.ts';
-import { createDelivery, type Delivery, type DeliveryEvent } from './delivery.ts';
+import { createDelivery, POLL_MS, type Delivery, type DeliveryEvent } from './delivery.ts';
+import { claimEvent } from './protocol.ts';
 import { openSpool, type Spool } from './spool.ts';
 import { ToyLog, type Faults } from './toy-log.suite.ts';
 
 const noFaults: Faults = { losesRequest: () => false, losesAnswer: () => false };
 const digestOf = (text: string): string => encodeHex(nativeHash.digest(encodeUtf8(text)));
+
+/** The clock of all deliveries. */
+let time = 0;
 
 interface Running {
   disk: MemoryDisk;
@@ -18,14 +23,22 @@ interface Running {
   events: DeliveryEvent[];
 }
 
-async function start(disk: MemoryDisk, log: ToyLog, random: Random, faults = noFaults): Promise<Running> {
+async function start(
+  disk: MemoryDisk,
+  log: ToyLog,
+  random: Random,
+  faults = noFaults,
+  bytesMax = 1e9,
+): Promise<Running> {
   const bytes = (length: number): Uint8Array => random.bytes(length);
   const spool = await openSpool({
     store: openMemoryStore(disk),
     hash: nativeHash,
     random: bytes,
     now: () => 0,
-    bytesMax: 1e9,
+    bytesMax,
+    diskAvailable: () => Infinity,
+    onFailure: () => undefined,
   });
   const events: DeliveryEvent[] = [];
   const delivery = createDelivery({
@@ -33,6 +46,7 @@ async function start(disk: MemoryDisk, log: ToyLog, random: Random, faults = noF
     log: log.port(faults, () => spool.state.vkey),
     hash: nativeHash,
     random: bytes,
+    now: () => time,
     onEvent: (event) => void events.push(event),
     keepRefused: () => Promise.resolve(),
   });
@@ -54,6 +68,7 @@ async function stepAnyway({ delivery }: Running): Promise<boolean> {
 
 async function deliverAll(gateway: Running): Promise<void> {
   let last: unknown;
+  time += POLL_MS;
   for (let steps = 0; await gateway.delivery.step().catch((error: unknown) => (last = error)); steps++)
     if (steps > 1_000) throw new Error(`it never gets done: ${String(last)}`);
   expect(gateway.spool.proven.offset).toBe(gateway.spool.next.offset);
@@ -220,6 +235,7 @@ it('believes no node that says it has everything', async () => {
     spool: gateway.spool,
     hash: nativeHash,
     random: (length) => random.bytes(length),
+    now: () => time,
     onEvent: () => undefined,
     keepRefused: () => Promise.resolve(),
     log: { ...log.port(noFaults), send: () => Promise.resolve() },
@@ -244,4 +260,92 @@ it('goes on with the successor of a closed log, and two copies of one spool log 
   expect(log.digests()).toHaveLength(3);
   expect(gateway.events).toContainEqual({ kind: 'followed', next: { vkey: 'next', old: 'toy', last: 3 } });
   expect(gateway.spool.state).toMatchObject({ follows: { range: 1, why: 'toy was closed' }, vkey: 'next' });
+});
+
+it('logs each event once and in order across restores, crashes and competing gateways', async () => {
+  for (let seed = 0; seed < 200; seed++) {
+    const random = seededRandom(seed);
+    const faults = { losesRequest: () => random.chance(0.1), losesAnswer: () => random.chance(0.2) };
+    const log = Object.assign(new ToyLog(), { archivedSize: 0 });
+    const gateways = await Promise.all([0, 1].map(() => start(memoryDisk(), log, random, faults)));
+    for (let moves = 0; moves < 200; moves++) {
+      const gateway = random.pick(gateways);
+      const move = random.below(100);
+      time += 100;
+      if (move < 20) await take(gateway, `seed ${seed} event ${moves}`);
+      else if (move < 87) await stepAnyway(gateway);
+      else if (move < 92) log.archivedSize += random.below(log.entries.length - log.archivedSize + 1);
+      else if (move < 95) log.restore();
+      else if (move < 98) for (const late of log.late) log.add(late);
+      else {
+        crashDisk(gateway.disk);
+        Object.assign(gateway, { ...(await start(gateway.disk, log, random, faults)), taken: gateway.taken });
+      }
+    }
+    for (const gateway of gateways) {
+      await deliverAll(gateway);
+      const places = placesOf(log, gateway.taken);
+      expect(places).toEqual([...places].sort((a, b) => a - b));
+      expect(gateway.spool.state.lostAt).toBeUndefined();
+    }
+  }
+});
+
+describe('with an archive', () => {
+  async function delivered(bytesMax?: number): Promise<{ log: ToyLog; gateway: Running }> {
+    const log = Object.assign(new ToyLog(), { archivedSize: 2 });
+    const gateway = await start(memoryDisk(), log, seededRandom(7), noFaults, bytesMax);
+    await take(gateway, 'same', 'same', 'same');
+    await deliverAll(gateway);
+    await deliverAll(gateway);
+    expect(gateway.spool.state.released.offset).toBe(1);
+    return { log, gateway };
+  }
+
+  it('does not mistake identical events of the next owner of its range for its own', async () => {
+    const { log, gateway } = await delivered();
+    log.restore();
+    const other = await start(memoryDisk(), log, seededRandom(8));
+    await other.spool.save({ wanted: 1 });
+    await take(other, 'same', 'same');
+    for (const one of [other, gateway]) await deliverAll(one);
+    expect(log.digests().filter((digest) => digest === digestOf('same'))).toHaveLength(5);
+  });
+
+  it('accepts events while the archive stalls, and reports those that a restore then loses', async () => {
+    const { log, gateway } = await delivered(1_000);
+    for (let i = 0; i < 10; i++) {
+      await take(gateway, `e${i}`);
+      await deliverAll(gateway);
+    }
+    expect(gateway.spool.state.lostAt).toBeUndefined();
+    log.restore();
+    await deliverAll(gateway);
+    expect(gateway.events.filter(({ kind }) => kind === 'lost')).toEqual([{ kind: 'lost', offset: 10 }]);
+    expect(gateway.spool.state.lostAt).toBe(time);
+    placesOf(log, ['e7', 'e8', 'e9']);
+  });
+
+  it('switches to a successor only when its events in the closed log are archived', async () => {
+    const { log, gateway } = await delivered();
+    log.successor = new ToyLog('next');
+    await take(gateway, 'later');
+    await expect(gateway.delivery.step()).rejects.toMatchObject({ code: 'busy' });
+    log.archivedSize = log.entries.length;
+    await deliverAll(gateway);
+    expect(log.successor.digests().slice(1)).toEqual([digestOf('later')]);
+  });
+
+  it('is not blocked by events that equal its past or next claim', async () => {
+    const { log, gateway } = await delivered();
+    const { spool } = gateway;
+    const owner = ownerOf(nativeHash, decodeHex(spool.state.secret)!);
+    const claim = decodeUtf8(claimEvent(spool.state, owner, spool.next))!;
+    log.archivedSize = log.entries.length;
+    log.restore();
+    await take(gateway, claim, claim, 'later');
+    await deliverAll(gateway);
+    placesOf(log, ['later']);
+    expect(spool.state.refused).toBe(1);
+  });
 });

@@ -1,34 +1,37 @@
 // Delivers what the spool holds: each event once, in order. One step at a time, so that a test can
 // stop it between any two.
 //
-//   locate  ask the log where it knows this gateway to be, and compare that with the spool
-//   send    the next events, from there
-//   prove   that they stand under the gateway's label; only then the spool forgets them
+//   locate   compare the log with the spool; after a restore, rewind to the first missing event
+//   send     the next events, from there
+//   prove    that they are in the log, with the gateway's label and their own
+//   release  events that are archived, or all proven events if the log has no archive
 //
 // If the log was closed, its last state says for ever which events it has. The others go to the log
 // that goes on after it.
 //
 // Nothing else is remembered: after a crash, a lost answer or any error it begins with `locate`.
 import { BATCH_EVENTS_MAX } from '../balloon/balloon.ts';
-import { ownerOf, type Place } from '../balloon/gateway-step.ts';
+import { isSamePlace, ownerOf, placeAfter, type Place } from '../balloon/gateway-step.ts';
+import { isRejection } from '../client/verdict.ts';
 import { decodeHex, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
-import { QedError, type ErrorCode } from '../errors.ts';
+import { QedError } from '../errors.ts';
+import { type LogReader } from './log-reader.ts';
 import {
   claimEvent,
-  countProven,
   decide,
+  endOfPrefix,
   leavings,
+  matchEvents,
   refusedEvent,
   successorSecret,
-  type Filed,
   type Leaving,
   type Position,
 } from './protocol.ts';
-import { type Spool, type SpoolEvent } from './spool.ts';
+import { type Spool, type SpoolEvent, type SpoolState } from './spool.ts';
 
 /** What a gateway asks of the log. */
-export interface LogPort {
+export interface LogPort extends LogReader {
   readonly position: (range: number) => Promise<Position>;
   /** The range of this owner, or else one that nobody has. */
   readonly rangeFor: (owner: Uint8Array) => Promise<number>;
@@ -42,13 +45,15 @@ export interface LogPort {
       readonly to: Place;
     },
   ) => Promise<void>;
-  /**
-   * All that is filed under the label of the range behind a version, in order, and proven: up to
-   * version `last` at least.
-   */
-  readonly filed: (range: number, after: number, last?: number) => Promise<readonly Filed[]>;
   /** Which log goes on after this one, and how this one ended. Throws if that is not certain. */
-  readonly next: () => Promise<NextLog>;
+  readonly next: () => Promise<Succession>;
+}
+
+export interface Succession {
+  readonly next: NextLog;
+  /** Reads the final state of the old log. */
+  readonly final: LogReader;
+  readonly archivedSize: Position['archivedSize'];
 }
 
 export interface NextLog {
@@ -62,6 +67,10 @@ export type DeliveryEvent =
   | { readonly kind: 'claimed'; readonly range: number }
   /** The gateway goes on under another range. Somebody should look at why. */
   | { readonly kind: 'left'; readonly range: number; readonly why: Leaving }
+  /** The log no longer has `count` retained events. They are delivered again. */
+  | { readonly kind: 'rewound'; readonly offset: number; readonly count: number }
+  /** The log no longer has some released events: at least the one just before `offset`. */
+  | { readonly kind: 'lost'; readonly offset: number }
   | { readonly kind: 'followed'; readonly next: NextLog }
   | { readonly kind: 'refused'; readonly offset: number; readonly error: QedError };
 
@@ -70,6 +79,8 @@ export interface DeliveryOptions {
   readonly log: LogPort;
   readonly hash: Hash;
   readonly random: (length: number) => Uint8Array;
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
   readonly onEvent: (event: DeliveryEvent) => void;
   /** Keeps an event that the log refuses for ever. */
   readonly keepRefused: (event: SpoolEvent, offset: number, reason: string) => Promise<void>;
@@ -86,22 +97,16 @@ export interface Delivery {
 /** With a mark for each event, and bytes of JSON below the limit of the API. */
 const ENTRIES_MAX = BATCH_EVENTS_MAX;
 const BYTES_MAX = 3.9 * 1024 * 1024;
-/** So many are sent at least, unless the log refuses one of them. */
-const SLOW_EVENTS = 100;
-
-/** What a log says about events that it will never take. */
-const REFUSALS: readonly ErrorCode[] = [
-  'bad-request',
-  'body-too-large',
-  'batch-too-large',
-  'digest-malformed',
-];
+/** How often the archived size is polled while there are events in the spool. */
+export const POLL_MS = 1_000;
 
 export function createDelivery(options: DeliveryOptions): Delivery {
-  const { spool, log, hash, onEvent } = options;
+  const { spool, log, hash, now, onEvent } = options;
   /** Where the log knows this gateway to be; undefined when that has to be asked. */
   let at: Place | undefined;
   let eventsMax = ENTRIES_MAX;
+  let hasArchive = true;
+  let locatedAt = -Infinity;
 
   const secret = (): Uint8Array => decodeHex(spool.state.secret)!;
 
@@ -115,10 +120,16 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     }
   }
 
-  async function follow(next: NextLog): Promise<void> {
+  async function follow({ next, final, archivedSize = Infinity }: Succession): Promise<void> {
+    // The final state of the old log either has an event, or never will.
+    await rewind(final);
     const { range, isOurs, secret: old, vkey = '', firstVkey = vkey } = spool.state;
-    // In its last state the old log has an event, or never will.
-    if (range !== undefined && isOurs) await proveBeginning(range, spool.next.offset, next.last);
+    if (range !== undefined && isOurs) await provePrefix(range, spool.next.offset, final);
+    await release(archivedSize);
+    const { proven, released } = spool.state;
+    // Only the current log is watched for a restore.
+    if (released.offset < proven.offset)
+      throw new QedError('busy', `cannot switch to the successor: ${next.old} is not fully archived yet`);
     await spool.save({
       vkey: next.vkey,
       firstVkey,
@@ -126,10 +137,10 @@ export function createDelivery(options: DeliveryOptions): Delivery {
       // Copies of one spool get the same, so that what they have in common is logged once.
       secret: encodeHex(successorSecret(hash, decodeHex(old)!, next.vkey)),
       range: undefined,
-      claimDigest: undefined,
       isOurs: false,
       ...(range === undefined || !isOurs ? {} : { follows: { range, why: `${next.old} was closed` } }),
-      proven: { ...spool.state.proven, version: -1 },
+      rangeStart: proven.offset,
+      logStart: proven.offset,
     });
     onEvent({ kind: 'followed', next });
   }
@@ -141,7 +152,8 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     else if (known.offset > spool.proven.offset) {
       await prove(known.offset);
       at = known;
-    } else if (known.offset < spool.next.offset) at = await send(known);
+    } else if (isPollDue()) at = await locate();
+    else if (known.offset < spool.next.offset) at = await send(known);
     else {
       at = known;
       return false;
@@ -149,49 +161,91 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     return true;
   }
 
+  function isPollDue(): boolean {
+    const { released, proven } = spool.state;
+    if (released.offset < proven.offset && isOverLimit(released.offset)) return true;
+    // The clock may have been set back.
+    return released.offset < spool.next.offset && Math.abs(now() - locatedAt) >= POLL_MS;
+  }
+
+  /** Events are retained only in half of the spool, so a stalled archive never blocks new ones. */
+  function isOverLimit(offset: number): boolean {
+    return spool.cursorAt(spool.next.offset).bytes - spool.cursorAt(offset).bytes > spool.bytesMax / 2;
+  }
+
   async function locate(): Promise<Place | undefined> {
     const { range, isOurs, wanted, follows } = spool.state;
+    const owner = ownerOf(hash, secret());
     if (range === undefined) {
-      await spool.save({
-        range: (follows ? undefined : wanted) ?? (await log.rangeFor(ownerOf(hash, secret()))),
-      });
+      await spool.save({ range: (follows ? undefined : wanted) ?? (await log.rangeFor(owner)) });
       return undefined;
     }
-    const { proven, next, placeAt } = spool;
-    const owner = ownerOf(hash, secret());
+    // In this order, so that the archived size refers to a history that has the retained events.
     const position = await log.position(range);
+    if (await rewind(log)) return undefined;
+    hasArchive = position.archivedSize !== undefined;
+    await release(position.archivedSize ?? Infinity);
     if (!isOurs && position.owner && equalBytes(position.owner, owner)) {
-      // The claim can be that of a copy of this spool. Then it has the same digest.
-      await spool.save({ isOurs: true, claimDigest: claimDigestOf(owner) });
+      await spool.save({ isOurs: true });
       onEvent({ kind: 'claimed', range });
     }
+    locatedAt = now();
+    const { proven, next, placeAt } = spool;
     const decision = decide(position, { owner, proven, next, placeAt });
-    if (decision.kind === 'claim') return claim(range, owner);
+    if (decision.kind === 'claim') return claim(range);
     if (decision.kind === 'leave') return leave(range, decision.why);
     return decision.at;
   }
 
-  function claimDigestOf(owner: Uint8Array): string {
-    return encodeHex(hash.digest(claimEvent(spool.state, owner, spool.proven)));
+  /**
+   * Makes proven events pending again if the log no longer has them, and returns whether it did. A
+   * restore truncates the log, so the events that survive are a prefix.
+   */
+  async function rewind(reader: LogReader): Promise<boolean> {
+    const { released, proven, logStart, rangeStart } = spool.state;
+    const end = await endOfPrefix(Math.max(released.offset - 1, logStart), proven.offset, async (offset) => {
+      const { range, version, eventDigest } = spool.locationOf(offset);
+      const [entry] = await reader.filed(range, version, version);
+      return entry !== undefined && equalBytes(entry.eventDigest, eventDigest);
+    });
+    if (end === proven.offset) return false;
+    const isLost = end < released.offset;
+    const offset = Math.max(end, released.offset);
+    // A range has no gaps, and no events from before its claim.
+    const isLeft = isLost || offset < rangeStart;
+    const range = spool.state.range ?? spool.locationOf(end).range;
+    await spool.save({
+      proven: spool.cursorAt(offset),
+      ...(isLeft ? newRange(range, 'log-put-back', offset) : {}),
+      ...(isLost ? { logStart: offset, lostAt: now() } : {}),
+    });
+    if (isLost) onEvent({ kind: 'lost', offset });
+    if (offset < proven.offset) onEvent({ kind: 'rewound', offset, count: proven.offset - offset });
+    if (isLeft) onEvent({ kind: 'left', range, why: 'log-put-back' });
+    return true;
   }
 
-  async function claim(range: number, owner: Uint8Array): Promise<undefined> {
-    if (spool.state.isOurs) {
-      // A log that was restored knows no ranges. It should still have the events.
-      const last = spool.state.proven.version;
-      if (last >= 0 && (await log.filed(range, last - 1))[0]?.version !== last)
-        return leave(range, 'log-put-back');
-      await proveBeginning(range);
-    }
-    const { proven: place, state } = spool;
-    const event = claimEvent(state, owner, place);
-    if (state.isOurs) await spool.save({ claimDigest: claimDigestOf(owner) });
-    await log.send([{ eventDigest: hash.digest(event), event, labels: [] }], {
-      range,
-      secret: secret(),
-      from: place,
-      to: place,
-    });
+  /** Only after `rewind`: nothing is released while the log is unreachable, as it may be lost. */
+  async function release(archivedSize: number): Promise<void> {
+    const { released, proven } = spool.state;
+    const end = await endOfPrefix(
+      released.offset,
+      proven.offset,
+      (offset) => spool.locationOf(offset).version < archivedSize || isOverLimit(offset),
+    );
+    if (end > released.offset) await spool.save({ released: spool.cursorAt(end) });
+  }
+
+  function claimAt(place: Place): SpoolEvent {
+    const event = claimEvent(spool.state, ownerOf(hash, secret()), place);
+    return { eventDigest: hash.digest(event), event, labels: [] };
+  }
+
+  async function claim(range: number): Promise<undefined> {
+    // A restored log has no ranges, but may have events that were sent and not yet proven.
+    if (spool.state.isOurs) await provePrefix(range);
+    const place = spool.proven;
+    await log.send([claimAt(place)], { range, secret: secret(), from: place, to: place });
   }
 
   async function leave(range: number, why: Leaving): Promise<undefined> {
@@ -202,38 +256,43 @@ export function createDelivery(options: DeliveryOptions): Delivery {
           hint: 'Start this one with --range auto, or with a free number: qed gateway ranges.',
         });
       }
-      await spool.save({ range: undefined, claimDigest: undefined });
+      await spool.save({ range: undefined });
       return;
     }
     // Copies of one spool have some events in common.
-    await proveBeginning(range);
-    await spool.save({
+    await provePrefix(range);
+    await spool.save(newRange(range, why, spool.proven.offset));
+    onEvent({ kind: 'left', range, why });
+  }
+
+  function newRange(old: number, why: Leaving, rangeStart: number): Partial<SpoolState> {
+    return {
       range: undefined,
-      claimDigest: undefined,
       isOurs: false,
       // A copy of this spool must not take part in the new range.
       secret: encodeHex(options.random(16)),
-      follows: { range, why: leavings[why] },
-      proven: { ...spool.state.proven, version: -1 },
-    });
-    onEvent({ kind: 'left', range, why });
+      follows: { range: old, why: leavings[why] },
+      rangeStart,
+    };
   }
 
   async function send(from: Place): Promise<Place | undefined> {
     const events = await readBatch(from.offset);
     const to = spool.placeAt(from.offset + events.length)!;
+    // If that claim precedes it in the log, the two cannot be told apart.
+    if (equalBytes(events[0]!.eventDigest, claimAt(from).eventDigest)) {
+      await refuse(events[0]!, from.offset, new QedError('bad-request', 'the event imitates a claim'));
+      return undefined;
+    }
     try {
       await log.send(events, { range: spool.state.range!, secret: secret(), from, to });
       eventsMax = Math.min(2 * eventsMax, ENTRIES_MAX);
       return to;
     } catch (error) {
-      if (!(error instanceof QedError) || !REFUSALS.includes(error.code)) {
-        // The log may be too slow for so many.
-        eventsMax = Math.max(Math.ceil(events.length / 2), SLOW_EVENTS);
-        throw error;
-      }
-      if (events.length > 1) eventsMax = Math.ceil(events.length / 2);
-      else await refuse(events[0]!, from.offset, error);
+      // After any error: a proxy may also drop the connection of a request that is too large.
+      eventsMax = Math.ceil(events.length / 2);
+      if (!isRejection(error)) throw error;
+      if (events.length === 1) await refuse(events[0]!, from.offset, error);
       return undefined;
     }
   }
@@ -265,7 +324,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
 
   /** The log says that it has everything before `end`. The spool believes what is proven. */
   async function prove(end: number): Promise<void> {
-    const count = await proveBeginning(spool.state.range!, end);
+    const count = await provePrefix(spool.state.range!, end);
     if (spool.proven.offset >= end) return;
     throw new QedError(
       'proof-question',
@@ -273,18 +332,50 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     );
   }
 
-  /** Forgets the events that stand in the log, up to the first one that does not. */
-  async function proveBeginning(range: number, end = spool.next.offset, last?: number): Promise<number> {
-    const { proven, claimDigest } = spool.state;
-    const filed = await log.filed(range, proven.version, last);
-    const expected: Uint8Array[] = [];
-    const limit = Math.min(end - proven.offset, filed.length);
-    if (limit > 0)
-      for await (const { eventDigest } of spool.read(proven.offset, limit)) expected.push(eventDigest);
-    const claim = claimDigest === undefined ? undefined : decodeHex(claimDigest);
-    const { count, version } = countProven(filed, expected, claim);
-    if (version !== undefined) await spool.forget(count, version);
-    return count;
+  /** Confirms pending events up to the first one that is not in the log. Returns their number. */
+  async function provePrefix(
+    range: number,
+    end = spool.next.offset,
+    reader: LogReader = log,
+  ): Promise<number> {
+    const { offset } = spool.proven;
+    if (end === offset) return 0;
+    const continues = offset > spool.state.rangeStart;
+    const filed = await reader.filed(range, continues ? spool.locationOf(offset - 1).version + 1 : 0);
+    const pending: Omit<SpoolEvent, 'event'>[] = [];
+    for await (const { eventDigest, labels } of spool.read(offset, Math.min(end - offset, filed.length)))
+      pending.push({ eventDigest: eventDigest.slice(), labels });
+    const placeOf = (index: number): Place => spool.placeAt(offset + index)!;
+    const matched = matchEvents(filed, continues, {
+      isEvent: (index, digest) =>
+        index < pending.length &&
+        (equalBytes(digest, pending[index]!.eventDigest) ||
+          // A delayed request can log an event after the spool has replaced it with a notice.
+          isSamePlace(placeAfter(hash, placeOf(index), digest), placeOf(index + 1))),
+      isClaim: (index, digest) => equalBytes(digest, claimAt(placeOf(index)).eventDigest),
+    });
+    if (matched.length === 0) return 0;
+    const labelled = await reader.hasLabels(
+      matched.map(({ version }, i) => ({ version, labels: pending[i]!.labels })),
+    );
+    const mislabelled = matched.flatMap((_, i) => (labelled[i] ? [] : [offset + i]));
+    for (const one of mislabelled) await keepMislabelled(one);
+    const isReleased = !hasArchive && spool.state.released.offset === offset;
+    await spool.confirm(
+      matched.map((entry) => ({ ...entry, range })),
+      {
+        refused: spool.state.refused + mislabelled.length,
+        ...(isReleased ? { released: spool.cursorAt(offset + matched.length) } : {}),
+      },
+    );
+    return matched.length;
+  }
+
+  /** Its offset is used up, so sending it again is not possible. */
+  async function keepMislabelled(offset: number): Promise<void> {
+    const error = new QedError('proof-question', 'the event was logged without some of its labels');
+    for await (const event of spool.read(offset, 1)) await options.keepRefused(event, offset, error.message);
+    onEvent({ kind: 'refused', offset, error });
   }
 
   return { step };

@@ -5,6 +5,9 @@ import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gatewayLabel, RANGE_MAX } from '../balloon/gateway-step.ts';
 import { type Trust } from '../balloon/verify.ts';
+import { syncDirectory } from '../base/atomic-file.ts';
+import { backoffMs } from '../base/retry.ts';
+import { isBaseUrl } from '../client/client.ts';
 import { keyMemory } from '../client/head.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport.ts';
@@ -13,12 +16,14 @@ import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
-import { QedError, reasonOf, type ErrorCode } from '../errors.ts';
+import { QedError, reasonOf } from '../errors.ts';
 import { keyOf } from '../server/add-routes.ts';
 import { readAll, readLabel } from '../server/bodies.ts';
 import { openLevelStore } from '../storage/level.ts';
+import { storeError } from '../storage/level-errors.ts';
 import { makeDirectory } from '../storage/make-directory.ts';
-import { createDelivery, type DeliveryEvent } from './delivery.ts';
+import { createDelivery, POLL_MS, type DeliveryEvent } from './delivery.ts';
+import { openDiskReserve } from './disk-reserve.ts';
 import { takeRequest } from './intake.ts';
 import { createLogPort } from './log-port.ts';
 import {
@@ -48,10 +53,14 @@ export interface GatewayOptions {
    * the gateway keeps its events, and says that the log is closed.
    */
   readonly follow?: boolean | undefined;
+  /** With `follow`: also follows a log that has lost its newest events. See `openSeries`. */
+  readonly acceptLoss?: boolean | undefined;
   /** Who has to vouch for the logs that it follows to: see `openSeries`. */
   readonly policies?: readonly Policy[] | undefined;
   /** Bytes of events that wait at most. Default: 1 GiB. */
   readonly bytesMax?: number | undefined;
+  /** CA certificates for the nodes, in PEM. Default: those that Node trusts. */
+  readonly ca?: string | undefined;
   readonly transport?: Transport | undefined;
   readonly onEvent?: ((event: GatewayEvent) => void) | undefined;
 }
@@ -61,6 +70,8 @@ export type GatewayEvent =
   /** Nothing can be delivered; it is tried again. */
   | { readonly kind: 'trouble'; readonly error: unknown }
   | { readonly kind: 'recovered' }
+  /** The log contradicts a state that it signed earlier. Delivery continues with its new history. */
+  | { readonly kind: 'rollback'; readonly error: QedError }
   /** Nothing is taken any more, because the disk failed. Open the gateway again. */
   | { readonly kind: 'failed'; readonly error: QedError };
 
@@ -74,6 +85,10 @@ export interface GatewayStatus {
   /** Events before this offset are proven to be in the log. */
   readonly acknowledged: number;
   readonly waiting: number;
+  /** Events that are in the log, and remain in the spool until they are archived. */
+  readonly retained: number;
+  /** When released events were last found missing from the log: milliseconds since 1970. */
+  readonly lostAt: number | null;
   readonly bytes: number;
   readonly bytesMax: number;
   /** Since when nothing could be delivered: milliseconds since 1970. */
@@ -100,7 +115,9 @@ export interface Gateway {
   ) => Promise<GatewayReceipt>;
   readonly take: (request: TakeRequest) => Promise<GatewayReceipt>;
   readonly status: () => GatewayStatus;
-  /** Takes no more, and resolves when everything is in the log. */
+  /** Why events cannot be accepted now; undefined if they can. */
+  readonly obstacle: () => QedError | undefined;
+  /** Takes no more, and resolves when everything is in the log, and in its archive if it has one. */
   readonly drain: () => Promise<void>;
   /** Resolves when `drain` has. */
   readonly drained: Promise<void>;
@@ -109,21 +126,41 @@ export interface Gateway {
 }
 
 const BYTES_MAX = 1024 ** 3;
-const WAIT_FIRST_MS = 50;
-const WAIT_LAST_MS = 5_000;
+const BACKOFF = { initialMs: 50, maxMs: 10_000 };
+/** Small, because opening the spool needs that much free disk space. */
+const WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
+const MAINTENANCE_MS = 1_000;
+/** The pause after a purge, as a multiple of its duration, and at least. */
+const PURGE_PAUSE_FACTOR = 9;
+const PURGE_PAUSE_MS = 5_000;
 
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   const { range, bytesMax = BYTES_MAX, onEvent = () => undefined } = options;
   if (range !== undefined && (!Number.isInteger(range) || range < 0 || range > RANGE_MAX))
     throw new QedError('bad-request', `the range of a gateway is a number from 0 to ${RANGE_MAX}`);
+  const to = options.to.map((url) => url.replace(/\/+$/, ''));
+  if (to.length === 0 || !to.every((url) => isBaseUrl(url) && URL.canParse(url))) {
+    throw new QedError('option-malformed', 'cannot start the gateway: missing or invalid node URL', {
+      hint: 'Use URLs such as http://127.0.0.1:8800, without credentials or a query.',
+    });
+  }
+  let failure: QedError | undefined;
+  function fail(error: unknown): void {
+    if (failure) return;
+    failure = storeError(options.spool, error);
+    onEvent({ kind: 'failed', error: failure });
+  }
   await makeDirectory(options.spool);
-  const store = await openLevelStore(join(options.spool, 'db'));
+  const reserve = await openDiskReserve(options.spool);
+  const store = await openLevelStore(join(options.spool, 'db'), { writeBufferBytes: WRITE_BUFFER_BYTES });
   const spool = await openSpool({
     store,
     hash: nativeHash,
     random: (length) => randomBytes(length),
     now: Date.now,
     bytesMax,
+    diskAvailable: reserve.available,
+    onFailure: fail,
   });
   try {
     await chooseRange(spool, range);
@@ -131,7 +168,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     await spool.close();
     throw error;
   }
-  const connection = options.transport ? undefined : nodeTransport();
+  const connection = options.transport ? undefined : nodeTransport({ ca: options.ca });
   const reach = options.transport ?? connection!.transport;
   const closing = new AbortController();
   const isClosing = (): boolean => closing.signal.aborted;
@@ -139,8 +176,9 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     spool,
     hash: nativeHash,
     random: (length) => randomBytes(length),
+    now: Date.now,
     log: createLogPort({
-      endpoints: options.to,
+      endpoints: to,
       apiKey: options.apiKey,
       transport: (method, url, headers, body, signal) =>
         reach(method, url, headers, body, AbortSignal.any([signal, closing.signal])),
@@ -150,7 +188,10 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       jitter: Math.random,
       signal: closing.signal,
       trust: () => trustOf(options, spool.state),
-      follow: options.follow ? { policies: policiesOf(options) } : undefined,
+      follow: options.follow
+        ? { policies: policiesOf(options), acceptLoss: options.acceptLoss ?? false }
+        : undefined,
+      onRollback: (error) => onEvent({ kind: 'rollback', error }),
       pin: (vkey) => spool.save({ vkey }),
       headStore: keyMemory(
         () => spool.state.followed,
@@ -167,54 +208,80 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   let wake = (): void => undefined;
   let tellDrained = (): void => undefined;
   const drained = new Promise<void>((resolve) => (tellDrained = resolve));
-  const isEmpty = (): boolean => taking === 0 && spool.next.offset === spool.proven.offset;
+  const retained = (): number => spool.state.proven.offset - spool.state.released.offset;
+  const isEmpty = (): boolean => taking === 0 && spool.next.offset === spool.state.released.offset;
   const running = run();
+  const maintaining = maintain().catch(fail);
 
   async function run(): Promise<void> {
-    let waitMs = WAIT_FIRST_MS;
-    while (!isClosing()) {
+    let failures = 0;
+    while (!isClosing() && !failure) {
       try {
+        const before = spool.proven.offset;
         const isBusy = await delivery.step();
-        if (trouble) onEvent({ kind: 'recovered' });
-        trouble = undefined;
-        waitMs = WAIT_FIRST_MS;
+        // A successful read is not progress: the log may still reject every write.
+        if (!isBusy || spool.proven.offset > before) {
+          if (trouble) onEvent({ kind: 'recovered' });
+          trouble = undefined;
+          failures = 0;
+        }
         if (isDraining && isEmpty()) tellDrained();
         if (!isBusy) await news();
       } catch (error) {
         if (isClosing()) return;
         // A lost answer is no trouble: the log is asked what became of it.
-        const isFirst = waitMs === WAIT_FIRST_MS;
-        if (!trouble && !(isFirst && isLostAnswer(error))) {
+        if (!trouble && !(failures === 0 && isLostAnswer(error))) {
           trouble = { since: Date.now(), error };
           onEvent({ kind: 'trouble', error });
         } else if (trouble) trouble = { since: trouble.since, error };
-        await sleepFor(waitMs, closing.signal);
-        waitMs = Math.min(2 * waitMs, WAIT_LAST_MS);
+        await sleepFor(backoffMs(failures++, BACKOFF, Math.random), closing.signal);
       }
     }
   }
 
-  /** Resolves when something is taken, or the gateway closes. */
-  function news(): Promise<void> {
-    return new Promise((resolve) => {
+  /** Resolves when something is taken, the archive is to be polled, or the gateway closes. */
+  async function news(): Promise<void> {
+    let timer: NodeJS.Timeout | undefined;
+    await new Promise<void>((resolve) => {
       wake = resolve;
-      if (spool.next.offset > spool.proven.offset || closing.signal.aborted) resolve();
+      if (spool.next.offset > spool.proven.offset || isClosing()) resolve();
+      else if (retained() > 0) timer = setTimeout(resolve, POLL_MS);
+    });
+    clearTimeout(timer);
+  }
+
+  /** Purges released events periodically, after a restart, and before closing. */
+  async function maintain(): Promise<void> {
+    let [purgedBytes, nextPurgeAt] = [0, 0];
+    for (let isLast = false; !isLast;) {
+      await sleepFor(MAINTENANCE_MS, closing.signal);
+      isLast = isClosing();
+      await (isLast ? running : reserve.adjust());
+      if (failure) return;
+      const garbage = spool.state.released.bytes - purgedBytes;
+      const startedAt = performance.now();
+      if (garbage === 0 || (!isLast && startedAt < nextPurgeAt && garbage < bytesMax / 4)) continue;
+      await spool.purge();
+      purgedBytes += garbage;
+      const endedAt = performance.now();
+      nextPurgeAt = endedAt + Math.max(PURGE_PAUSE_MS, PURGE_PAUSE_FACTOR * (endedAt - startedAt));
+    }
+  }
+
+  function stopped(): QedError | undefined {
+    if (!isDraining) return failure;
+    return new QedError('store-closed', 'the gateway takes no more events, because it is being drained', {
+      hint: 'Send them to the log itself, or to another gateway.',
     });
   }
 
   async function take(request: TakeRequest): Promise<GatewayReceipt> {
-    if (isDraining) {
-      throw new QedError('store-closed', 'the gateway takes no more events, because it is being drained', {
-        hint: 'Send them to the log itself, or to another gateway.',
-      });
-    }
+    const error = stopped();
+    if (error) throw error;
     taking += 1;
     try {
       const receipt = await spool.take(request);
       return { ...receipt, range: ownRange(spool) };
-    } catch (error) {
-      if (error instanceof QedError && FAILURES.includes(error.code)) onEvent({ kind: 'failed', error });
-      throw error;
     } finally {
       taking -= 1;
       wake();
@@ -233,6 +300,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         ),
       ),
     take,
+    obstacle: () => stopped() ?? spool.obstacle(),
     status() {
       const own = ownRange(spool);
       return {
@@ -241,6 +309,8 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         next: spool.next.offset,
         acknowledged: spool.proven.offset,
         waiting: spool.next.offset - spool.proven.offset,
+        retained: retained(),
+        lostAt: spool.state.lostAt ?? null,
         bytes: spool.bytes,
         bytesMax,
         troubleSince: trouble?.since ?? null,
@@ -258,7 +328,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     async close() {
       closing.abort();
       wake();
-      await running;
+      await Promise.all([running, maintaining]);
       await connection?.close();
       await spool.close();
     },
@@ -283,9 +353,6 @@ function isLostAnswer(error: unknown): boolean {
   return error instanceof QedError && (error.code === 'outcome-unknown' || error.code === 'offset-mismatch');
 }
 
-/** After one of these the outcome of a write is unknown, and the store takes no more. */
-const FAILURES: readonly ErrorCode[] = ['store-closed', 'store-failed', 'store-full', 'store-corrupt'];
-
 function ownRange({ state }: Spool): number | undefined {
   return state.isOurs ? state.range : undefined;
 }
@@ -301,7 +368,7 @@ async function chooseRange({ state, save }: Spool, wanted: number | undefined): 
       },
     );
   }
-  await save({ wanted, range: undefined, claimDigest: undefined });
+  await save({ wanted, range: undefined });
 }
 
 /** One line for each event that the log refused: the only place where its bytes are then. */
@@ -314,6 +381,7 @@ async function keepRefused(
   const eventBase64 = event && Buffer.from(event).toString('base64');
   const line = JSON.stringify({ offset, reason, eventDigest: encodeHex(eventDigest), labels, eventBase64 });
   await appendFile(join(directory, 'refused.ndjson'), `${line}\n`, { mode: 0o600, flush: true });
+  await syncDirectory(directory);
 }
 
 function sleepFor(milliseconds: number, signal?: AbortSignal): Promise<void> {

@@ -1,7 +1,9 @@
 // How a gateway reaches the log: any node takes what it sends, and what it believes is proven by
 // the client, with the vkey that it was given or that the log showed at the first contact.
 import { z } from 'zod';
-import { gatewayLabel, type Place } from '../balloon/gateway-step.ts';
+import { openTree } from '../archive/tree.ts';
+import { openWeb } from '../archive/web.ts';
+import { type Place } from '../balloon/gateway-step.ts';
 import { type Trust } from '../balloon/verify.ts';
 import { createCaller, type Caller, type CallerOptions } from '../client/call.ts';
 import { createClient, type Client } from '../client/client.ts';
@@ -10,12 +12,13 @@ import { openSeries } from '../client/series.ts';
 import { type HeadStore } from '../client/head.ts';
 import { get } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { decodeHex, decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
-import { QedError } from '../errors.ts';
+import { QedError, type ErrorCode } from '../errors.ts';
 import { type LogPort } from './delivery.ts';
+import { archiveReader, nodeReader, type LogReader } from './log-reader.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogPortOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
@@ -27,7 +30,9 @@ export interface LogPortOptions extends Omit<CallerOptions, 'readFrom' | 'discov
    * Goes on with the successor of a closed log. The endpoints are then those of both. Undefined if
    * the gateway must not.
    */
-  readonly follow: { readonly policies: readonly Policy[] } | undefined;
+  readonly follow: { readonly policies: readonly Policy[]; readonly acceptLoss: boolean } | undefined;
+  /** The log contradicts a state that it signed earlier, as it does after a restore. */
+  readonly onRollback: (error: QedError) => void;
   /** Remembers how the log's key was rotated. */
   readonly headStore: HeadStore;
   /** Gives up waiting when it is aborted. */
@@ -43,7 +48,12 @@ const PROVE_MS = 30_000;
 
 const primitives = { hash: nativeHash, verify: nativeVerify };
 
-const row = z.looseObject({ owner: z.string().nullable(), next: z.int(), chain: z.string() });
+const row = z.looseObject({
+  owner: z.string().nullable(),
+  next: z.int(),
+  chain: z.string(),
+  archivedSize: z.int().optional(),
+});
 const list = z.looseObject({
   gateways: z.array(z.looseObject({ range: z.int() })),
   free: z.int().nullable(),
@@ -52,6 +62,7 @@ const list = z.looseObject({
 /** The way to one log. */
 interface Way {
   readonly vkey: string;
+  readonly endpoints: readonly string[];
   readonly caller: Caller;
   readonly client: Client;
 }
@@ -62,13 +73,41 @@ export function createLogPort(options: LogPortOptions): LogPort {
   let way: Way | undefined;
   let keepsEvents: boolean | undefined;
   let patience = 1;
+  /** After an error, other endpoints may serve the log. */
+  let isStale = false;
+  /** After a rollback the verified head is discarded, but never the newest verified key. */
+  let rolledBack: { readonly vkey: string; readonly trust: Trust } | undefined;
+
+  function verification(trust: Trust): { readonly trust: Trust; readonly headStore: HeadStore } {
+    const { headStore } = options;
+    if (rolledBack?.vkey !== formatVkey(trust.log)) return { trust, headStore };
+    return { trust: rolledBack.trust, headStore: { ...headStore, load: () => Promise.resolve(undefined) } };
+  }
+
+  /** Any error makes the delivery compare the log with the spool again. */
+  async function read<Result>(work: (reader: LogReader) => Promise<Result>): Promise<Result> {
+    const { vkey, client } = await reach();
+    try {
+      return await work(nodeReader(client));
+    } catch (error) {
+      isStale = true;
+      if (hasCode(error, 'head-rollback', 'consistency-mismatch')) {
+        rolledBack = { vkey, trust: client.trust! };
+        way = undefined;
+        options.onRollback(error);
+      }
+      throw error;
+    }
+  }
 
   async function reach(): Promise<Way> {
     const trust = options.trust() ?? (await firstContact());
     const vkey = formatVkey(trust.log);
-    if (way?.vkey === vkey) return way;
+    if (way?.vkey === vkey && !isStale) return way;
     const own = options.follow ? (await findPlaces(transport, endpoints)).get(trust.log.name) : endpoints;
     if (!own) throw new QedError('unreachable', `no endpoint serves ${vkey}`);
+    isStale = false;
+    if (way?.vkey === vkey && way.endpoints.join() === own.join()) return way;
     const attemptMs = SEND_MS * PATIENCE_MAX;
     const caller = createCaller({
       ...options,
@@ -78,9 +117,8 @@ export function createLogPort(options: LogPortOptions): LogPort {
       discover: true,
     });
     keepsEvents = undefined;
-    const { headStore } = options;
-    const client = createClient({ ...shared, endpoints: own, trust, primitives, headStore });
-    return (way = { vkey, caller, client });
+    const client = createClient({ ...shared, ...verification(trust), endpoints: own, primitives });
+    return (way = { vkey, endpoints: own, caller, client });
   }
 
   async function firstContact(): Promise<Trust> {
@@ -96,8 +134,10 @@ export function createLogPort(options: LogPortOptions): LogPort {
       return answer;
     } catch (error) {
       patience = Math.min(2 * patience, PATIENCE_MAX);
-      // Other endpoints may serve the log by now.
-      if (options.follow && error instanceof QedError && error.code === 'unreachable') way = undefined;
+      isStale = true;
+      // A static archive has no gateway routes. It may be all that is left of a log that ended.
+      if (options.follow && hasCode(error, 'not-found'))
+        throw new QedError('log-closed', `the log accepts no events: ${error.message}`, { cause: error });
       throw error;
     }
   }
@@ -112,10 +152,10 @@ export function createLogPort(options: LogPortOptions): LogPort {
 
   return {
     async position(range) {
-      const { owner, next: offset, chain } = await ask(`/gateways/${range}`, row);
+      const { owner, next: offset, chain, archivedSize } = await ask(`/gateways/${range}`, row);
       const [known, bytes] = [owner === null ? undefined : decodeHex(owner), decodeHex(chain)];
       if (!bytes || (owner !== null && !known)) throw new QedError('server-failed', 'the log names no place');
-      return { owner: known, place: { offset, chain: bytes } };
+      return { owner: known, place: { offset, chain: bytes }, archivedSize };
     },
     async rangeFor(owner) {
       const { gateways, free } = await ask(`/gateways?owner=${encodeHex(owner)}`, list);
@@ -139,37 +179,53 @@ export function createLogPort(options: LogPortOptions): LogPort {
       const request = { method: 'POST', path: '/events/bulk', headers, body, changes: true, signal } as const;
       await patiently(SEND_MS, (until) => caller.call(request, until));
     },
-    async filed(range, after, last = -1) {
-      const question = { since: after + 1, linearizable: true, digestsOnly: true };
-      const { client } = await reach();
-      const events = client.find(gatewayLabel(range), question);
-      const found = [];
-      for await (const { version, eventDigest } of events) found.push({ version, eventDigest });
-      // If the log ends before `since`, nothing was filed behind it.
-      if ((events.proven?.to ?? after) >= last || after >= last) return found.reverse();
-      throw new QedError('busy', `the nodes do not show version ${last} yet`);
-    },
+    filed: (...query) => read((reader) => reader.filed(...query)),
+    hasLabels: (events) => read((reader) => reader.hasLabels(events)),
     async next() {
-      const { vkey } = await reach();
+      const { vkey, endpoints: urls } = await reach();
       if (!options.follow)
         throw new QedError('log-closed', 'the log was closed, and this gateway is not to follow it', {
           hint: 'Start it with --follow, and name the nodes of the next log with --to as well.',
         });
-      const { policies } = options.follow;
+      const { trust, headStore } = verification(options.trust()!);
+      const trusted = formatVkey(trust.log);
       const series = openSeries({
         ...shared,
         endpoints,
-        trust: vkey,
-        policies,
+        trust: trusted,
+        ...options.follow,
         primitives,
         // So whoever has an earlier key of the log cannot end it.
-        headStoreOf: (log) => (log === vkey ? options.headStore : undefined),
+        headStoreOf: (log) => (log === trusted ? headStore : undefined),
       });
       const [closed, next] = await series.logs();
-      if (closed?.end && next) return { vkey: next.vkey, old: closed.origin, last: closed.end.size - 1 };
-      throw new QedError('log-closed', `${vkey} was closed, and no other log goes on after it`);
+      if (!closed?.end) {
+        throw new QedError('unreachable', `cannot deliver to ${vkey}: an endpoint accepts no events`, {
+          hint: 'Name only nodes with --to while the log is open.',
+        });
+      }
+      if (!next) throw new QedError('log-closed', `${vkey} was closed, and no other log goes on after it`);
+      const { end, client } = closed;
+      const successor = { vkey: next.vkey, old: closed.origin, last: end.size - 1 };
+      const position = await ask('/gateways/0', row).catch((error: unknown) => {
+        if (!hasCode(error, 'log-closed')) throw error;
+      });
+      if (!position) {
+        const files = openWeb({ urls, apiKey, fetch: transport });
+        const final = archiveReader(await openTree({ files, hash: nativeHash, checkpoint: end }));
+        return { next: successor, final, archivedSize: end.size };
+      }
+      // From here on, this client rejects responses from any earlier state.
+      const { snapshot } = await client.snapshot(undefined, { linearizable: true });
+      if (!equalBytes(snapshot.historyDigest, end.root))
+        throw new QedError('busy', `the nodes of ${closed.origin} do not serve its final state yet`);
+      return { next: successor, final: nodeReader(client), archivedSize: position.archivedSize };
     },
   };
+}
+
+function hasCode(error: unknown, ...codes: readonly ErrorCode[]): error is QedError {
+  return error instanceof QedError && codes.includes(error.code);
 }
 
 function formatPlace({ offset, chain }: Place): string {

@@ -13,6 +13,8 @@ export interface Position {
   /** Undefined while nobody has claimed it. */
   readonly owner: Uint8Array | undefined;
   readonly place: Place;
+  /** The number of archived entries, as the node reports it. Undefined without an archive. */
+  readonly archivedSize: number | undefined;
 }
 
 export type Leaving =
@@ -85,27 +87,41 @@ export interface Filed {
   readonly eventDigest: Uint8Array;
 }
 
+export interface Expected {
+  /** Whether this is the digest of the pending event with that index. */
+  readonly isEvent: (index: number, digest: Uint8Array) => boolean;
+  /** Whether this is the digest of the gateway's claim that directly precedes that event. */
+  readonly isClaim: (index: number, digest: Uint8Array) => boolean;
+}
+
 /**
- * How many of the expected events stand under the label, in their order and with no other between
- * them. `filed` is everything that was filed there since the last proof, in the order of versions.
- * What stands before the claim is not ours.
+ * Returns the entries of the first pending events among those with the gateway's label. A range can
+ * have had other owners, so an entry counts only directly after an event or claim of this gateway.
+ * `continues` is true if the entry before `filed` is one.
  */
-export function countProven(
-  filed: readonly Filed[],
-  expected: readonly Uint8Array[],
-  claimDigest: Uint8Array | undefined,
-): { readonly count: number; readonly version: number | undefined } {
-  const claim = claimDigest
-    ? filed.findLastIndex(({ eventDigest }) => equalBytes(eventDigest, claimDigest))
-    : -1;
-  const own = filed.slice(claim + 1);
-  let count = 0;
-  while (
-    count < own.length &&
-    count < expected.length &&
-    equalBytes(own[count]!.eventDigest, expected[count]!)
-  )
-    count += 1;
-  const last = count === 0 ? filed[claim] : own[count - 1];
-  return { count, version: last?.version };
+export function matchEvents(filed: readonly Filed[], continues: boolean, expected: Expected): Filed[] {
+  const matched: Filed[] = [];
+  let isOwn = continues;
+  for (const entry of filed) {
+    if (isOwn && expected.isEvent(matched.length, entry.eventDigest)) matched.push(entry);
+    else isOwn = expected.isClaim(matched.length, entry.eventDigest);
+  }
+  return matched;
+}
+
+/** Binary search: the first offset in [from, to) for which `holds` is false, or `to`. */
+export async function endOfPrefix(
+  from: number,
+  to: number,
+  holds: (offset: number) => boolean | Promise<boolean>,
+): Promise<number> {
+  // Usually it holds for all.
+  if (from >= to || (await holds(to - 1))) return to;
+  let [low, high] = [from, to - 1];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (await holds(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

@@ -1,16 +1,20 @@
-// The events that a gateway has taken and not yet seen in the log, on its own disk.
+// The events that a gateway has accepted, on its own disk. Three cursors divide them:
 //
-// It promises: what `take` resolved for survives a crash of the machine, at its offset, until
-// `forget`. Requests that arrive while the disk works go into the next write together. A request
+//   deleted | released | retained: in the log, not yet archived | proven | pending | next
+//
+// It promises: what `take` resolved for survives a crash of the machine, at its offset, until it is
+// released. Requests that arrive while the disk works go into the next write together. A request
 // with an idempotency key that was taken before is not taken again; the table of keys is that of
 // the log itself (balloon/requests.ts), with offsets for versions.
 //
 //   'e' u64 offset → event digest[32] ‖ chain behind it[32] ‖ u64 bytes taken so far
 //                    ‖ u32 length ‖ its labels as JSON ‖ u8 whether the event follows ‖ the event
+//   'v' u64 offset → u64 version ‖ u64 range ‖ digest of the log entry[32], once it is proven
 //   's'            → the state, as JSON
 import { z } from 'zod';
 import { firstPlace, placeAfter, type Place } from '../balloon/gateway-step.ts';
 import { Requests, requestsFrom, requestsTo, type Outcome } from '../balloon/requests.ts';
+import { Mutex } from '../base/mutex.ts';
 import {
   concat,
   decodeHex,
@@ -48,6 +52,18 @@ export interface Receipt {
   readonly chain: Uint8Array | undefined;
 }
 
+/** Where an event was proven to be in the log. */
+export interface Location {
+  readonly version: number;
+  readonly range: number;
+  readonly eventDigest: Uint8Array;
+}
+
+/** A place, and the total size of all events before it. */
+const cursorForm = z.strictObject({ offset: z.int(), chain: z.string(), bytes: z.int() });
+
+export type Cursor = z.output<typeof cursorForm>;
+
 const stateForm = z.strictObject({
   /** 16 bytes in hex, which only this gateway knows. */
   secret: z.string(),
@@ -57,8 +73,10 @@ const stateForm = z.strictObject({
   range: z.int().optional(),
   /** Whether the log has given it to this gateway. */
   isOurs: z.boolean(),
-  /** Digest of the event that claims the range; undefined before the first try. */
-  claimDigest: z.string().optional(),
+  /** The offset of the first event in the current range. */
+  rangeStart: z.int(),
+  /** Events before this offset are in an earlier log, or their loss was already reported. */
+  logStart: z.int(),
   /** The range before this one, and why it was left. */
   follows: z.strictObject({ range: z.int(), why: z.string() }).optional(),
   /** What the log is checked with, once it is known. */
@@ -67,8 +85,12 @@ const stateForm = z.strictObject({
   firstVkey: z.string().optional(),
   /** The head that was verified when the log's key was rotated last, as JSON. */
   followed: z.string().optional(),
-  /** Everything before this place is proven to be in the log, up to `version`. */
-  proven: z.strictObject({ offset: z.int(), chain: z.string(), bytes: z.int(), version: z.int() }),
+  /** Events before this cursor are proven to be in the log. A restore can move it back. */
+  proven: cursorForm,
+  /** Events before this cursor cannot be delivered again. */
+  released: cursorForm,
+  /** When released events were last found missing from the log: milliseconds since 1970. */
+  lostAt: z.int().optional(),
   /** How many events the log refused for ever, and the offset of the last one. */
   refused: z.int(),
   refusedLast: z.int().optional(),
@@ -85,8 +107,15 @@ export interface Spool {
   readonly proven: Place;
   /** Where the next event will stand. */
   readonly next: Place;
-  /** Of the events that are held. */
+  /** The size of all pending and retained events. */
   readonly bytes: number;
+  readonly bytesMax: number;
+  /** Why events cannot be accepted now; undefined if they can. */
+  readonly obstacle: () => QedError | undefined;
+  /** For offsets from `released` to `next`. */
+  readonly cursorAt: (offset: number) => Cursor;
+  /** For retained events and the last released one. */
+  readonly locationOf: (offset: number) => Location;
   /**
    * The place before the event with this offset; undefined if it is not held any more, or not
    * yet.
@@ -94,8 +123,10 @@ export interface Spool {
   readonly placeAt: (offset: number) => Place | undefined;
   /** Events from an offset on, in their order. */
   readonly read: (from: number, limit: number) => AsyncIterable<SpoolEvent>;
-  /** Forgets the next events, which are proven to be in the log up to `version`. */
-  readonly forget: (count: number, version: number) => Promise<void>;
+  /** Marks the first pending events as proven, and atomically applies `changes`. */
+  readonly confirm: (locations: readonly Location[], changes: Partial<SpoolState>) => Promise<void>;
+  /** Removes released events from all files. Slow; other calls may run concurrently. */
+  readonly purge: () => Promise<void>;
   /** Puts another event in the place of one that the log refuses. The chain stays as it is. */
   readonly replace: (offset: number, event: SpoolEvent) => Promise<void>;
   readonly close: () => Promise<void>;
@@ -109,6 +140,10 @@ export interface SpoolOptions {
   readonly now: () => number;
   /** Bytes of events that are held at most. */
   readonly bytesMax: number;
+  /** Bytes of disk space that new events may use. */
+  readonly diskAvailable: () => number;
+  /** A write failed. The spool accepts no more writes until it is reopened. */
+  readonly onFailure: (error: unknown) => void;
 }
 
 interface Waiting {
@@ -118,11 +153,15 @@ interface Waiting {
 }
 
 const EVENT = 0x65;
+const LOCATION = 0x76;
 const STATE_KEY = Uint8Array.of(0x73);
 const BYTES_AT = 2 * DIGEST_BYTES;
 const LABELS_AT = BYTES_AT + U64_BYTES + 4;
 /** What an event takes beside its own bytes. */
 const EVENT_HEAD_BYTES = 160;
+/** The spool reports that it is full when an event of the maximum size might not fit. */
+const HEADROOM_BYTES = 1024 * 1024;
+const WRITE_STALL_MS = 10_000;
 
 export async function openSpool(options: SpoolOptions): Promise<Spool> {
   const { store, hash, now, bytesMax } = options;
@@ -130,23 +169,59 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
   const requests = new Requests(hash, store, options.random(8));
   for await (const [key, value] of store.range({ from: requestsFrom, to: requestsTo }))
     requests.load(key, value);
-  let next: Place & { readonly bytes: number } = provenOf(state);
-  for await (const { number, value } of rowsOf(store, EVENT, { reverse: true, limit: 1 }))
+  let next: Place & { readonly bytes: number } = placeOf(state.released);
+  for await (const { number, value } of rowsOf(store, EVENT, { from: next.offset, reverse: true, limit: 1 }))
     next = { offset: number + 1, chain: chainOf(value), bytes: readU64(value, BYTES_AT)! };
   let waiting: Waiting[] = [];
   /** Bytes of what waits for the disk. */
   let waitingBytes = 0;
   let isWriting = false;
+  let lastTake: Promise<unknown> = Promise.resolve();
+  const pendingWrites = new Set<{ readonly since: number }>();
+  const stateLock = new Mutex();
 
   function take(request: TakeRequest): Promise<Receipt> {
     const bytes = request.events.reduce((sum, event) => sum + bytesOf(event), 0);
-    const held = next.bytes - state.proven.bytes + waitingBytes;
-    if (held + bytes > bytesMax) return Promise.reject(full(held, bytesMax));
+    const error = noRoomFor(bytes);
+    if (error) return request.key ? repeatOrReject(request, error) : Promise.reject(error);
     waitingBytes += bytes;
-    return new Promise<Receipt>((resolve, reject) => {
+    const receipt = new Promise<Receipt>((resolve, reject) => {
       waiting.push({ request, resolve, reject });
       if (!isWriting) void writeWaiting();
     }).finally(() => (waitingBytes -= bytes));
+    lastTake = receipt;
+    return receipt;
+  }
+
+  /** The retry of an accepted request needs no space. The original may still be in flight. */
+  async function repeatOrReject({ key, events }: TakeRequest, error: QedError): Promise<Receipt> {
+    await lastTake.catch(() => undefined);
+    const { outcomes } = requests.sort([{ key, eventDigests: contentsOf(hash, events) }], next.offset, now());
+    const outcome = outcomes[0]!;
+    if (outcome.kind === 'logged') throw error;
+    return new Promise((resolve, reject) => answerKnown(outcome, { resolve, reject }));
+  }
+
+  function noRoomFor(bytes: number): QedError | undefined {
+    const held = next.bytes - state.released.bytes + waitingBytes;
+    if (held + bytes > bytesMax) return full(held, bytesMax);
+    if (waitingBytes + bytes <= options.diskAvailable()) return undefined;
+    return new QedError('spool-full', 'cannot accept events: the disk of the spool is nearly full', {
+      hint: 'Free disk space. Events that were already accepted are still delivered.',
+    });
+  }
+
+  async function write(writes: readonly Write[]): Promise<void> {
+    const pending = { since: now() };
+    pendingWrites.add(pending);
+    try {
+      await store.write(writes);
+    } catch (error) {
+      options.onFailure(error);
+      throw error;
+    } finally {
+      pendingWrites.delete(pending);
+    }
   }
 
   async function writeWaiting(): Promise<void> {
@@ -191,7 +266,7 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
         answers.push(() => resolve({ offset: outcome.versionFirst, count: outcome.count, chain }));
       } else answers.push(() => answerKnown(outcome, { resolve, reject }));
     }
-    if (writes.length > 0) await store.write(writes);
+    if (writes.length > 0) await write(writes);
     requests.commit(sorted);
     next = end;
     for (const answer of answers) answer();
@@ -207,16 +282,31 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
   }
 
   function placeAt(offset: number): Place | undefined {
-    if (offset === state.proven.offset) return provenOf(state);
-    if (offset < state.proven.offset || offset > next.offset) return undefined;
+    if (offset === state.released.offset) return placeOf(state.released);
+    if (offset < state.released.offset || offset > next.offset) return undefined;
     const row = store.get(rowKey(EVENT, offset - 1));
     return row && { offset, chain: chainOf(row) };
   }
 
-  async function save(changes: Partial<SpoolState>, writes: readonly Write[] = []): Promise<void> {
-    state = { ...state, ...changes };
-    const value = encodeUtf8(JSON.stringify(state));
-    await store.write([...writes, { type: 'put', key: STATE_KEY, value }]);
+  function rowAt(kind: number, offset: number): Uint8Array {
+    const row = store.get(rowKey(kind, offset));
+    if (row) return row;
+    throw new QedError('store-corrupt', `cannot read the spool: the event at offset ${offset} is missing`);
+  }
+
+  function cursorAt(offset: number): Cursor {
+    if (offset === state.released.offset) return state.released;
+    const row = rowAt(EVENT, offset - 1);
+    return { offset, chain: encodeHex(chainOf(row)), bytes: readU64(row, BYTES_AT)! };
+  }
+
+  /** Changes become visible only when they are durable, because `purge` relies on them. */
+  function save(changes: Partial<SpoolState>, writes: readonly Write[] = []): Promise<void> {
+    return stateLock.run(async () => {
+      const changed = { ...state, ...changes };
+      await write([...writes, { type: 'put', key: STATE_KEY, value: encodeUtf8(JSON.stringify(changed)) }]);
+      state = changed;
+    });
   }
 
   // The secret must not change once it was used.
@@ -229,40 +319,55 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
     save: (changes) => save(changes),
     take,
     get proven() {
-      return provenOf(state);
+      return placeOf(state.proven);
     },
     get next() {
       return next;
     },
     get bytes() {
-      return next.bytes - state.proven.bytes;
+      return next.bytes - state.released.bytes;
+    },
+    bytesMax,
+    obstacle() {
+      const [oldest] = pendingWrites;
+      if (oldest && now() - oldest.since > WRITE_STALL_MS)
+        return new QedError('busy', 'cannot accept events: a write to the spool has stalled');
+      return noRoomFor(Math.min(HEADROOM_BYTES, bytesMax / 4));
+    },
+    cursorAt,
+    locationOf(offset) {
+      const row = rowAt(LOCATION, offset);
+      return {
+        version: readU64(row)!,
+        range: readU64(row, U64_BYTES)!,
+        eventDigest: row.subarray(2 * U64_BYTES),
+      };
     },
     placeAt,
     async *read(from, limit) {
       for await (const { value } of rowsOf(store, EVENT, { from, to: next.offset, limit }))
         yield decodeEvent(value);
     },
-    async forget(count, version) {
+    async confirm(locations, changes) {
       const { offset } = state.proven;
-      const last = count === 0 ? undefined : store.get(rowKey(EVENT, offset + count - 1));
-      const writes = Array.from({ length: count }, (_, i): Write => ({
-        type: 'del',
-        key: rowKey(EVENT, offset + i),
+      const writes = locations.map(({ version, range, eventDigest }, i): Write => ({
+        type: 'put',
+        key: rowKey(LOCATION, offset + i),
+        value: concat(encodeU64(version), encodeU64(range), eventDigest),
       }));
-      const proven = last
-        ? {
-            offset: offset + count,
-            chain: encodeHex(chainOf(last)),
-            bytes: readU64(last, BYTES_AT)!,
-            version,
-          }
-        : { ...state.proven, version };
-      await save({ proven }, writes);
+      await save({ ...changes, proven: cursorAt(offset + locations.length) }, writes);
+    },
+    async purge() {
+      const { offset } = state.released;
+      if (offset === 0) return;
+      await store.erase([
+        [rowKey(EVENT, 0), rowKey(EVENT, offset)],
+        [rowKey(LOCATION, 0), rowKey(LOCATION, offset - 1)],
+      ]);
     },
     async replace(offset, event) {
       const key = rowKey(EVENT, offset);
-      const row = store.get(key);
-      if (!row) throw new QedError('bug', `the spool does not hold the event at offset ${offset}`);
+      const row = rowAt(EVENT, offset);
       const value = encodeEvent(event, chainOf(row), readU64(row, BYTES_AT)!);
       await save({ refused: state.refused + 1, refusedLast: offset }, [{ type: 'put', key, value }]);
     },
@@ -271,10 +376,13 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
 }
 
 function newState(secret: Uint8Array): SpoolState {
-  const { offset, chain } = firstPlace;
+  const start = { offset: firstPlace.offset, chain: encodeHex(firstPlace.chain), bytes: 0 };
   return {
     secret: encodeHex(secret),
-    proven: { offset, chain: encodeHex(chain), bytes: 0, version: -1 },
+    proven: start,
+    released: start,
+    rangeStart: 0,
+    logStart: 0,
     isOurs: false,
     refused: 0,
   };
@@ -285,7 +393,7 @@ function readState(store: Store): SpoolState | undefined {
   return value && stateForm.parse(JSON.parse(decodeUtf8(value) ?? ''));
 }
 
-function provenOf({ proven: { offset, chain, bytes } }: SpoolState): Place & { readonly bytes: number } {
+function placeOf({ offset, chain, bytes }: Cursor): Place & { readonly bytes: number } {
   return { offset, chain: decodeHex(chain, DIGEST_BYTES)!, bytes };
 }
 

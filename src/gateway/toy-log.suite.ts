@@ -7,6 +7,7 @@ import { concatAll, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { QedError } from '../errors.ts';
 import { type LogPort } from './delivery.ts';
+import { type LogReader } from './log-reader.ts';
 
 interface Entry {
   readonly range: number;
@@ -28,6 +29,8 @@ export class ToyLog {
   readonly refused = new Set<string>();
   /** The log that goes on after this one, once it is closed. */
   successor: ToyLog | undefined;
+  /** Undefined without an archive. */
+  archivedSize: number | undefined;
   readonly name: string;
 
   constructor(name = 'toy') {
@@ -36,6 +39,13 @@ export class ToyLog {
 
   digests(): string[] {
     return this.entries.map(({ eventDigest }) => encodeHex(eventDigest));
+  }
+
+  /** Restores the log from its archive, which has no ranges. */
+  restore(): void {
+    this.entries = this.entries.slice(0, this.archivedSize);
+    this.ranges = new Ranges(nativeHash);
+    this.late.length = 0;
   }
 
   /** A closed log takes nothing, however late it comes. */
@@ -64,10 +74,19 @@ export class ToyLog {
       await Promise.resolve();
       return this.find(vkey());
     };
+    const reader: LogReader = {
+      filed: async (range, since, until = Infinity) =>
+        (await now()).entries.flatMap(({ eventDigest, ...entry }, version) =>
+          entry.range === range && version >= since && version <= until ? [{ version, eventDigest }] : [],
+        ),
+      hasLabels: (events) => Promise.resolve(events.map(() => true)),
+    };
     return {
+      ...reader,
       position: async (range) => {
-        const row = (await now()).ranges.get(range);
-        return { owner: row?.owner, place: row?.place ?? firstPlace };
+        const { ranges, archivedSize } = await now();
+        const row = ranges.get(range);
+        return { owner: row?.owner, place: row?.place ?? firstPlace, archivedSize };
       },
       rangeFor: async (owner) => {
         const log = await now();
@@ -93,15 +112,14 @@ export class ToyLog {
           throw new QedError(log.successor ? 'log-closed' : 'offset-mismatch', 'elsewhere');
         if (losesAnswer()) throw new QedError('outcome-unknown', 'lost on the way back');
       },
-      filed: async (range, after) => {
-        return (await now()).entries.flatMap(({ eventDigest, ...entry }, version) =>
-          entry.range === range && version > after ? [{ version, eventDigest }] : [],
-        );
-      },
       next: async () => {
-        const { successor, name, entries } = await now();
+        const { successor, name, entries, archivedSize } = await now();
         if (losesAnswer() || !successor) throw new QedError('unreachable', 'the next log does not answer');
-        return { vkey: successor.name, old: name, last: entries.length };
+        return {
+          next: { vkey: successor.name, old: name, last: entries.length },
+          final: reader,
+          archivedSize,
+        };
       },
     };
   }

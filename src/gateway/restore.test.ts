@@ -1,0 +1,139 @@
+// A running gateway whose log loses its disk while the archive lags.
+import { join } from 'node:path';
+import { injectTransport } from '../../testutils/inject-transport.ts';
+import { joining, withWorld, type World } from '../../testutils/servers.ts';
+import { silent } from '../../testutils/silent.ts';
+import { until } from '../../testutils/until.ts';
+import { openDirectory } from '../archive/directory.ts';
+import { type WritableFiles } from '../archive/files.ts';
+import { restore } from '../archive/restore.ts';
+import { buildMirror } from '../archive/serve.ts';
+import { beginSuccessor, nameAfterLoss } from '../archive/successor.ts';
+import { createClient } from '../client/client.ts';
+import { fetchTransport, type Transport } from '../client/transport.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { createKeyFiles, readPrivateKey } from '../crypto/keys.ts';
+import { createLogSigner } from '../crypto/signer.ts';
+import { LOG_KEY, type Verifier } from '../crypto/vkey.ts';
+import { QedError } from '../errors.ts';
+import { type Server } from '../server/server.ts';
+import { createGateway, type Gateway, type GatewayOptions } from './gateway.ts';
+
+const TIMEOUT_MS = 60_000;
+const labels = ['payments'];
+const open = { storeEvents: true, access: () => ({ keys: [], readsNeedKey: false }) };
+const urlOf = ({ addresses }: Server): string => `http://${addresses.httpAddr ?? ''}`;
+
+function transportTo(server: Server): Transport {
+  return (method, url, ...rest) =>
+    fetchTransport()(method, url.replace(/^http:\/\/[^/]+/, urlOf(server)), ...rest);
+}
+
+async function payments(server: Server): Promise<unknown[]> {
+  const client = createClient({ endpoints: [urlOf(server)], trust: server.node.identity.signer.vkey });
+  const texts = [];
+  for await (const { text } of client.find('payments')) texts.push(text);
+  return texts.reverse();
+}
+
+interface Loss {
+  readonly world: World;
+  readonly gateway: Gateway;
+  readonly log: Verifier;
+  /** The archive. It has the event "archived". */
+  readonly files: WritableFiles;
+  /** What the gateway reaches, by host name. */
+  readonly hosts: Map<string, Transport>;
+}
+
+/** With `isProven`, the log also had "lost". Without, it never proved "archived" to the gateway. */
+function afterLoss(
+  { isProven = true, ...options }: Partial<GatewayOptions> & { readonly isProven?: boolean },
+  work: (loss: Loss) => Promise<void>,
+): Promise<void> {
+  return withWorld(async (world) => {
+    const files = openDirectory(join(world.path, 'archive'));
+    const refused = (): Promise<never> => Promise.reject(new QedError('unreachable', 'connection refused'));
+    let isStalled = false;
+    const put: WritableFiles['put'] = (...file) => (isStalled ? refused() : files.put(...file));
+    const server = await world.start('old', { ...open, archive: { files: { ...files, put }, everyMs: 20 } });
+    const direct = transportTo(server);
+    const hosts = new Map<string, Transport>();
+    hosts.set('log', (...request) =>
+      !isProven && request[1].includes('/proofs/') ? refused() : direct(...request),
+    );
+    const gateway = await createGateway({
+      to: ['http://log'],
+      spool: join(world.path, 'spool'),
+      transport: (...request) => hosts.get(new URL(request[1]).host)?.(...request) ?? refused(),
+      ...options,
+    });
+    try {
+      await gateway.add('archived', { labels });
+      // The claim, the event, and their three marks.
+      await until('it is archived', async () => (await archivedSize(server)) === 5, TIMEOUT_MS);
+      isStalled = true;
+      await gateway.add('lost', { labels });
+      const isRetained = (): boolean => gateway.status().waiting === 0 && gateway.status().retained === 1;
+      if (isProven) await until('only the archived event is released', isRetained, TIMEOUT_MS);
+      hosts.clear();
+      await world.stop(server);
+      await work({ world, gateway, log: server.node.identity.signer.verifier, files, hosts });
+      expect(gateway.status()).toMatchObject({ lostAt: null, refused: 0 });
+    } finally {
+      await gateway.close();
+    }
+  });
+}
+
+async function archivedSize(server: Server): Promise<unknown> {
+  const response = await fetch(`${urlOf(server)}/gateways/1`);
+  return ((await response.json()) as { archivedSize?: number }).archivedSize;
+}
+
+it.each([0, 50])('redelivers exactly once to a restored log that has since grown by %i events', (count) =>
+  afterLoss({}, async ({ world, gateway, log, files, hosts }) => {
+    await restore({ files, log, hash, path: join(world.path, 'new'), acceptsDataLoss: true });
+    const server = await world.start('new', open);
+    const others = Array.from({ length: count }, (_, i) => `other ${i}`);
+    if (count > 0) await createClient({ endpoints: [urlOf(server)], trust: 'none' }).addBulk(others);
+    hosts.set('log', transportTo(server));
+    await gateway.drain();
+    expect(await payments(server)).toEqual(['archived', 'lost']);
+  }),
+);
+
+it.each([true, false])('delivers to a successor what the archive lacks (proven before: %s)', (isProven) =>
+  afterLoss(
+    { isProven, to: ['http://log', 'http://archive'], follow: true, acceptLoss: true },
+    async ({ world, gateway, log: old, files, hosts }) => {
+      const keyPath = join(world.path, 'next.pem');
+      createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
+      const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
+      const oldKey = readPrivateKey(join(world.path, 'log_key.pem'));
+      const end = await nameAfterLoss({ files, old, oldKey, successor });
+      await beginSuccessor({
+        old,
+        end,
+        keyPath,
+        path: join(world.path, 'node0'),
+        storeEvents: true,
+        now: Date.now,
+      });
+      const server = await world.start('node0', { ...open, logKeyPath: keyPath, nodeId: undefined });
+      hosts.set('archive', injectTransport(await buildMirror({ files, logger: silent })));
+      hosts.set('log', transportTo(server));
+      await gateway.drain();
+      expect(await payments(server)).toEqual(['lost']);
+    },
+  ),
+);
+
+it('learns the archived size from a follower too', () =>
+  withWorld(async ({ path, start }) => {
+    const archive = { files: openDirectory(join(path, 'archive')), everyMs: 20 };
+    const leader = await start('a', { archive });
+    const follower = await start('b', { ...open, storeEvents: false, archive, ...joining(leader) });
+    await createClient({ endpoints: [urlOf(follower)], trust: 'none', discover: false }).add('a');
+    await until('the follower reports it', async () => (await archivedSize(follower)) === 1, TIMEOUT_MS);
+  }));
