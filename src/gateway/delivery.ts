@@ -204,9 +204,9 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   async function rewind(reader: LogReader): Promise<boolean> {
     const { released, proven, logStart, rangeStart } = spool.state;
     const end = await endOfPrefix(Math.max(released.offset - 1, logStart), proven.offset, async (offset) => {
-      const { range, version, eventDigest } = spool.locationOf(offset);
+      const { range, version, time, eventDigest } = spool.locationOf(offset);
       const [entry] = await reader.filed(range, version, version);
-      return entry !== undefined && equalBytes(entry.eventDigest, eventDigest);
+      return entry?.time === time && equalBytes(entry.eventDigest, eventDigest);
     });
     if (end === proven.offset) return false;
     const isLost = end < released.offset;
@@ -346,13 +346,16 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     for await (const { eventDigest, labels } of spool.read(offset, Math.min(end - offset, filed.length)))
       pending.push({ eventDigest: eventDigest.slice(), labels });
     const placeOf = (index: number): Place => spool.placeAt(offset + index)!;
+    const isClaim = (index: number, digest: Uint8Array): boolean =>
+      equalBytes(digest, claimAt(placeOf(index)).eventDigest);
     const matched = matchEvents(filed, continues, {
       isEvent: (index, digest) =>
         index < pending.length &&
         (equalBytes(digest, pending[index]!.eventDigest) ||
           // A delayed request can log an event after the spool has replaced it with a notice.
-          isSamePlace(placeAfter(hash, placeOf(index), digest), placeOf(index + 1))),
-      isClaim: (index, digest) => equalBytes(digest, claimAt(placeOf(index)).eventDigest),
+          (isSamePlace(placeAfter(hash, placeOf(index), digest), placeOf(index + 1)) &&
+            !isClaim(index, digest))),
+      isClaim,
     });
     if (matched.length === 0) return 0;
     const labelled = await reader.hasLabels(

@@ -29,7 +29,7 @@ export function nodeReader(client: Client): LogReader {
       });
       const found = [];
       try {
-        for await (const { version, eventDigest } of events) found.push({ version, eventDigest });
+        for await (const { version, time, eventDigest } of events) found.push({ version, time, eventDigest });
       } catch (error) {
         // An empty log has no proofs. Trusting this response never releases an event.
         if (error instanceof QedError && error.code === 'log-empty') return [];
@@ -51,9 +51,10 @@ export function archiveReader(tree: Tree): LogReader {
     for await (const { name, entries } of tree.bundles(Math.floor(since / TILE_WIDTH), end)) {
       for (const [i, bytes] of entries.entries()) {
         const version = name.index * TILE_WIDTH + i;
-        const eventDigest = decodeEntry(bytes)?.eventDigest;
-        if (!eventDigest) throw new QedError('archive-damaged', `archive entry ${version} is malformed`);
-        if (!isMark(eventDigest)) event = { version, eventDigest };
+        const entry = decodeEntry(bytes);
+        if (!entry) throw new QedError('archive-damaged', `archive entry ${version} is malformed`);
+        const { time, eventDigest } = entry;
+        if (!isMark(eventDigest)) event = { version, time, eventDigest };
         else if (event && event.version >= since && event.version <= until) yield [event, eventDigest];
       }
     }

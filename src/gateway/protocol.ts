@@ -84,6 +84,7 @@ export function refusedEvent(eventDigest: Uint8Array, offset: number, reason: st
 
 export interface Filed {
   readonly version: number;
+  readonly time: number;
   readonly eventDigest: Uint8Array;
 }
 

@@ -9,7 +9,7 @@
 //
 //   'e' u64 offset → event digest[32] ‖ chain behind it[32] ‖ u64 bytes taken so far
 //                    ‖ u32 length ‖ its labels as JSON ‖ u8 whether the event follows ‖ the event
-//   'v' u64 offset → u64 version ‖ u64 range ‖ digest of the log entry[32], once it is proven
+//   'v' u64 offset → u64 version ‖ u64 range ‖ u64 time ‖ digest[32] of its entry, once proven
 //   's'            → the state, as JSON
 import { z } from 'zod';
 import { firstPlace, placeAfter, type Place } from '../balloon/gateway-step.ts';
@@ -56,6 +56,8 @@ export interface Receipt {
 export interface Location {
   readonly version: number;
   readonly range: number;
+  /** Distinguishes the entry from an identical event logged at that version after a restore. */
+  readonly time: number;
   readonly eventDigest: Uint8Array;
 }
 
@@ -340,7 +342,8 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
       return {
         version: readU64(row)!,
         range: readU64(row, U64_BYTES)!,
-        eventDigest: row.subarray(2 * U64_BYTES),
+        time: readU64(row, 2 * U64_BYTES)!,
+        eventDigest: row.subarray(3 * U64_BYTES),
       };
     },
     placeAt,
@@ -350,10 +353,10 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
     },
     async confirm(locations, changes) {
       const { offset } = state.proven;
-      const writes = locations.map(({ version, range, eventDigest }, i): Write => ({
+      const writes = locations.map(({ version, range, time, eventDigest }, i): Write => ({
         type: 'put',
         key: rowKey(LOCATION, offset + i),
-        value: concat(encodeU64(version), encodeU64(range), eventDigest),
+        value: concat(encodeU64(version), encodeU64(range), encodeU64(time), eventDigest),
       }));
       await save({ ...changes, proven: cursorAt(offset + locations.length) }, writes);
     },

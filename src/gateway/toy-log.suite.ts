@@ -11,6 +11,7 @@ import { type LogReader } from './log-reader.ts';
 
 interface Entry {
   readonly range: number;
+  readonly time: number;
   readonly eventDigest: Uint8Array;
 }
 
@@ -32,6 +33,7 @@ export class ToyLog {
   /** Undefined without an archive. */
   archivedSize: number | undefined;
   readonly name: string;
+  #time = 0;
 
   constructor(name = 'toy') {
     this.name = name;
@@ -57,6 +59,7 @@ export class ToyLog {
     for (let at = 0; at < request.eventDigests.length; at += 32)
       this.entries.push({
         range: request.gateway!.range,
+        time: this.#time++,
         eventDigest: request.eventDigests.slice(at, at + 32),
       });
     return true;
@@ -76,8 +79,10 @@ export class ToyLog {
     };
     const reader: LogReader = {
       filed: async (range, since, until = Infinity) =>
-        (await now()).entries.flatMap(({ eventDigest, ...entry }, version) =>
-          entry.range === range && version >= since && version <= until ? [{ version, eventDigest }] : [],
+        (await now()).entries.flatMap(({ time, eventDigest, ...entry }, version) =>
+          entry.range === range && version >= since && version <= until
+            ? [{ version, time, eventDigest }]
+            : [],
         ),
       hasLabels: (events) => Promise.resolve(events.map(() => true)),
     };

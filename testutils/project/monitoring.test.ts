@@ -52,6 +52,8 @@ const healthy: Readonly<Record<string, string>> = {
   'qed_gateway_trouble_seconds{instance="e"}': '0x30',
   'qed_gateway_spool_bytes{instance="e"}': '100x30',
   'qed_gateway_spool_bytes_max{instance="e"}': '1000x30',
+  'qed_gateway_ready{instance="e"}': '1x30',
+  'qed_gateway_last_loss_timestamp_seconds{instance="e"}': '0x30',
   'qed_gateway_refused{instance="e"}': '0x30',
 };
 
@@ -83,8 +85,11 @@ const cases: readonly (readonly [alerts: string, series: string | readonly strin
   ['QedAlertsNotDelivered', 'qed_agent_alerts_waiting{instance="c"}', '0x20 1x10'],
   ['QedPublisherBehind', 'qed_sink_waiting{instance="c"}', '61x30'],
   ['QedAuditorBehind', 'qed_auditor_behind_seconds{instance="c"}', '301x30'],
-  ['QedGatewaySpoolGrowing', 'qed_gateway_trouble_seconds{instance="e"}', '601x30'],
-  ['QedGatewaySpoolGrowing', 'qed_gateway_spool_bytes{instance="e"}', '501x30'],
+  ['QedGatewayNotDelivering', 'qed_gateway_trouble_seconds{instance="e"}', '0x20 0+60x10'],
+  ['', 'qed_gateway_trouble_seconds{instance="e"}', '0x27 0+60x3'],
+  ['QedGatewayNotReady', 'qed_gateway_ready{instance="e"}', '1x20 0x10'],
+  ['QedGatewayEventsLost', 'qed_gateway_last_loss_timestamp_seconds{instance="e"}', '0x20 1200x10'],
+  ['QedGatewaySpoolGrowing', 'qed_gateway_spool_bytes{instance="e"}', '401x30'],
   ['QedGatewayRefused', 'qed_gateway_refused{instance="e"}', '1x30'],
 ];
 

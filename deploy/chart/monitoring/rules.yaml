@@ -141,14 +141,31 @@ groups:
 
   - name: qed-gateways
     rules:
+      - alert: QedGatewayNotDelivering
+        expr: qed_gateway_trouble_seconds > 300
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has delivered nothing for five minutes'
+          runbook: docs/operations.md#qedgatewaynotdelivering
+      - alert: QedGatewayNotReady
+        expr: qed_gateway_ready == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} rejects new events'
+          runbook: docs/operations.md#qedgatewaynotready
+      - alert: QedGatewayEventsLost
+        expr: time() - (qed_gateway_last_loss_timestamp_seconds > 0) < 86400
+        labels: { severity: critical }
+        annotations:
+          summary: 'The log lost events that {{ $labels.instance }} cannot redeliver'
+          runbook: docs/operations.md#qedgatewayeventslost
       - alert: QedGatewaySpoolGrowing
-        expr: >-
-          qed_gateway_trouble_seconds > 600
-          or qed_gateway_spool_bytes > 0.5 * qed_gateway_spool_bytes_max
+        expr: qed_gateway_spool_bytes > 0.4 * qed_gateway_spool_bytes_max
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} cannot deliver its events fast enough'
+          summary: 'Events of {{ $labels.instance }} are not delivered or archived fast enough'
           runbook: docs/operations.md#qedgatewayspoolgrowing
       - alert: QedGatewayRefused
         expr: qed_gateway_refused > 0
