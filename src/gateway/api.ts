@@ -5,6 +5,7 @@ import { Gauge, Registry } from 'prom-client';
 import { encodeHex } from '../crypto/encoding.ts';
 import { QedError } from '../errors.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/http.ts';
+import { livenessRoute } from '../http/liveness.ts';
 import { requestSeconds } from '../http/metrics.ts';
 import { bulkOf, digestsOf, eventOf, requestKey } from '../server/add-routes.ts';
 import { otlpRoute, type AddPart } from '../server/otlp-route.ts';
@@ -76,7 +77,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     return sendJson(reply, JSON.stringify(gateway.status()));
   });
   app.get('/status', open, (_request, reply) => sendJson(reply, JSON.stringify(gateway.status())));
-  app.get('/livez', open, (_request, reply) => sendJson(reply, JSON.stringify({ status: 'alive' })));
+  livenessRoute(app);
   // Applications must still be routed here while the log is unreachable.
   app.get('/readyz', open, (_request, reply) => sendHealth(reply, Infinity));
   app.get('/healthcheck', open, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));

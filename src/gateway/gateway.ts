@@ -70,7 +70,7 @@ export type GatewayEvent =
   /** Nothing can be delivered; it is tried again. */
   | { readonly kind: 'trouble'; readonly error: unknown }
   | { readonly kind: 'recovered' }
-  /** The log contradicts a state that it signed earlier. Delivery continues with its new history. */
+  /** The log contradicts a state that it signed. Delivery continues with its new history. */
   | { readonly kind: 'rollback'; readonly error: QedError }
   /** Nothing is taken any more, because the disk failed. Open the gateway again. */
   | { readonly kind: 'failed'; readonly error: QedError };
@@ -117,7 +117,7 @@ export interface Gateway {
   readonly status: () => GatewayStatus;
   /** Why events cannot be accepted now; undefined if they can. */
   readonly obstacle: () => QedError | undefined;
-  /** Takes no more, and resolves when everything is in the log, and in its archive if it has one. */
+  /** Takes no more, and resolves when everything is in the log and its archive, if any. */
   readonly drain: () => Promise<void>;
   /** Resolves when `drain` has. */
   readonly drained: Promise<void>;
