@@ -5,15 +5,16 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Argv } from 'yargs';
 import { isMark } from '../src/balloon/labels.ts';
+import { checkFromError, VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import { type Client } from '../src/client/client.ts';
 import { type LoggedEvent } from '../src/client/list.ts';
-import { decodeUtf8, encodeHex } from '../src/crypto/encoding.ts';
-import { QedError, reasonOf } from '../src/errors.ts';
+import { decodeUtf8 } from '../src/crypto/encoding.ts';
+import { QedError } from '../src/errors.ts';
 import { addCommand, type Command } from './cli/command.ts';
-import { EXIT_REFUSED, EXIT_UNCHECKED } from './cli/exit.ts';
 import { type World } from './cli/world.ts';
 import { connect, connectionOptions } from './client/connect.ts';
 import { counted, eventLine } from './client/events.ts';
+import { formatVerdict } from './client/print.ts';
 
 const PROMPT = 'enter command > ';
 const HISTORY_LINES = 1_000;
@@ -61,18 +62,16 @@ const orders: Readonly<Record<string, Order>> = {
         world.out(eventLine(event));
         count += 1;
       }
-      world.out(`${counted(count, 'event')}, ${found.proven?.verified ? 'complete' : 'not verified'}`);
+      world.out(
+        `${counted(count, 'event')}, ${found.verdict.status === 'verified' ? 'complete' : 'not verified'}`,
+      );
     },
   },
   verify: {
     use: 'verify N',
     what: 'prove that the event at version N is in the log',
     async run(client, words, world) {
-      const { eventDigest } = await client.event(versionOf('verify', words));
-      const { version, verified, signedSnapshot } = await client.membership({ eventDigest });
-      const digest = encodeHex(eventDigest);
-      const claim = `${digest} is in the log since version ${version}, as of version ${signedSnapshot.snapshot.version}`;
-      world.out(`${claim}: ${verified ? 'Verify: OK' : 'not verified'}`);
+      world.out(formatVerdict((await client.event(versionOf('verify', words))).verdict));
     },
   },
   info: {
@@ -95,17 +94,21 @@ const orders: Readonly<Record<string, Order>> = {
   },
 };
 
-const console: Command<typeof connectionOptions> = {
+// The console has no JSON output.
+const { json: _json, ...options } = connectionOptions;
+
+const console: Command<typeof options> = {
   command: 'console',
   describe: 'Add and look at events at a prompt, or line by line from a pipe',
-  options: connectionOptions,
+  options,
   positional: (command) => command.epilogue(EPILOGUE),
   examples: [
     ['$0 console --endpoint http://localhost:8081', 'on any node; help lists the commands'],
     ["echo 'add_log super test' | $0 console", 'each line is a command'],
   ],
-  async run(flags, world) {
-    const { client, close } = await connect(flags, world, { sendEvents: true });
+  async run(flags, outer) {
+    const world = keepingFailure(outer);
+    const { client, close } = await connect({ ...flags, json: false }, world, { sendEvents: true });
     try {
       if (world.isStdinTerminal) {
         for await (const line of typedLines(world)) {
@@ -118,6 +121,18 @@ const console: Command<typeof connectionOptions> = {
     }
   },
 };
+
+/** A later line that cannot be completed must not hide a failed verification. */
+function keepingFailure(world: World): World {
+  let hasFailed = false;
+  return {
+    ...world,
+    exit(code) {
+      if (!hasFailed) world.exit(code);
+      hasFailed ||= code === VERDICT_EXIT_CODES.failed;
+    },
+  };
+}
 
 /** Carries out one line, and goes on after a mistake. A script learns of it by the exit code. */
 async function obey(line: string, client: Client, world: World): Promise<void> {
@@ -133,9 +148,9 @@ async function obey(line: string, client: Client, world: World): Promise<void> {
 }
 
 function complain(error: unknown, world: World): void {
-  const isRefused = error instanceof QedError && error.kind === 'refused';
-  world.err(`${isRefused ? 'refused' : 'not done'}: ${reasonOf(error)}`);
-  if (!world.isStdinTerminal) world.exit(isRefused ? EXIT_REFUSED : EXIT_UNCHECKED);
+  const { status, message } = checkFromError('command', error);
+  world.err(`${status === 'failed' ? 'refused' : 'not done'}: ${message}`);
+  if (!world.isStdinTerminal) world.exit(VERDICT_EXIT_CODES[status]);
 }
 
 interface Pair {
@@ -144,11 +159,11 @@ interface Pair {
 }
 
 async function addAll(client: Client, pairs: readonly Pair[], world: World): Promise<void> {
-  const { versions } = await client.addBulk(
+  const { versions, verified } = await client.addBulk(
     pairs.map(({ key, value }) => ({ key, value })),
     { labels: pairs.map(({ key }) => [key]) },
   );
-  for (const version of versions) world.out(`added as version ${version}`);
+  for (const version of versions) world.out(`added as version ${version}${verified ? '' : ', not verified'}`);
 }
 
 /**

@@ -1,8 +1,9 @@
 // How commands that ask something and end are declared, and how they end. A command throws an
 // error, and gets its message and its exit code from here.
 import { type ArgumentsCamelCase, type Argv, type InferredOptionTypes, type Options } from 'yargs';
+import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { QedError, type ErrorCode } from '../../src/errors.ts';
-import { EXIT_REFUSED, EXIT_UNCHECKED, EXIT_USAGE } from './exit.ts';
+import { EXIT_USAGE } from './exit.ts';
 import { withSettings } from './settings.ts';
 import { type World } from './world.ts';
 
@@ -47,14 +48,14 @@ function report(thrown: unknown, { _: words, json, forget }: Called, world: Worl
       ? thrown
       : new QedError('bug', `this should not happen: ${String(thrown)}`, { cause: thrown });
   const { code, kind, message } = error;
-  const [isRefused, isUsage] = [kind === 'refused', code === 'option-malformed'];
-  world.exit(isRefused ? EXIT_REFUSED : isUsage ? EXIT_USAGE : EXIT_UNCHECKED);
+  const name = words.join(' ');
+  const verdict = decideVerdict([name], [checkFromError(name, error)]);
+  const [isRefused, isUsage] = [verdict.status === 'failed', code === 'option-malformed'];
+  world.exit(isUsage ? EXIT_USAGE : VERDICT_EXIT_CODES[verdict.status]);
   const hint =
-    error.hint ??
-    hintFor(code, forget !== undefined) ??
-    (isUsage ? `See qed ${words.join(' ')} --help.` : undefined);
+    error.hint ?? hintFor(code, forget !== undefined) ?? (isUsage ? `See qed ${name} --help.` : undefined);
   if (json === true) {
-    world.out(formatJson({ verified: false, error: { code, kind, message, hint } }));
+    world.out(formatJson({ verified: false, verdict, error: { code, kind, message, hint } }));
     return;
   }
   if (isRefused) world.out('\nVerify: KO\n');

@@ -10,6 +10,7 @@ import { createReadStream, statSync } from 'node:fs';
 import { BATCH_EVENTS_MAX } from '../../src/balloon/balloon.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
+import { UNCHECKED, type ClientVerdict } from '../../src/client/checks.ts';
 import { type Client } from '../../src/client/client.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { QedError } from '../../src/errors.ts';
@@ -19,7 +20,7 @@ import { usage } from '../cli/flags.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions } from './connect.ts';
 import { openLineReader, type LineReader } from './pipe.ts';
-import { printSnapshot, printVerified } from './print.ts';
+import { printSnapshot, printVerdict, verdictJson } from './print.ts';
 import {
   chunkKey,
   hasProgress,
@@ -63,7 +64,7 @@ interface Source {
 interface Done {
   readonly progress: Progress;
   readonly signedSnapshot: SignedSnapshot | undefined;
-  readonly verified: boolean;
+  readonly verdict: ClientVerdict;
 }
 
 export const addBulk: Command<typeof options> = {
@@ -158,7 +159,7 @@ async function addAll(
   const over = createHash('sha256');
   await skipDone(lines, before, over, bar);
   let progress = before;
-  let done: Done = { progress, signedSnapshot: undefined, verified: true };
+  let done: Done = { progress, signedSnapshot: undefined, verdict: UNCHECKED };
   const keep = (next: Progress): void => {
     progress = next;
     if (progressPath !== undefined) writeProgress(progressPath, next);
@@ -173,7 +174,7 @@ async function addAll(
     checkPending(progress, pending);
     keep({ ...progress, pending });
     const idempotencyKey = chunkKey(progress.run, progress.events);
-    const { versionFirst, versionLast, signedSnapshot, verified } = await client.addBulk(chunk.events, {
+    const { versionFirst, versionLast, signedSnapshot, verdict } = await client.addBulk(chunk.events, {
       idempotencyKey,
     });
     over.update(chunk.digests);
@@ -185,7 +186,7 @@ async function addAll(
       versionFirst: progress.versionFirst ?? versionFirst,
       versionLast,
     });
-    done = { progress, signedSnapshot, verified: done.verified && verified };
+    done = { progress, signedSnapshot, verdict: verdictOfRun(verdict, before.events, progress.events) };
     bar.advance(chunk.events);
   }
 }
@@ -249,13 +250,29 @@ function changed(): QedError {
   });
 }
 
-function report({ progress, signedSnapshot, verified }: Done, isJson: boolean, world: World): void {
+/** Every chunk passes the same checks or aborts the run, so the last one represents them all. */
+function verdictOfRun(last: ClientVerdict, resumedAt: number, events: number): ClientVerdict {
+  if (last.status !== 'verified') return last;
+  const message = `events ${resumedAt + 1} to ${events} of the input are logged`;
+  return {
+    ...last,
+    checks: last.checks.map((check) => (check.name === 'append' ? { ...check, message } : check)),
+    notChecked: resumedAt === 0 ? last.notChecked : [...last.notChecked, 'events added by earlier runs'],
+  };
+}
+
+function report({ progress, signedSnapshot, verdict }: Done, isJson: boolean, world: World): void {
   const { events, versionFirst, versionLast } = progress;
-  const isVerified = verified && signedSnapshot !== undefined;
   if (isJson) {
     const signed = signedSnapshot && formatSignedSnapshot(signedSnapshot);
     world.out(
-      formatJson({ events, versionFirst, versionLast, verified: isVerified, signedSnapshot: signed ?? null }),
+      formatJson({
+        events,
+        versionFirst,
+        versionLast,
+        ...verdictJson(verdict),
+        signedSnapshot: signed ?? null,
+      }),
     );
     return;
   }
@@ -266,7 +283,7 @@ function report({ progress, signedSnapshot, verified }: Done, isJson: boolean, w
   world.out(`\nAdded ${events} events: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
   if (signedSnapshot !== undefined)
     printSnapshot('Received snapshot with values:', signedSnapshot.snapshot, world);
-  printVerified(isVerified, world);
+  printVerdict(verdict, world);
 }
 
 function withAdvice(error: unknown, progressPath: string | undefined): unknown {

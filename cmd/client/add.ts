@@ -5,7 +5,7 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions } from './connect.ts';
-import { printSnapshot, printVerified } from './print.ts';
+import { printSnapshot, printVerdict } from './print.ts';
 import { eventOptions, readEvent, readJsonEvent } from './question.ts';
 import { saveMembership, saveOptions, wantsProof } from './save.ts';
 
@@ -59,16 +59,22 @@ export const add: Command<typeof options> = {
         labels: flags.label,
         idempotencyKey: flags['idempotency-key'],
       });
-      const { eventDigest, version, signedSnapshot, verified } = added;
+      const { eventDigest, version, signedSnapshot, verified, verdict } = added;
       const { snapshot } = signedSnapshot;
       if (flags.json) {
         const signed = formatSignedSnapshot(signedSnapshot);
         world.out(
-          formatJson({ eventDigest: encodeHex(eventDigest), version, verified, signedSnapshot: signed }),
+          formatJson({
+            eventDigest: encodeHex(eventDigest),
+            version,
+            verified,
+            verdict,
+            signedSnapshot: signed,
+          }),
         );
       } else {
         printSnapshot('Received snapshot with values:', { ...snapshot, eventDigest, version }, world);
-        printVerified(verified, world);
+        printVerdict(verdict, world);
         if (!flags['send-events']) await tellKept(client, world);
       }
       if (wantsProof(flags))
@@ -81,7 +87,8 @@ export const add: Command<typeof options> = {
 
 /** A log that keeps events can show only those that were sent to it. */
 async function tellKept(client: Client, world: World): Promise<void> {
-  const { all } = await client.info();
-  if (all['keepsEvents'] === true)
+  // The event is logged, so a missing hint must not make the command fail.
+  const info = await client.info().catch(() => undefined);
+  if (info?.all['keepsEvents'] === true)
     world.err('Only the digest was sent. This log keeps events: with --send-events it can show them.');
 }

@@ -5,9 +5,10 @@
 //
 // Nothing is pinned for addresses of this machine unless --pins names a file, because anybody can
 // start another log at the same address.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
+import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
@@ -149,6 +150,8 @@ export async function connect(
   world: World,
   extra: Pick<ClientOptions, 'sendEvents'> = {},
 ): Promise<Connection> {
+  if (!flags.verify && (flags.policy !== undefined || flags['max-age'] !== undefined))
+    throw usage('--no-verify cannot be combined with --policy or --max-age');
   const given = givenVkey(flags);
   const policy = readPolicy(flags.policy, '--policy');
   const { options: shared, pins, close } = readConnection(flags, world);
@@ -189,7 +192,7 @@ function keepEvidence(evidence: Evidence, world: World): void {
   const path = join(directory, `evidence-${evidence.kind}-${world.now()}.json`);
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    writeFileSync(path, `${JSON.stringify(evidence, null, 2)}\n`, { mode: 0o600 });
+    writeFileAtomicSync(path, `${JSON.stringify(evidence, null, 2)}\n`);
     world.err(
       `What the log signed is kept as evidence in ${path}\nSee what it proves with qed client verify-evidence.`,
     );
@@ -259,7 +262,7 @@ async function firstSeen(
   endpoints: readonly string[],
   world: World,
 ): Promise<string> {
-  const { vkey } = await createClient({ ...options, trust: 'none' }).info();
+  const { vkey } = await createClient({ ...options, trust: 'none', maxAgeMs: undefined }).info();
   try {
     parseVkey(vkey);
   } catch (cause) {

@@ -26,7 +26,7 @@ function visible(text: string): string {
   );
 }
 
-export function eventJson({ version, time, eventDigest, event, text, gone }: LoggedEvent): unknown {
+export function eventJson({ version, time, eventDigest, event, text, gone }: LoggedEvent): object {
   const content = text === undefined ? event && { eventBase64: encodeBase64(event) } : { event: text };
   return { version, time, eventDigest: encodeHex(eventDigest), ...content, ...(gone ? { bytes: gone } : {}) };
 }

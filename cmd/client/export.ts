@@ -1,16 +1,22 @@
 // qed client export: writes a part of the log to a file, which `qed client verify` checks offline.
 import { closeSync, openSync, writeSync } from 'node:fs';
+import { UNCHECKED } from '../../src/client/checks.ts';
 import { reasonOf } from '../../src/errors.ts';
-import { type Command } from '../cli/command.ts';
+import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions } from './connect.ts';
-import { MOMENT, readMoment } from './moment.ts';
+import { MOMENT, readEndMoment, readMoment } from './moment.ts';
+import { formatVerdict, verdictJson } from './print.ts';
 
 const options = {
   format: { choices: ['ndjson', 'csv'] as const, default: 'ndjson' as const, describe: 'What to write' },
   from: { type: 'string', default: '0', describe: `The first event: ${MOMENT}` },
-  to: { type: 'string', describe: 'The last event', defaultDescription: 'the newest' },
+  to: {
+    type: 'string',
+    describe: 'The last event; a date includes that day',
+    defaultDescription: 'the newest',
+  },
   output: { alias: 'o', type: 'string', describe: 'File to write', defaultDescription: 'standard output' },
   ...connectionOptions,
 } as const;
@@ -21,16 +27,27 @@ export const exportEvents: Command<typeof options> = {
   options,
   examples: [
     ['$0 client export -o log.ndjson', 'the whole log, an entry a line, the proof in the last one'],
-    ['$0 client export --format csv --from 2026-11-01 --to 2026-12-01 -o november.csv', 'for a spreadsheet'],
+    ['$0 client export --format csv --from 2026-11-01 --to 2026-11-30 -o november.csv', 'for a spreadsheet'],
     ['$0 client verify november.csv --vkey "$VKEY"', 'check it, anywhere'],
   ],
   async run(flags, world) {
+    if (flags.json && flags.output === undefined)
+      throw usage('--json prints the verdict, so it requires --output');
     const from = readMoment(flags.from, '--from');
-    const to = readMoment(flags.to, '--to');
+    const to = readEndMoment(flags.to, '--to');
     const { client, close } = await connect(flags, world);
     const { write, end } = openOutput(flags.output, world);
     try {
-      for await (const text of client.export({ from, to, format: flags.format })) write(text);
+      let verdict = UNCHECKED;
+      const parts = client.export({
+        from,
+        to,
+        format: flags.format,
+        onVerdict: (soFar) => (verdict = soFar),
+      });
+      for await (const text of parts) write(text);
+      if (flags.json) world.out(formatJson(verdictJson(verdict)));
+      else world.err(formatVerdict(verdict));
     } finally {
       end();
       await close();

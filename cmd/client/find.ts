@@ -4,13 +4,18 @@ import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { counted, eventJson, eventLine } from './events.ts';
-import { MOMENT, readMoment } from './moment.ts';
+import { MOMENT, readEndMoment, readMoment } from './moment.ts';
+import { formatVerdict, verdictJson } from './print.ts';
 import { saveBundle, saveOption } from './save.ts';
 
 const options = {
   label: { type: 'string', demandOption: true, describe: 'What the events are filed under' },
   since: { type: 'string', describe: `Only events from here on: ${MOMENT}` },
-  until: { type: 'string', describe: 'Only events up to here', defaultDescription: 'the newest' },
+  until: {
+    type: 'string',
+    describe: 'Only events up to here; a date includes that day',
+    defaultDescription: 'the newest',
+  },
   limit: { type: 'number', describe: 'Events at most, the newest first' },
   ...saveOption,
   ...readOptions,
@@ -31,7 +36,7 @@ export const find: Command<typeof options> = {
     if (typeof label !== 'string')
       throw usage('--label is given more than once: ask for one label at a time');
     const since = readMoment(flags.since, '--since');
-    const until = readMoment(flags.until, '--until');
+    const until = readEndMoment(flags.until, '--until');
     const { client, close } = await connect(flags, world);
     try {
       const events: LoggedEvent[] = [];
@@ -46,14 +51,16 @@ export const find: Command<typeof options> = {
         if (flags.json) events.push(event);
         else world.out(eventLine(event));
       }
-      const { proven } = found;
-      if (flags.json) world.out(formatJson({ ...proven, events: events.map(eventJson) }));
-      else if (proven === undefined) world.out('0 events: the log ends before --since');
+      const { proven, verdict } = found;
+      if (flags.json)
+        world.out(formatJson({ ...proven, ...verdictJson(verdict), events: events.map(eventJson) }));
+      else if (proven === undefined) world.out('0 events: the log has no entries in this interval');
       else {
         const begin = proven.from === 0 ? '' : ` from version ${proven.from}`;
         const claim = proven.verified ? 'complete' : 'not verified,';
         world.out(`${counted(proven.events, 'event')}, ${claim}${begin} up to version ${proven.to}`);
       }
+      if (!flags.json) world.err(formatVerdict(verdict));
       if (flags.save !== undefined) saveBundle(flags.save, await found.proof(), world);
     } finally {
       await close();

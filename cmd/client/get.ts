@@ -3,7 +3,7 @@ import { formatSignedSnapshot } from '../../src/balloon/proof.ts';
 import { formatSnapshotBundle } from '../../src/client/bundle.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { printSnapshot, printVerified } from './print.ts';
+import { printSnapshot, printVerdict } from './print.ts';
 import { readVersion } from './question.ts';
 import { saveBundle, saveOption } from './save.ts';
 
@@ -32,15 +32,16 @@ export const get: Command<typeof options> = {
     const { client, close } = connection;
     try {
       const found = await client.snapshot(version, flags);
-      const { verified } = found;
-      if (flags.json) world.out(formatJson({ verified, signedSnapshot: formatSignedSnapshot(found) }));
+      const { verified, verdict } = found;
+      if (flags.json)
+        world.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));
       else printSnapshot('Retrieved snapshot with values:', found.snapshot, world);
       const { version: last } = found.snapshot;
       if (!flags.json && version !== undefined && version < last)
         world.out(
           `Version ${version} is in a batch that ends with ${last}, and the log signs whole batches.\n`,
         );
-      if (!flags.json) printVerified(verified, world);
+      if (!flags.json) printVerdict(verdict, world);
       if (flags.save !== undefined)
         saveBundle(flags.save, formatSnapshotBundle(found, connection.vkey ?? null), world);
     } finally {

@@ -6,7 +6,7 @@ import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { printFields, printVerified } from './print.ts';
+import { printFields, printVerdict } from './print.ts';
 import { readVersion } from './question.ts';
 import { saveBundle, saveOption } from './save.ts';
 
@@ -45,12 +45,12 @@ export const incremental: Command<typeof options> = {
   },
 };
 
-function incrementalJson({ start, end, proof, signedSnapshots, verified }: Incremental): unknown {
+function incrementalJson({ start, end, proof, signedSnapshots, verified, verdict }: Incremental): unknown {
   const snapshots = signedSnapshots && {
     start: formatSignedSnapshot(signedSnapshots.start),
     end: formatSignedSnapshot(signedSnapshots.end),
   };
-  return { start, end, verified, incremental: formatIncremental(proof), signedSnapshots: snapshots };
+  return { start, end, verified, verdict, incremental: formatIncremental(proof), signedSnapshots: snapshots };
 }
 
 function printIncremental(found: Incremental, asked: { start: number; end: number }, world: World): void {
@@ -65,5 +65,5 @@ function printIncremental(found: Incremental, asked: { start: number; end: numbe
       'Signed states are ends of batches: the ones are compared that cover the versions asked about.',
     );
   }
-  printVerified(found.verified, world);
+  printVerdict(found.verdict, world);
 }

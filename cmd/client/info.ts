@@ -12,11 +12,16 @@ export const info: Command<typeof options> = {
   examples: [['$0 client info --json', 'for other programs']],
   async run(flags, world) {
     // Nothing here can be verified, so the command works without a vkey.
-    const { client, close } = await connect({ ...flags, verify: false }, world);
+    const { client, close } = await connect(
+      { ...flags, verify: false, policy: undefined, 'max-age': undefined },
+      world,
+    );
     try {
       const { all } = await client.info();
       if (flags.json) world.out(formatJson(all));
       else for (const [name, value] of Object.entries(all)) world.out(` ${name}: ${printable(value)}`);
+      const unused = ['vkey', 'policy', 'max-age'].filter((name) => flags[name] !== undefined);
+      if (unused.length > 0) world.err(`Not checked: --${unused.join(', --')}. This response is not signed.`);
     } finally {
       await close();
     }

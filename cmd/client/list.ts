@@ -1,15 +1,22 @@
 // qed client list: shows a part of the log, in order.
+import { UNCHECKED } from '../../src/client/checks.ts';
 import { type LoggedEvent } from '../../src/client/list.ts';
 import { formatJson, type Command } from '../cli/command.ts';
+import { usage } from '../cli/flags.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { counted, eventJson, eventLine } from './events.ts';
-import { MOMENT, readMoment } from './moment.ts';
+import { MOMENT, readEndMoment, readMoment } from './moment.ts';
+import { formatVerdict, verdictJson } from './print.ts';
 
 const LIMIT = 100;
 
 const options = {
   from: { type: 'string', default: '0', describe: `The first event: ${MOMENT}` },
-  to: { type: 'string', describe: 'The last event', defaultDescription: 'the newest' },
+  to: {
+    type: 'string',
+    describe: 'The last event; a date includes that day',
+    defaultDescription: 'the newest',
+  },
   limit: { type: 'number', default: LIMIT, describe: 'Events at most' },
   ...readOptions,
   ...connectionOptions,
@@ -24,13 +31,20 @@ export const list: Command<typeof options> = {
     ['$0 client list --from 2026-12-17 --limit 1000', 'what was logged since that day'],
   ],
   async run(flags, world) {
+    if (!Number.isInteger(flags.limit) || flags.limit < 0) throw usage('--limit: not a non-negative integer');
     const from = readMoment(flags.from, '--from');
-    const to = readMoment(flags.to, '--to');
+    const to = readEndMoment(flags.to, '--to');
     const { client, close } = await connect(flags, world);
     try {
       const events: LoggedEvent[] = [];
+      let verdict = UNCHECKED;
       let next: LoggedEvent | undefined;
-      for await (const event of client.list({ ...flags, from, to })) {
+      for await (const event of client.list({
+        ...flags,
+        from,
+        to,
+        onVerdict: (soFar) => (verdict = soFar),
+      })) {
         if (events.length === flags.limit) {
           next = event;
           break;
@@ -39,13 +53,16 @@ export const list: Command<typeof options> = {
         if (!flags.json) world.out(eventLine(event));
       }
       const [first, last] = [events.at(0), events.at(-1)];
-      const verified = events.every((event) => event.verified);
+      const { verified } = verdictJson(verdict);
       if (flags.json) {
-        world.out(formatJson({ verified, next: next?.version ?? null, events: events.map(eventJson) }));
+        world.out(
+          formatJson({ verified, verdict, next: next?.version ?? null, events: events.map(eventJson) }),
+        );
         return;
       }
       const span = first && last ? ` from version ${first.version} to ${last.version}` : '';
       world.out(`${counted(events.length, 'event')}, ${verified ? 'complete' : 'not verified,'}${span}`);
+      world.err(formatVerdict(verdict));
       if (next) world.err(`The log goes on: --from ${next.version}`);
     } finally {
       await close();

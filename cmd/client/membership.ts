@@ -6,7 +6,7 @@ import { type Membership } from '../../src/client/ask.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { printFields, printVerified } from './print.ts';
+import { printFields, printVerdict } from './print.ts';
 import { describeQuestion, questionOptions, readEventDigest, readVersion } from './question.ts';
 import { saveMembership, saveOptions } from './save.ts';
 
@@ -65,9 +65,17 @@ async function tellSeries(client: Client, world: World): Promise<void> {
 }
 
 function membershipJson(found: Membership): unknown {
-  const { exists, version, versionAsked, verified, eventDigest } = found;
+  const { exists, version, versionAsked, verified, verdict, eventDigest } = found;
   const membership = formatMembership(found);
-  return { exists, version, versionAsked, verified, eventDigest: encodeHex(eventDigest), membership };
+  return {
+    exists,
+    version,
+    versionAsked,
+    verified,
+    verdict,
+    eventDigest: encodeHex(eventDigest),
+    membership,
+  };
 }
 
 function printMembership(found: Membership, world: World): void {
@@ -81,5 +89,5 @@ function printMembership(found: Membership, world: World): void {
     `KeyDigest: ${encodeHex(found.eventDigest)}`,
   ];
   printFields('Received membership proof:', lines, world);
-  printVerified(found.verified, world);
+  printVerdict(found.verdict, world);
 }

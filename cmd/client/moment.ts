@@ -12,6 +12,15 @@ export function readMoment(text: string | undefined, flag: string): Moment | und
     if (Number.isSafeInteger(version)) return version;
   }
   const time = /^\d{4}-\d{2}-\d{2}/.test(text) ? new Date(text) : undefined;
-  if (time && !Number.isNaN(time.getTime())) return time;
+  const day = text.slice(0, 10);
+  // `Date` turns 31 February into a day in March.
+  if (time && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
   throw usage(`${flag}: ${JSON.stringify(text.slice(0, 60))} is not ${MOMENT}`);
+}
+
+/** The inclusive end of an interval. A date includes the whole day in UTC. */
+export function readEndMoment(text: string | undefined, flag: string): Moment | undefined {
+  const moment = readMoment(text, flag);
+  const isDay = moment instanceof Date && text?.length === 'YYYY-MM-DD'.length;
+  return isDay ? new Date(`${text}T23:59:59.999Z`) : moment;
 }

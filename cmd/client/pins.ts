@@ -13,10 +13,11 @@
 //
 // If the file cannot be read, that is an error. To begin a new one silently would mean to trust
 // whichever log answers next.
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseSignedSnapshot } from '../../src/balloon/proof.ts';
 import { openRotations } from '../../src/balloon/rotations.ts';
+import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { type HeadStore, type SavedHead } from '../../src/client/head.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { keyAfter, type LoggedRotation } from '../../src/crypto/log-key.ts';
@@ -121,11 +122,9 @@ function readPins(path: string): Content {
 
 function writePins(path: string, { vkeys, heads }: Content): void {
   const json = { format: FORMAT, vkeys: Object.fromEntries(vkeys), heads: Object.fromEntries(heads) };
-  const beside = `${path}.${process.pid}.new`;
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-    writeFileSync(beside, `${JSON.stringify(json, null, 2)}\n`, { mode: 0o600 });
-    renameSync(beside, path);
+    writeFileAtomicSync(path, `${JSON.stringify(json, null, 2)}\n`);
   } catch (cause) {
     throw new QedError('store-failed', `the pins could not be written to ${path}: ${reasonOf(cause)}`, {
       cause,

@@ -1,5 +1,6 @@
-// The lines that users of the original QED know.
+// The lines that users of the original QED know, and the verdict.
 import { formatSnapshot, type Snapshot } from '../../src/balloon/proof.ts';
+import { describeVerdict, type Checked, type ClientVerdict } from '../../src/client/checks.ts';
 import { type World } from '../cli/world.ts';
 
 export function printFields(title: string, lines: readonly string[], world: World): void {
@@ -17,6 +18,20 @@ export function printSnapshot(title: string, snapshot: Snapshot, world: World): 
   printFields(`\n${title}`, lines, world);
 }
 
-export function printVerified(isVerified: boolean, world: World): void {
-  if (isVerified) world.out('Verify: OK\n');
+const STATUS_WORDS = { verified: 'OK', failed: 'KO', incomplete: 'INCOMPLETE' } as const;
+
+export function formatVerdict(verdict: ClientVerdict): string {
+  return [
+    ...describeVerdict(verdict).map(({ text }) => text),
+    `Verify: ${STATUS_WORDS[verdict.status]}`,
+  ].join('\n');
+}
+
+export function printVerdict(verdict: ClientVerdict, world: World): void {
+  world.out(`${formatVerdict(verdict)}\n`);
+}
+
+/** The fields that the JSON output of every verifying command has. */
+export function verdictJson(verdict: ClientVerdict): Checked {
+  return { verified: verdict.status === 'verified', verdict };
 }

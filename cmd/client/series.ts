@@ -2,12 +2,14 @@
 import { type InferredOptionTypes } from 'yargs';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
-import { openSeries, type SeriesLog, type Series } from '../../src/client/series.ts';
-import { formatJson, print, type Command } from '../cli/command.ts';
+import { describeLabel, passed, type Check, type ClientVerdict } from '../../src/client/checks.ts';
+import { openSeries, seriesVerdict, type SeriesLog, type Series } from '../../src/client/series.ts';
+import { print, type Command } from '../cli/command.ts';
 import { readPolicy, readVkey, usage } from '../cli/flags.ts';
 import { type World } from '../cli/world.ts';
 import { connectionOptions, readConnection } from './connect.ts';
 import { counted, eventJson, eventLine } from './events.ts';
+import { formatVerdict, verdictJson } from './print.ts';
 import { questionOptions, readEventDigest } from './question.ts';
 
 const { forget: _forget, verify: _verify, ...connection } = connectionOptions;
@@ -53,6 +55,7 @@ export const series: Command<typeof options> = {
   async run(flags, world) {
     const asksEvent = ['event', 'file', 'event-digest'].some((name) => flags[name] !== undefined);
     if (asksEvent && flags.label !== undefined) throw usage('ask for an event or for a label, not both');
+    if (flags.limit !== undefined && flags.label === undefined) throw usage('--limit requires --label');
     const { options: shared, pins, close } = readConnection(flags, world);
     try {
       const asked = openSeries({
@@ -63,21 +66,38 @@ export const series: Command<typeof options> = {
         findByName: true,
         headStoreOf: (vkey) => pins?.headStore(vkey),
       });
-      if (flags.label !== undefined) await showLabel(asked, flags, flags.label, world);
-      else if (asksEvent) await showEvent(asked, await readEventDigest(flags, world), flags, world);
-      else await showLogs(asked, flags, world);
+      const decide: Decide = (logs, ...results) => seriesVerdict(logs, shared.maxAgeMs, results);
+      let output: Output;
+      if (flags.label !== undefined) output = await findLabel(asked, flags.label, decide, flags, world);
+      else if (asksEvent) output = await findEvent(asked, await readEventDigest(flags, world), decide);
+      else output = await listLogs(asked, decide);
+      const { json, lines, verdict } = output;
+      print(
+        world,
+        flags.json,
+        { ...json, ...verdictJson(verdict) },
+        [...lines, formatVerdict(verdict)].join('\n'),
+      );
     } finally {
       await close();
     }
   },
 };
 
-async function showLogs(asked: Series, { json }: Flags, world: World): Promise<void> {
-  const logs = await asked.logs();
-  print(world, json, { logs: logs.map(logJson) }, [...logs.map(logLine), 'Verify: OK'].join('\n'));
+type Decide = (logs: readonly SeriesLog[], ...results: readonly Check[]) => ClientVerdict;
+
+interface Output {
+  readonly json: object;
+  readonly lines: readonly string[];
+  readonly verdict: ClientVerdict;
 }
 
-async function showEvent(asked: Series, eventDigest: Uint8Array, flags: Flags, world: World): Promise<void> {
+async function listLogs(asked: Series, decide: Decide): Promise<Output> {
+  const logs = await asked.logs();
+  return { json: { logs: logs.map(logJson) }, lines: logs.map(logLine), verdict: decide(logs) };
+}
+
+async function findEvent(asked: Series, eventDigest: Uint8Array, decide: Decide): Promise<Output> {
   const found = await asked.membership({ eventDigest });
   if (found.exists) {
     const { log, membership, unasked } = found;
@@ -86,26 +106,37 @@ async function showEvent(asked: Series, eventDigest: Uint8Array, flags: Flags, w
     const lines = [`Logged in ${log.origin} as version ${version}, ${new Date(time).toISOString()}`];
     if (unasked.length > 0) lines.push(`Perhaps earlier as well: ${unasked.join(', ')} could not be asked`);
     const json = { exists: true, log: log.vkey, version, time, unasked, eventDigest: encodeHex(eventDigest) };
-    print(world, flags.json, json, [...lines, 'Verify: OK'].join('\n'));
-    return;
+    return { json, lines, verdict: membership.verdict };
   }
   const { logs, time, lost } = found;
   const lines = [`In none of ${counted(logs.length, 'log')}, as of ${new Date(time).toISOString()}`];
   for (const origin of lost)
     lines.push(`ATTENTION: ${origin} has lost its newest events. It may have been among them`);
   const json = { exists: false, logs: logs.map(logJson), time, lost, eventDigest: encodeHex(eventDigest) };
-  print(world, flags.json, json, [...lines, 'Verify: OK'].join('\n'));
+  return { json, lines, verdict: decide(logs, passed('event', `${json.eventDigest} is NOT in these logs`)) };
 }
 
-async function showLabel(asked: Series, flags: Flags, label: string, world: World): Promise<void> {
+async function findLabel(
+  asked: Series,
+  label: string,
+  decide: Decide,
+  flags: Flags,
+  world: World,
+): Promise<Output> {
+  // Listed first, so that the verdict never names a log that began after the search.
+  const logs = await asked.logs();
   const events: unknown[] = [];
   for await (const event of asked.find(label, flags.limit === undefined ? {} : { limit: flags.limit })) {
-    events.push({ log: event.origin, ...(eventJson(event) as object) });
+    events.push({ log: event.origin, ...eventJson(event) });
     if (!flags.json) world.out(`${event.origin}  ${eventLine(event)}`);
   }
-  const logs = await asked.logs();
-  if (flags.json) world.out(formatJson({ events, logs: logs.map(logJson) }));
-  else world.out(`${counted(events.length, 'event')} in ${counted(logs.length, 'log')}\nVerify: OK`);
+  const extent =
+    events.length === flags.limit ? `the newest ${counted(events.length, 'event')}` : 'all events';
+  return {
+    json: { events, logs: logs.map(logJson) },
+    lines: [`${counted(events.length, 'event')} in ${counted(logs.length, 'log')}`],
+    verdict: decide(logs, passed('label', `${extent} of ${describeLabel(label)}`)),
+  };
 }
 
 function logLine({ origin, end }: SeriesLog): string {

@@ -1,5 +1,6 @@
 // qed client tail: shows the newest events, and with -f those that come.
 import { LABELS_MAX } from '../../src/balloon/labels.ts';
+import { UNCHECKED } from '../../src/client/checks.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/client/list.ts';
 import { QedError } from '../../src/errors.ts';
@@ -8,6 +9,7 @@ import { usage } from '../cli/flags.ts';
 import { type World } from '../cli/world.ts';
 import { connect, connectionOptions } from './connect.ts';
 import { eventJson, eventLine } from './events.ts';
+import { formatVerdict } from './print.ts';
 
 const LAST_MAX = 10_000;
 
@@ -33,15 +35,20 @@ export const tail: Command<typeof options> = {
     }
     const { client, close } = await connect(flags, world);
     const print = (event: LoggedEvent): void =>
-      world.out(flags.json ? JSON.stringify(eventJson(event)) : eventLine(event));
+      world.out(
+        flags.json ? JSON.stringify({ ...eventJson(event), verified: event.verified }) : eventLine(event),
+      );
     try {
-      const end = await endOf(client);
+      const end = await endOf(client, flags.follow);
+      let verdict = UNCHECKED;
       const newest: LoggedEvent[] = [];
       // Each event can be followed by so many marks, which are versions too.
       const from = Math.max(0, end - count * (LABELS_MAX + 1));
       if (count > 0 && end > 0)
-        for await (const event of client.list({ from, to: end - 1 })) newest.push(event);
+        for await (const event of client.list({ from, to: end - 1, onVerdict: (soFar) => (verdict = soFar) }))
+          newest.push(event);
       for (const event of newest.slice(-count)) print(event);
+      if (newest.length > 0 && !flags.json) world.err(formatVerdict(verdict));
       if (flags.follow)
         for await (const event of client.follow({ from: end, ...trouble(world) })) print(event);
     } finally {
@@ -50,12 +57,12 @@ export const tail: Command<typeof options> = {
   },
 };
 
-/** The version of the next event. */
-async function endOf(client: Client): Promise<number> {
+/** The version of the next event. `log-empty` is unsigned, so it is only a reason to wait. */
+async function endOf(client: Client, canWait: boolean): Promise<number> {
   try {
     return (await client.snapshot()).snapshot.version + 1;
   } catch (error) {
-    if (error instanceof QedError && error.code === 'log-empty') return 0;
+    if (canWait && error instanceof QedError && error.code === 'log-empty') return 0;
     throw error;
   }
 }

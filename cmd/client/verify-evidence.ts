@@ -6,15 +6,17 @@
 import { type Argv } from 'yargs';
 import { verifyEvidence as checkEvidence } from '../../src/balloon/evidence-check.ts';
 import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../src/balloon/evidence.ts';
+import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { vkeyRemark } from '../../src/client/bundle.ts';
+import { evidenceVerdict } from '../../src/client/checks.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeJson } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError } from '../../src/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { EXIT_UNCHECKED } from '../cli/exit.ts';
 import { readBytes } from '../cli/flags.ts';
 import { readTrust, trustOptions } from './connect.ts';
+import { verdictJson } from './print.ts';
 
 const options = {
   evidence: { type: 'string', demandOption: true, describe: 'File that an agent or a client kept' },
@@ -36,15 +38,18 @@ export const verifyEvidence: Command<typeof options> = {
     const document = parse(readBytes(flags.evidence, '<evidence>'));
     const trust = readTrust(flags, world, vkeyRemark(document));
     const found = checkEvidence(document, trust, { hash: nativeHash, verify: nativeVerify });
-    if (!found.conclusive) world.exit(EXIT_UNCHECKED);
+    const verdict = evidenceVerdict(trust.log, found);
+    world.exit(VERDICT_EXIT_CODES[verdict.status]);
     if (flags.json) {
-      world.out(formatJson({ verified: true, ...found, log: trust.log.name }));
+      world.out(formatJson({ ...verdictJson(verdict), ...found, log: trust.log.name }));
       return;
     }
-    const verdict = found.conclusive
+    const summary = found.conclusive
       ? 'PROVEN: anybody can check this with the vkey alone.'
       : 'NOT PROVEN: what the log signed is genuine, the rest is the word of whoever kept this file.';
-    world.out(`\n ${found.kind}: ${found.statement}\n\n${verdict}\n`);
+    world.out(`\n ${found.kind}: ${found.statement}\n\n${summary}\n`);
+    if (trust.policy)
+      world.err('Not checked: witness quorum. Evidence requires only the signatures of the log.');
   },
 };
 

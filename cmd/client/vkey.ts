@@ -21,10 +21,12 @@ export const vkey: Command<typeof options> = {
     const { client, close } = await connect(flags, world);
     try {
       if (!client.trust) throw usage('--no-verify: without checks, nothing leads to the present key');
-      await client.snapshot();
+      const { verified, verdict } = await client.snapshot();
       const { log } = client.trust;
       const [present, ...earlier] = vkeysOf(log);
-      world.out(flags.json ? formatJson({ vkey: present, earlier }) : formatLogKey(log).trimEnd());
+      world.out(
+        flags.json ? formatJson({ vkey: present, earlier, verified, verdict }) : formatLogKey(log).trimEnd(),
+      );
     } finally {
       await close();
     }

@@ -21,6 +21,8 @@ export interface End {
   readonly root: Uint8Array;
   /** When the log was closed; null if it lost its end. */
   readonly closedAt: number | null;
+  /** The signed note that names the successor, if the log lost its end. */
+  readonly note?: string;
 }
 
 export type EndJson = ListJson | { note: string };
@@ -30,7 +32,7 @@ export function openEnd(json: unknown, log: Verifier, primitives: Primitives = P
   const note = readNote(json);
   if (note !== undefined) {
     const { successor, last } = openSuccession(note, log, primitives.verify);
-    return { successor, size: last.size, root: last.root, closedAt: null };
+    return { successor, size: last.size, root: last.root, closedAt: null, note };
   }
   const { proof, signedSnapshot } = parseList(json);
   // The log went on after each of its earlier keys, so none of them can sign its end.

@@ -9,6 +9,7 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
 import { readAddAnswer, readBulkAnswer, type AddAnswer, type BulkAnswer } from './answers.ts';
 import { type ApiRequest } from './call.ts';
+import { conclude, passed, type Checked } from './checks.ts';
 import { checkLogged } from './list.ts';
 import {
   bytesOf,
@@ -40,22 +41,20 @@ export interface BulkOptions extends Omit<AddOptions, 'labels'> {
   readonly labels?: readonly (readonly string[])[] | undefined;
 }
 
-export interface Added {
+export interface Added extends Checked {
   readonly eventDigest: Uint8Array;
   readonly version: number;
   readonly signedSnapshot: SignedSnapshot;
-  readonly verified: boolean;
 }
 
 /** `verified` means that every event and label is proven at its version. */
-export interface AddedBulk {
+export interface AddedBulk extends Checked {
   readonly eventDigests: readonly Uint8Array[];
   /** The version of each event. Its labels take the versions behind it. */
   readonly versions: readonly number[];
   readonly versionFirst: number;
   readonly versionLast: number;
   readonly signedSnapshot: SignedSnapshot;
-  readonly verified: boolean;
 }
 
 const DIGESTS_PATH = '/events/bulk/digests';
@@ -69,11 +68,12 @@ export async function add(session: Session, event: Content, options: AddOptions 
   const until = deadline(session);
   const { sendEvents } = session;
   const request = sendEvents ? postEvent(bytes, key) : postBytes(DIGESTS_PATH, eventDigest, key);
+  const versionMin = await minimumVersion(session, options);
   return notRolledBack(session, async (asked, since) => {
     const json = await asked.caller.callJson(request, until);
     const answer = sendEvents ? readAddAnswer(json) : oneOf(readBulkAnswer(json));
     checkDigests([answer.eventDigest], [eventDigest]);
-    const appended = { ...answer, versionFirst: answer.version, digests: eventDigest };
+    const appended = { ...answer, versionFirst: answer.version, digests: eventDigest, versionMin };
     return { ...answer, ...(await checkAppended(asked, appended, since, until)) };
   });
 }
@@ -85,13 +85,14 @@ async function addLabelled(
   { idempotencyKey }: AddOptions,
 ): Promise<Added> {
   const added = await addBulk(session, [event], { idempotencyKey, labels: [labels] });
-  const { eventDigests, versionFirst: version, signedSnapshot, verified } = added;
-  return { eventDigest: eventDigests[0]!, version, signedSnapshot, verified };
+  const { eventDigests, versionFirst: version, signedSnapshot, verified, verdict } = added;
+  return { eventDigest: eventDigests[0]!, version, signedSnapshot, verified, verdict };
 }
 
 interface Appended {
   /** The digests of the events and their marks, computed from the request. */
   readonly digests: Uint8Array;
+  readonly versionMin: number;
   readonly versionFirst: number;
   readonly signedSnapshot: SignedSnapshot;
 }
@@ -99,20 +100,25 @@ interface Appended {
 /** Verifies every kind of append. A signed snapshot alone proves only its last entry. */
 function checkAppended(
   session: Session,
-  { digests, versionFirst, signedSnapshot: shown }: Appended,
+  { digests, versionMin, versionFirst, signedSnapshot: shown }: Appended,
   since: number,
   until: number,
-): Promise<Pick<Added, 'signedSnapshot' | 'verified'>> {
+): Promise<Pick<Added, 'signedSnapshot' | keyof Checked>> {
   const versionLast = versionFirst + digests.length / DIGEST_BYTES - 1;
   return afterLogging(versionLast, async () => {
-    const signedSnapshot = await settle(session, shown, since, until);
-    if (session.head === undefined) return { signedSnapshot, verified: false };
+    const { signedSnapshot, checks } = await settle(session, shown, since, until);
     const { snapshot } = signedSnapshot;
-    checkCovers(snapshot, versionLast, digests.subarray(-DIGEST_BYTES));
-    if (versionFirst === snapshot.version) return { signedSnapshot, verified: true };
-    if (!session.proveAdds) return { signedSnapshot, verified: false };
-    await checkLogged(session, digests, versionFirst, snapshot);
-    return { signedSnapshot, verified: true };
+    if (session.head) checkCovers(snapshot, versionLast, digests.subarray(-DIGEST_BYTES));
+    if (versionFirst < versionMin)
+      throw new QedError('proof-question', `version ${versionFirst} was logged before this request was sent`);
+    const needsProof = versionFirst !== snapshot.version;
+    if (!session.head || (needsProof && !session.proveAdds))
+      return { signedSnapshot, ...conclude(session, ['append'], checks) };
+    if (needsProof) await checkLogged(session, digests, versionFirst, snapshot);
+    const versions =
+      versionFirst === versionLast ? `version ${versionFirst}` : `versions ${versionFirst} to ${versionLast}`;
+    const logged = passed('append', `the request is logged at ${versions}`);
+    return { signedSnapshot, ...conclude(session, ['append'], [...checks, logged]) };
   });
 }
 
@@ -146,6 +152,7 @@ export async function addBulk(
       eventDigest,
       labelDigests: (labels?.[i] ?? []).map((label) => labelDigest(session.primitives.hash, label)),
     })),
+    options,
   );
 }
 
@@ -160,6 +167,7 @@ export async function addDigests(
     session,
     request,
     eventDigests.map((eventDigest) => ({ eventDigest, labelDigests: [] })),
+    options,
   );
 }
 
@@ -167,6 +175,7 @@ async function sendBulk(
   session: Session,
   request: ApiRequest,
   events: readonly LabelledEvent[],
+  options: BulkOptions,
 ): Promise<AddedBulk> {
   if (events.length === 0) throw new QedError('batch-empty', 'there is no event to add');
   const count = events.reduce((sum, { labelDigests }) => sum + 1 + labelDigests.length, 0);
@@ -175,6 +184,7 @@ async function sendBulk(
     throw new QedError('batch-too-large', message);
   }
   const until = deadline(session);
+  const versionMin = await minimumVersion(session, options);
   return notRolledBack(session, async (asked, since) => {
     const answer = readBulkAnswer(await asked.caller.callJson(request, until), count);
     checkDigests(
@@ -182,7 +192,11 @@ async function sendBulk(
       events.map(({ eventDigest }) => eventDigest),
     );
     const { digests, versions } = withMarks(events, answer.versionFirst);
-    return { ...answer, versions, ...(await checkAppended(asked, { ...answer, digests }, since, until)) };
+    return {
+      ...answer,
+      versions,
+      ...(await checkAppended(asked, { ...answer, digests, versionMin }, since, until)),
+    };
   });
 }
 
@@ -198,6 +212,17 @@ function postEvent(event: Uint8Array, key: IdempotencyKey): ApiRequest {
 
 function keyOf({ random }: Session, { idempotencyKey }: Pick<AddOptions, 'idempotencyKey'>): IdempotencyKey {
   return idempotencyKey ?? random(IDEMPOTENCY_KEY_BYTES);
+}
+
+/**
+ * A new request is logged after the verified head, which exposes a replayed response for identical
+ * events. A key that the caller supplies may belong to an earlier request.
+ */
+async function minimumVersion(
+  { head }: Session,
+  { idempotencyKey }: Pick<AddOptions, 'idempotencyKey'>,
+): Promise<number> {
+  return head && idempotencyKey === undefined ? (await head.version()) + 1 : 0;
 }
 
 function oneOf({ eventDigests, versionLast, signedSnapshot }: BulkAnswer): AddAnswer {

@@ -1,5 +1,6 @@
 // Asks the log for proofs, snapshots, and what a node says about itself. With trust, each answer is
 // checked against the question before it is returned.
+import { checkList, parseList } from '../balloon/list-proof.ts';
 import {
   parseIncremental,
   parseMembership,
@@ -11,8 +12,18 @@ import {
 import { checkMembership, verifyIncremental } from '../balloon/verify.ts';
 import { decodeUtf8, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../errors.ts';
+import { encodeEntry } from '../history/entry.ts';
 import { readEventAnswer, readInfo, type EventAnswer, type Info } from './answers.ts';
 import { type ApiRequest } from './call.ts';
+import {
+  conclude,
+  consistencyCheck,
+  inclusionCheck,
+  membershipCheck,
+  type Check,
+  type Checked,
+} from './checks.ts';
+import { fetchQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import {
   askIncremental,
   bytesOf,
@@ -26,6 +37,7 @@ import {
   type Content,
   type Event,
   type Session,
+  type Settled,
 } from './session.ts';
 
 /**
@@ -39,14 +51,13 @@ export type MembershipQuestion =
       readonly version?: number | undefined;
     });
 
-export interface Membership extends SignedMembership {
+export interface Membership extends SignedMembership, Checked, WithQuorum {
   readonly eventDigest: Uint8Array;
   /** True if the log held the event at `versionAsked`. */
   readonly exists: boolean;
   /** The first version that logged the event, also if it is later than the one asked about. */
   readonly version: number | null;
   readonly versionAsked: number;
-  readonly verified: boolean;
 }
 
 export interface ReadOptions {
@@ -63,33 +74,23 @@ export interface ReadOptions {
  * Only the ends of batches are signed. So with trust, `start` and `end` are the ends of the batches
  * that cover the versions asked about, and the proof is between them.
  */
-export interface Incremental {
+export interface Incremental extends Checked, WithQuorum {
   readonly start: number;
   readonly end: number;
   readonly proof: IncrementalProof;
   /** Undefined without trust. */
   readonly signedSnapshots: { readonly start: SignedSnapshot; readonly end: SignedSnapshot } | undefined;
-  readonly verified: boolean;
 }
 
-export interface SnapshotFound extends SignedSnapshot {
-  readonly verified: boolean;
-}
+export interface SnapshotFound extends SignedSnapshot, Checked, WithQuorum {}
 
-export interface CheckpointFound {
+export interface CheckpointFound extends Checked {
   readonly checkpoint: string;
   readonly size: number;
   readonly root: Uint8Array;
-  readonly verified: boolean;
 }
 
-export interface EventFound extends EventAnswer {
-  /**
-   * True if the log has proven that this version holds the digest. False for a repeated event,
-   * because its proof is about its first version.
-   */
-  readonly verified: boolean;
-}
+export interface EventFound extends EventAnswer, Checked {}
 
 export interface Health {
   readonly ready: boolean;
@@ -104,7 +105,7 @@ export function membership(session: Session, question: MembershipQuestion): Prom
   return askMembership(session, eventDigest, asked.version, deadline(session));
 }
 
-export async function askMembership(
+async function askMembership(
   session: Session,
   eventDigest: Uint8Array,
   version: number | undefined,
@@ -115,36 +116,21 @@ export async function askMembership(
   const question = { eventDigest: encodeHex(eventDigest), ...(version === undefined ? {} : { version }) };
   return notRolledBack(session, async (asked, since) => {
     const json = await asked.caller.callJson(postJson('/proofs/membership', question), until);
-    const answer = await checkAnswer(asked, parseMembership(json), eventDigest, since, until);
-    const versionLast = answer.signedSnapshot.snapshot.version;
+    const { proof, signedSnapshot: shown } = parseMembership(json);
+    const settled = await settle(asked, shown, since, until);
+    const { signedSnapshot, checks } = settled;
+    if (session.head) checkMembership(proof, eventDigest, signedSnapshot.snapshot, session.primitives.hash);
+    const versionLast = signedSnapshot.snapshot.version;
     const versionAsked = version ?? versionLast;
     if (versionAsked > versionLast) {
       throw new QedError('proof-question', `the proof reaches version ${versionLast}, not ${versionAsked}`);
     }
-    const first = answer.proof.version;
+    const first = proof.version;
     const exists = first !== null && first <= versionAsked;
-    return {
-      ...answer,
-      eventDigest,
-      exists,
-      version: first,
-      versionAsked,
-      verified: session.head !== undefined,
-    };
+    const result = { proof, signedSnapshot, eventDigest, exists, version: first, versionAsked };
+    const quorum = await fetchQuorumProof(asked, settled, until);
+    return { ...result, quorum, ...conclude(session, ['event'], [...checks, membershipCheck(result)]) };
   });
-}
-
-async function checkAnswer(
-  session: Session,
-  { proof, signedSnapshot: shown }: SignedMembership,
-  eventDigest: Uint8Array,
-  since: number,
-  until: number,
-): Promise<SignedMembership> {
-  const signedSnapshot = await settle(session, shown, since, until);
-  if (session.head !== undefined)
-    checkMembership(proof, eventDigest, signedSnapshot.snapshot, session.primitives.hash);
-  return { proof, signedSnapshot };
 }
 
 export async function incremental(session: Session, start: number, end: number): Promise<Incremental> {
@@ -154,34 +140,57 @@ export async function incremental(session: Session, start: number, end: number):
   const until = deadline(session);
   if (session.head === undefined) {
     const proof = parseIncremental(await askIncremental(session, start, end, until));
-    return { start, end, proof, signedSnapshots: undefined, verified: false };
+    return { start, end, proof, signedSnapshots: undefined, ...conclude(session, ['consistency'], []) };
   }
-  const first = await askSnapshot(session, start, until);
-  const last = await askSnapshot(session, end, until);
+  const { signedSnapshot: first } = await askSnapshot(session, start, until);
+  const settled = await askSnapshot(session, end, until);
+  const last = settled.signedSnapshot;
   const versions = { start: first.snapshot.version, end: last.snapshot.version };
   const json = await askIncremental(session, versions.start, versions.end, until);
   verifyIncremental(json, { start: first.snapshot, end: last.snapshot }, session.primitives);
   const signedSnapshots = { start: first, end: last };
-  return { ...versions, proof: parseIncremental(json), signedSnapshots, verified: true };
+  const checks = [
+    ...settled.checks,
+    ...(await checkFreshness(session, until)),
+    consistencyCheck(versions.start, versions.end),
+  ];
+  const quorum = await fetchQuorumProof(session, settled, until);
+  return {
+    ...versions,
+    proof: parseIncremental(json),
+    signedSnapshots,
+    quorum,
+    ...conclude(session, ['consistency'], checks),
+  };
 }
 
 export async function snapshot(session: Session, version?: number): Promise<SnapshotFound> {
   if (version !== undefined) checkVersion(version);
-  const signed = await askSnapshot(session, version, deadline(session));
-  return { ...signed, verified: session.head !== undefined };
+  const until = deadline(session);
+  const settled = await askSnapshot(session, version, until);
+  const freshness = version === undefined ? [] : await checkFreshness(session, until);
+  const quorum = await fetchQuorumProof(session, settled, until);
+  return { ...settled.signedSnapshot, quorum, ...conclude(session, [], [...settled.checks, ...freshness]) };
 }
 
-async function askSnapshot(
-  session: Session,
-  version: number | undefined,
-  until: number,
-): Promise<SignedSnapshot> {
+/** For a request about the past, a maximum age means that a recent state must extend the result. */
+async function checkFreshness(session: Session, until: number): Promise<readonly Check[]> {
+  if (session.maxAgeMs === undefined) return [];
+  return (await askSnapshot(session, undefined, until)).checks.filter(({ name }) => name === 'freshness');
+}
+
+export function latest(session: Session): Promise<Settled> {
+  return askSnapshot(session, undefined, deadline(session));
+}
+
+async function askSnapshot(session: Session, version: number | undefined, until: number): Promise<Settled> {
   const request = get(`/snapshots/${version ?? 'latest'}`);
   if (version === undefined) {
     return notRolledBack(session, (asked, since) => askSettled(asked, request, since, until));
   }
-  const signed = await askSettled(session, request, -1, until);
-  if (signed.snapshot.version >= version) return signed;
+  const settled = await askSettled(session, request, -1, until);
+  const signed = settled.signedSnapshot;
+  if (signed.snapshot.version >= version) return settled;
   const message = `the snapshot ends at version ${signed.snapshot.version} and does not cover ${version}`;
   throw new QedError('proof-question', message);
 }
@@ -191,7 +200,7 @@ async function askSettled(
   request: ApiRequest,
   since: number,
   until: number,
-): Promise<SignedSnapshot> {
+): Promise<Settled> {
   const signed = parseSignedSnapshot(await session.caller.callJson(request, until));
   return settle(session, signed, since, until);
 }
@@ -207,17 +216,24 @@ export async function event(session: Session, version: number): Promise<EventFou
   if (found.event !== undefined && !equalBytes(hash.digest(found.event), found.eventDigest)) {
     throw new QedError('proof-question', `the bytes of event ${version} are not those of its digest`);
   }
-  if (session.head === undefined) return { ...found, verified: false };
-  const proven = await askMembership(session, found.eventDigest, version, until);
-  if (proven.version === null || proven.version > version) {
-    throw new QedError('proof-question', `the log proves that version ${version} does not hold this event`);
-  }
-  if (proven.version < version) return { ...found, verified: false };
-  const { entry } = proven.proof;
-  if (entry === null || entry.time !== found.time || !equalBytes(entry.hyperDigest, found.hyperDigest)) {
+  if (session.head === undefined) return { ...found, ...conclude(session, ['event'], []) };
+  // Old snapshots may predate the witnesses of the policy. The quorum of the newest covers them.
+  if (session.vouching) await askSnapshot(session, undefined, until);
+  // A membership proof would not do: it covers only the first version of a repeated event.
+  const json = await session.caller.callJson(get(`/events?from=${version}&limit=1&at=${version}`), until);
+  const { proof, signedSnapshot: shown } = parseList(json);
+  const { signedSnapshot, checks } = await settle(session, shown, -1, until);
+  checkList(proof, { from: version, limit: 1 }, signedSnapshot.snapshot, hash);
+  const [entry] = proof.entries;
+  if (!entry || !equalBytes(encodeEntry(entry), encodeEntry(found))) {
     throw new QedError('proof-question', `the log proves another entry for version ${version}`);
   }
-  return { ...found, verified: true };
+  const results = [
+    ...checks,
+    ...(await checkFreshness(session, until)),
+    inclusionCheck(found.eventDigest, version),
+  ];
+  return { ...found, ...conclude(session, ['event'], results) };
 }
 
 /**
@@ -225,8 +241,8 @@ export async function event(session: Session, version: number): Promise<EventFou
  * published last. That may be older than the head of a client, and would look like a rollback.
  */
 export async function checkpoint(session: Session): Promise<CheckpointFound> {
-  const { snapshot: newest, checkpoint: note, verified } = await snapshot(session);
-  return { checkpoint: note, size: newest.version + 1, root: newest.historyDigest, verified };
+  const { snapshot: newest, checkpoint: note, verified, verdict } = await snapshot(session);
+  return { checkpoint: note, size: newest.version + 1, root: newest.historyDigest, verified, verdict };
 }
 
 export async function info(session: Session): Promise<Info> {

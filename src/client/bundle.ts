@@ -9,6 +9,7 @@
 //
 // `start` and `end` are signed snapshots. The vkey is only a remark for people. A verifier must
 // bring its own vkey and its own question, because whoever can edit the file can change both in it.
+// A proof that was saved under a policy also has the field `quorum` (quorum-proof.ts).
 import {
   formatIncremental,
   formatMembership,
@@ -29,6 +30,8 @@ import { decodeHex, encodeHex, isSize } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
 import { type Incremental, type Membership } from './ask.ts';
+import { type CheckName } from './checks.ts';
+import { formatQuorum, verifyQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import { verifySavedLabel, type VerifiedFind } from './saved-label.ts';
 
 const FORMAT = 'qed-proof/v1';
@@ -53,15 +56,22 @@ export type VerifiedBundle =
   | VerifiedFind;
 
 export function formatMembershipBundle(
-  found: SignedMembership & Pick<Membership, 'versionAsked'>,
+  found: SignedMembership & Pick<Membership, 'versionAsked' | 'quorum'>,
   vkey: string | null,
 ): unknown {
   const question = { eventDigest: encodeHex(found.proof.eventDigest), version: found.versionAsked };
-  return { format: FORMAT, kind: 'membership', vkey, question, membership: formatMembership(found) };
+  return {
+    format: FORMAT,
+    kind: 'membership',
+    vkey,
+    question,
+    membership: formatMembership(found),
+    ...formatQuorum(found),
+  };
 }
 
 export function formatIncrementalBundle(
-  { proof, signedSnapshots }: Incremental,
+  { proof, signedSnapshots, quorum }: Incremental,
   vkey: string | null,
 ): unknown {
   if (signedSnapshots === undefined) {
@@ -74,14 +84,51 @@ export function formatIncrementalBundle(
     formatSignedSnapshot(signedSnapshots.start),
     formatSignedSnapshot(signedSnapshots.end),
   ];
-  return { format: FORMAT, kind: 'incremental', vkey, start, end, incremental: formatIncremental(proof) };
+  return {
+    format: FORMAT,
+    kind: 'incremental',
+    vkey,
+    start,
+    end,
+    incremental: formatIncremental(proof),
+    ...formatQuorum({ quorum }),
+  };
 }
 
-export function formatSnapshotBundle(signed: SignedSnapshot, vkey: string | null): unknown {
-  return { format: FORMAT, kind: 'snapshot', vkey, signedSnapshot: formatSignedSnapshot(signed) };
+export function formatSnapshotBundle(signed: SignedSnapshot & WithQuorum, vkey: string | null): unknown {
+  return {
+    format: FORMAT,
+    kind: 'snapshot',
+    vkey,
+    signedSnapshot: formatSignedSnapshot(signed),
+    ...formatQuorum(signed),
+  };
 }
 
+/** The checks that the caller requires of a file, whatever the file contains. */
+export function requestedChecks({ eventDigest, version, labelDigest }: BundleQuestion): readonly CheckName[] {
+  const names: CheckName[] = [];
+  if (eventDigest !== undefined || version !== undefined) names.push('event');
+  if (labelDigest !== undefined) names.push('label');
+  return names;
+}
+
+/** Throws unless the proof is valid and covers every part of the request. */
 export function verifyBundle(
+  json: unknown,
+  asked: BundleQuestion,
+  trust: Trust,
+  primitives?: Primitives,
+): VerifiedBundle {
+  const proven = openBundle(json, asked, trust, primitives);
+  const covered = proven.kind === 'membership' ? 'event' : proven.kind;
+  const missing = requestedChecks(asked).find((name) => name !== covered);
+  if (missing === undefined) return proven;
+  throw new QedError('bad-request', `cannot check the ${missing}: the proof is of kind ${proven.kind}`);
+}
+
+/** Verifies the proof against those parts of the request that apply to its kind. */
+export function openBundle(
   json: unknown,
   asked: BundleQuestion,
   trust: Trust,
@@ -89,6 +136,23 @@ export function verifyBundle(
 ): VerifiedBundle {
   const bundle = readObject(json, 'the file');
   if (bundle['format'] !== FORMAT) throw malformed(`the file is not of the format ${FORMAT}`);
+  const { quorum } = bundle;
+  if (quorum === undefined) return verifyContent(bundle, asked, trust, primitives);
+  // All snapshots of a file are proven consistent, so a quorum for the largest covers them all.
+  const proven = verifyContent(bundle, asked, { ...trust, policy: undefined }, primitives);
+  const withQuorum = <State extends VerifiedSnapshot>(state: State): State => ({
+    ...state,
+    ...verifyQuorumProof(quorum, state.snapshot, trust, primitives),
+  });
+  return proven.kind === 'incremental' ? { ...proven, end: withQuorum(proven.end) } : withQuorum(proven);
+}
+
+function verifyContent(
+  bundle: Fields,
+  asked: BundleQuestion,
+  trust: Trust,
+  primitives?: Primitives,
+): VerifiedBundle {
   switch (bundle['kind']) {
     case 'membership':
       return verifySavedMembership(bundle, asked, trust, primitives);

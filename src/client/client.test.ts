@@ -198,12 +198,16 @@ describe('an honest log', () => {
     expect(await codeOf(ask(clientOf(logTransport())))).toBe(code);
   });
 
-  it('gives back an event with its proof, and says when a repeated one has none of its own', async () => {
+  it('gives back an event with its proof, also a repeated one', async () => {
     const log = logTransport();
     log.log('a', 'b');
     log.log('a');
     expect(await clientOf(log).event(1)).toMatchObject({ eventDigest: digestOf('b'), verified: true });
-    expect(await clientOf(log).event(2)).toMatchObject({ eventDigest: digestOf('a'), verified: false });
+    expect(await clientOf(log).event(2)).toMatchObject({ eventDigest: digestOf('a'), verified: true });
+    const earlier = changed((json) => ({ ...json, eventDigest: encodeHex(digestOf('b')) }));
+    expect(await codeOf(clientOf(log, { transport: scripted(log, earlier) }).event(2))).toBe(
+      'proof-question',
+    );
     const other = changed((json) => ({ ...json, event: 'c' }));
     expect(await codeOf(clientOf(log, { transport: scripted(log, other) }).event(1))).toBe('proof-question');
     const late = changed((json) => ({ ...json, time: 1 }));
@@ -433,6 +437,15 @@ describe('a log that lies', () => {
     expect(await codeOf(client.add('mine'))).toBe(code);
   });
 
+  it('cannot drop a repeated event by replaying the first response', async () => {
+    const log = grown();
+    let first: Promise<TransportAnswer> | undefined;
+    const replay: Step = (send) => (first ??= send());
+    const client = clientOf(log, { transport: scripted(log, replay, replay) });
+    expect(await codeOf(client.add('same'))).toBe('accepted');
+    expect(await codeOf(client.add('same'))).toBe('proof-question');
+  });
+
   it('is refused with the key of another log', async () => {
     const log = grown();
     expect(await codeOf(clientOf(log, { trust: grown(2).trust }).snapshot())).toBe('note-unsigned');
@@ -566,7 +579,10 @@ describe('a log that lies', () => {
     const clock = fakeClock(snapshot.time + 5000);
     expect(await codeOf(clientOf(log, { ...clock, maxAgeMs: 5000 }).snapshot())).toBe('accepted');
     expect(await codeOf(clientOf(log, { ...clock, maxAgeMs: 4999 }).snapshot())).toBe('head-stale');
-    expect(await codeOf(clientOf(log, { ...clock, maxAgeMs: 4999 }).snapshot(0))).toBe('accepted');
+    expect(await codeOf(clientOf(log, { ...clock, maxAgeMs: 4999 }).snapshot(0))).toBe('head-stale');
+    expect(await codeOf(clientOf(log, { ...fakeClock(snapshot.time), maxAgeMs: 0 }).snapshot(0))).toBe(
+      'accepted',
+    );
   });
 
   it('cannot seem younger by its own clock than its quorum says', async () => {

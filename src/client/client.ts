@@ -189,6 +189,8 @@ function openSession(options: ClientOptions): Session {
   const { now = Date.now, random = randomBytes, sleep = sleepFor, maxAgeMs, onEvidence } = options;
   const primitives = options.primitives ?? { hash: portableHash, verify: portableVerify };
   const given = readTrust(options.trust);
+  if (!given && maxAgeMs !== undefined)
+    throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
   const key = given && createLogKey(given.log);
   const trust = given && key && { ...given, log: key.verifier };
   const caller = createCaller({

@@ -18,18 +18,30 @@ import {
 import { encodeHex } from '../crypto/encoding.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
-import { incremental, snapshot as askSnapshot, type ReadOptions } from './ask.ts';
-import { asLogged, firstVersion, lastVersion, loggedEvent, type LoggedEvent, type Moment } from './list.ts';
+import { incremental, latest, type ReadOptions } from './ask.ts';
+import { conclude, labelCheck, passed, type Check, type Checked, type ClientVerdict } from './checks.ts';
+import {
+  asLogged,
+  checkInterval,
+  firstVersion,
+  lastVersion,
+  loggedEvent,
+  type LoggedEvent,
+  type Moment,
+} from './list.ts';
+import { fetchQuorumProof } from './quorum-proof.ts';
 import { formatLabelBundle } from './saved-label.ts';
 import {
   bytesOf,
   checkDigest,
+  checkVersion,
   deadline,
   notRolledBack,
   postJson,
   settle,
   type Content,
   type Session,
+  type Settled,
 } from './session.ts';
 
 export interface FindOptions extends ReadOptions {
@@ -51,9 +63,11 @@ export type Label = string | Uint8Array;
 export interface Found extends AsyncIterable<LoggedEvent> {
   /**
    * What is proven so far: no event from version `from` to version `to` bears the label but those
-   * that came. Undefined before the first one, and if the log ends before `since`.
+   * that came. Undefined before the first one, and if the interval contains no entries.
    */
   readonly proven: Proven | undefined;
+  /** Incomplete until the iteration has finished. */
+  readonly verdict: ClientVerdict;
   /**
    * The whole answer as one JSON document, which `verifyBundle` checks without the log. Call it
    * behind the last event; it needs `keepProof`.
@@ -68,20 +82,30 @@ export interface Proven {
   readonly verified: boolean;
 }
 
-interface LabelPage extends SignedLabel {
+interface LabelPage extends SignedLabel, Settled {
   readonly verified: boolean;
 }
 
 /** Nothing is asked before the first event is wanted. */
 export function find(session: Session, label: Label, options: FindOptions = {}): Found {
   let proven: Proven | undefined;
-  const pages: LabelPage[] = [];
+  let results: readonly Check[] = [];
+  let pages: LabelPage[] = [];
   async function* events(): AsyncGenerator<LoggedEvent, void> {
     let count = 0;
     let to: number | undefined;
-    for await (const page of findPages(session, label, options)) {
+    [proven, results, pages] = [undefined, [], []];
+    const { since = 0, until, limit = Infinity } = options;
+    const digest = digestOf(session, label);
+    if (limit !== Infinity && (!Number.isInteger(limit) || limit < 1)) {
+      throw new QedError('bad-request', `the limit ${limit} is not an integer from 1 on`);
+    }
+    const range = await interval(session, since, until);
+    let { checks } = range;
+    for await (const page of findPages(session, digest, range, limit)) {
       const { proof, verified } = page;
       if (options.keepProof === true) pages.push(page);
+      if (to === undefined) ({ checks } = page);
       to ??= proof.to;
       for (const one of proof.events) {
         const event = options.digestsOnly
@@ -93,11 +117,15 @@ export function find(session: Session, label: Label, options: FindOptions = {}):
       }
       proven = { from: proof.from, to, events: count, verified };
     }
+    results = [...checks, labelCheck(label, proven ?? { from: range.from, to: -1 })];
   }
   return {
     [Symbol.asyncIterator]: events,
     get proven() {
       return proven;
+    },
+    get verdict() {
+      return conclude(session, ['label'], results).verdict;
     },
     proof: () =>
       formatLabelBundle(
@@ -105,6 +133,7 @@ export function find(session: Session, label: Label, options: FindOptions = {}):
         pages,
         session.trust ? formatVkey(session.trust.log) : null,
         (start, end) => incremental(session, start, end),
+        (newest) => fetchQuorumProof(session, newest, deadline(session)),
       ),
   };
 }
@@ -112,14 +141,10 @@ export function find(session: Session, label: Label, options: FindOptions = {}):
 /** The pages of a label, the newest first. Together they leave no version out. */
 async function* findPages(
   session: Session,
-  label: Label,
-  { since = 0, until, limit = Infinity }: FindOptions = {},
+  digest: Uint8Array,
+  { from, to: last }: Interval,
+  limit: number,
 ): AsyncGenerator<LabelPage, void> {
-  const digest = digestOf(session, label);
-  if (limit !== Infinity && (!Number.isInteger(limit) || limit < 1)) {
-    throw new QedError('bad-request', `the limit ${limit} is not an integer from 1 on`);
-  }
-  const { from, to: last } = await interval(session, since, until);
   let left = limit;
   for (let to = last; to === undefined || to >= from;) {
     const size = Math.min(left, to === last ? PAGE_EVENTS_DEFAULT : PAGE_EVENTS_MAX);
@@ -137,20 +162,23 @@ function digestOf({ primitives }: Session, label: Label): Uint8Array {
   return digest;
 }
 
+interface Interval {
+  readonly from: number;
+  readonly to: number | undefined;
+  /** The checks of the snapshot in which the bounds were resolved. */
+  readonly checks: readonly Check[];
+}
+
 /** The versions between two moments. An interval that is empty ends before it begins. */
-async function interval(
-  session: Session,
-  since: Moment,
-  until: Moment | undefined,
-): Promise<{ from: number; to: number | undefined }> {
-  if (typeof since === 'number' && typeof until === 'number' && since > until) {
-    throw new QedError('range-reversed', `version ${since} lies behind version ${until}`);
-  }
-  if (since === 0 && !(until instanceof Date)) return { from: 0, to: until };
-  const last = (await askSnapshot(session)).snapshot.version;
+async function interval(session: Session, since: Moment, until: Moment | undefined): Promise<Interval> {
+  checkInterval(since, until);
+  if (typeof until === 'number') checkVersion(until);
+  if (since === 0 && !(until instanceof Date)) return { from: 0, to: until, checks: [] };
+  const { signedSnapshot, checks } = await latest(session);
+  const last = signedSnapshot.snapshot.version;
   const from = await firstVersion(session, since, last);
   const to = until === undefined ? undefined : await lastVersion(session, until, last);
-  return { from, to: from > last ? last : to };
+  return { from, to: from > last ? last : to, checks };
 }
 
 async function askLabel(session: Session, question: LabelQuestion): Promise<LabelPage> {
@@ -160,18 +188,17 @@ async function askLabel(session: Session, question: LabelQuestion): Promise<Labe
     const json = await fresh.caller.callJson(postJson('/proofs/label', asked), until);
     const { proof, signedSnapshot: shown } = parseLabel(json);
     const verified = session.head !== undefined;
-    const signedSnapshot = await settle(fresh, shown, since, until);
-    if (verified) checkLabel(proof, question, signedSnapshot.snapshot, session.primitives.hash);
-    return { proof, signedSnapshot, verified };
+    const settled = await settle(fresh, shown, since, until);
+    if (verified) checkLabel(proof, question, settled.signedSnapshot.snapshot, session.primitives.hash);
+    return { ...settled, proof, verified };
   });
 }
 
 export type EventsAsked = readonly Content[] | { readonly eventDigests: readonly Uint8Array[] };
 
-export interface Memberships extends SignedMemberships {
+export interface Memberships extends SignedMemberships, Checked {
   /** For each event, in the order of the question: where it was logged first, or null. */
   readonly events: readonly (FoundEvent | null)[];
-  readonly verified: boolean;
 }
 
 /** Asks about up to 1,000 events, or digests of events, at once. */
@@ -185,10 +212,14 @@ export async function memberships(session: Session, asked: EventsAsked): Promise
   return notRolledBack(session, async (fresh, since) => {
     const { proof, signedSnapshot: shown } = parseMemberships(await fresh.caller.callJson(question, until));
     const verified = session.head !== undefined;
-    const signedSnapshot = await settle(fresh, shown, since, until);
+    const { signedSnapshot, checks } = await settle(fresh, shown, since, until);
     if (verified) checkMemberships(proof, eventDigests, signedSnapshot.snapshot, hash);
     const found = new Map(proof.events.map((event) => [encodeHex(event.eventDigest), foundEvent(event)]));
     const events = eventDigests.map((digest) => found.get(encodeHex(digest)) ?? null);
-    return { proof, signedSnapshot, events, verified };
+    const check = passed(
+      'event',
+      `${events.filter(Boolean).length} of ${events.length} events are in the log`,
+    );
+    return { proof, signedSnapshot, events, ...conclude(session, ['event'], [...checks, check]) };
   });
 }

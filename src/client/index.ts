@@ -113,3 +113,6 @@ export {
   type TlogProof,
   type VerifiedTlogProof,
 } from './tlog-proof.ts';
+export { type Check, type Checked, type CheckName, type ClientVerdict } from './checks.ts';
+export { type QuorumProof } from './quorum-proof.ts';
+export { verifyFile, type CheckedFile, type FileRequest, type ProofFile } from './verify-file.ts';

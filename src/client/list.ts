@@ -19,7 +19,8 @@ import { encodeEntry } from '../history/entry.ts';
 import { leafHash } from '../history/merkle.ts';
 import { joinedProof, Part } from '../history/part.ts';
 import { readEventAnswer } from './answers.ts';
-import { snapshot as askSnapshot, type ReadOptions } from './ask.ts';
+import { latest, type ReadOptions } from './ask.ts';
+import { conclude, rangeCheck, type ClientVerdict } from './checks.ts';
 import { checkVersion, deadline, get, notRolledBack, settle, type Session } from './session.ts';
 
 /** An event as the log holds it. */
@@ -45,6 +46,8 @@ export interface ListOptions extends ReadOptions {
   readonly from?: Moment | undefined;
   /** The last event: up to this version or time. Default: the newest one. */
   readonly to?: Moment | undefined;
+  /** Called with what is verified so far: before each page, or once if the interval is empty. */
+  readonly onVerdict?: ((verdict: ClientVerdict) => void) | undefined;
 }
 
 export interface FollowOptions {
@@ -69,21 +72,27 @@ export async function* list(session: Session, options: ListOptions): AsyncGenera
 
 /**
  * The pages from the first version to the last one, all proven in one snapshot: that of the time of
- * the question.
+ * the question, or the cosigned one that extends it, so that an export satisfies the policy.
  */
 export async function* listPages(
   session: Session,
-  { from = 0, to }: ListOptions,
+  { from = 0, to, onVerdict }: ListOptions,
 ): AsyncGenerator<ListPage, void> {
-  const at = (await askSnapshot(session)).snapshot.version;
+  checkInterval(from, to);
+  const { signedSnapshot, cosigned = signedSnapshot, checks } = await latest(session);
+  const at = signedSnapshot.snapshot.version;
   const first = await firstVersion(session, from, at);
   const last = Math.min(at, to === undefined ? at : await lastVersion(session, to, at));
+  const report = (end: number): void =>
+    onVerdict?.(conclude(session, ['range'], [...checks, rangeCheck({ from: first, to: end })]).verdict);
+  if (first > last) report(last);
   for (let next = first; next <= last;) {
     const limit = Math.min(LIST_ENTRIES_MAX, last - next + 1);
-    const page = await askPage(session, { from: next, limit }, at);
+    const page = await askPage(session, { from: next, limit }, cosigned.snapshot.version);
     const entries = [];
     for (const entry of page.proof.entries) entries.push({ ...entry, kept: await payloadOf(session, entry) });
-    yield { ...page, proof: { ...page.proof, entries } };
+    report(next + entries.length - 1);
+    yield { ...page, proof: { ...page.proof, entries }, signedSnapshot: cosigned };
     next += page.proof.entries.length;
   }
 }
@@ -129,7 +138,7 @@ const isOver = (signal: AbortSignal | undefined): boolean => signal?.aborted ===
 async function beginning(session: Session, from: Moment | undefined): Promise<number> {
   let last = -1;
   try {
-    last = (await askSnapshot(session)).snapshot.version;
+    last = (await latest(session)).signedSnapshot.snapshot.version;
   } catch (error) {
     if (!(error instanceof QedError) || error.code !== 'log-empty') throw error;
   }
@@ -164,7 +173,7 @@ async function checked(
 ): Promise<ListPage> {
   const { proof, signedSnapshot: shown } = parseList(json);
   const verified = session.head !== undefined;
-  const signedSnapshot = await settle(session, shown, since, until);
+  const { signedSnapshot } = await settle(session, shown, since, until);
   if (verified) checkList(proof, { from, limit }, signedSnapshot.snapshot, session.primitives.hash);
   return { proof, signedSnapshot, verified };
 }
@@ -237,6 +246,14 @@ async function payloadOf(
     if (error instanceof QedError && error.code === 'event-expired') return 'expired';
     throw error;
   }
+}
+
+/** A reversed interval is the caller's mistake, and must not look like one without events. */
+export function checkInterval(from: Moment, to: Moment | undefined): void {
+  if (to === undefined || typeof from !== typeof to || !(from > to)) return;
+  const name = (moment: Moment): string =>
+    moment instanceof Date ? moment.toISOString() : `version ${moment}`;
+  throw new QedError('range-reversed', `invalid interval: ${name(from)} is after ${name(to)}`);
 }
 
 /** The first version of this moment or a later one, in the log that ends with version `last`. */

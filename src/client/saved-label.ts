@@ -33,6 +33,7 @@ import {
 } from '../balloon/verify.ts';
 import { encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../errors.ts';
+import { formatQuorum, type QuorumProof } from './quorum-proof.ts';
 
 export interface SavedQuestion {
   readonly labelDigest: Uint8Array;
@@ -51,11 +52,12 @@ export interface VerifiedFind extends VerifiedSnapshot {
 }
 
 /** `pages` are all those of an answer. `prove` asks the log for the growth between two versions. */
-export async function formatLabelBundle(
+export async function formatLabelBundle<Page extends SignedLabel>(
   labelDigest: Uint8Array,
-  pages: readonly SignedLabel[],
+  pages: readonly Page[],
   vkey: string | null,
   prove: (start: number, end: number) => Promise<{ readonly proof: IncrementalProof }>,
+  proveQuorum: (newest: Page) => Promise<QuorumProof | undefined>,
 ): Promise<unknown> {
   const [newest, oldest] = [pages.at(0), pages.at(-1)];
   if (!newest || !oldest) throw new QedError('log-empty', 'there is no answer to save');
@@ -67,6 +69,7 @@ export async function formatLabelBundle(
     incrementals.push(formatIncremental(proof));
   }
   const question = { labelDigest: encodeHex(labelDigest), from: oldest.proof.from, to: newest.proof.to };
+  const largest = pages.find(({ signedSnapshot }) => signedSnapshot.snapshot === versions.at(-1))!;
   return {
     format: 'qed-proof/v1',
     kind: 'label',
@@ -74,6 +77,7 @@ export async function formatLabelBundle(
     question,
     pages: pages.map(formatLabel),
     incrementals,
+    ...formatQuorum({ quorum: await proveQuorum(largest) }),
   };
 }
 

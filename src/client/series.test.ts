@@ -3,11 +3,13 @@ import { injectTransport } from '../../testutils/inject-transport.ts';
 import { disksOf, openTestSeries, type SeriesMember, type TestSeries } from '../../testutils/series.ts';
 import { keyOfSeed, NATIVE } from '../../testutils/signed-log.ts';
 import { openTestApi } from '../../testutils/test-node.ts';
+import { verifyEvidence } from '../balloon/evidence-check.ts';
+import { type Evidence } from '../balloon/evidence.ts';
 import { labelDigest } from '../balloon/labels.ts';
 import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { parsePolicy, type Policy } from '../crypto/policy.ts';
-import { createCosigner, createLogSigner } from '../crypto/signer.ts';
+import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
 
@@ -236,6 +238,40 @@ describe('a server that lies', () => {
     const error = { code: 'busy' };
     await expect(open({ transport }).membership({ event: 'in the third' })).rejects.toMatchObject(error);
     await expect(open({ transport }).find('user:bob').next()).rejects.toMatchObject(error);
+  });
+
+  it('is convicted if its endpoints name two successors', async () => {
+    const { vkey, verifier } = createLogSigner('example.org/lost', keyOfSeed(1));
+    const last = { origin: verifier.name, size: 3, root: new Uint8Array(32) };
+    const transport: Transport = (method, url, ...rest) => {
+      const { port, pathname } = new URL(url);
+      const successor = createLogSigner('example.org/next', keyOfSeed(Number(port))).verifier;
+      const json =
+        pathname === '/info' ? { vkey } : { note: signSuccession(keyOfSeed(1), { successor, last }) };
+      return (pathname === '/rotations' ? notFound : answer(encodeUtf8(JSON.stringify(json))))(
+        method,
+        url,
+        ...rest,
+      );
+    };
+    const evidence: Evidence[] = [];
+    const logs = (...endpoints: string[]) =>
+      open({
+        endpoints,
+        trust: vkey,
+        transport,
+        acceptLoss: true,
+        onEvidence: (one) => evidence.push(one),
+      }).logs();
+    await expect(logs('http://a:7', 'http://b:7')).rejects.toThrow('no endpoint serves example.org/next');
+    expect(evidence).toEqual([]);
+    await expect(logs('http://a:7', 'http://b:7', 'http://c:8')).rejects.toMatchObject({
+      code: 'consistency-mismatch',
+    });
+    expect(verifyEvidence(evidence[0], { log: verifier })).toMatchObject({
+      kind: 'two-successors',
+      conclusive: true,
+    });
   });
 
   it('cannot say alone that a log has ended', async () => {

@@ -10,6 +10,7 @@
 // policy its quorum must have cosigned the last state. Without one, most of the endpoints that the
 // caller has named for this log must show the same.
 import { type Beginning, encodeBeginning, isClosed } from '../balloon/closing.ts';
+import { twoSuccessors } from '../balloon/evidence.ts';
 import { parseSignedSnapshot } from '../balloon/proof.ts';
 import { isSameEnd, type End } from '../balloon/succession.ts';
 import { type Trust } from '../balloon/verify.ts';
@@ -17,6 +18,7 @@ import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
 import { type Membership } from './ask.ts';
+import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
 import { createClient, isBaseUrl, type Client, type ClientOptions } from './client.ts';
 import { type FindOptions, type Label } from './find.ts';
 import { type HeadStore } from './head.ts';
@@ -160,6 +162,14 @@ export function openSeries(options: SeriesOptions): Series {
 
   /** Throws unless the quorum or most endpoints stand behind the end. */
   async function confirm({ origin, vkey }: SeriesLog, end: End, places: readonly string[]): Promise<void> {
+    const log = parseVkey(vkey);
+    const isCosigned = end.note === undefined && needsQuorum(policyFor(policies, origin));
+    const others = isCosigned || places.length < 2 ? [] : places;
+    const responses = await Promise.allSettled(
+      others.map((place) => clientOf(log, { endpoints: [place], discover: false }).end()),
+    );
+    const ends = responses.flatMap((one) => (one.status === 'fulfilled' && one.value ? [one.value] : []));
+    for (const other of ends) checkSameSuccessor(log, end, other);
     if (end.closedAt === null && !acceptLoss)
       throw new QedError(
         'proof-question',
@@ -168,14 +178,8 @@ export function openSeries(options: SeriesOptions): Series {
           hint: 'Ask its operator whether that is true. Then follow it with acceptLoss (--accept-loss).',
         },
       );
-    if (policyFor(policies, origin) || places.length < 2) return;
-    const log = parseVkey(vkey);
-    const answers = await Promise.allSettled(
-      places.map((place) => clientOf(log, { endpoints: [place], discover: false }).end()),
-    );
-    const alike = answers.filter(
-      (answer) => answer.status === 'fulfilled' && answer.value && isSameEnd(answer.value, end),
-    );
+    if (others.length === 0) return;
+    const alike = ends.filter((other) => isSameEnd(other, end));
     if (alike.length * 2 > places.length) return;
     throw new QedError(
       'busy',
@@ -183,6 +187,18 @@ export function openSeries(options: SeriesOptions): Series {
       {
         hint: 'One node alone could lie about it. Ask again when more of them answer.',
       },
+    );
+  }
+
+  /** Two signed notes with different successors are evidence, whichever has the majority. */
+  function checkSameSuccessor(log: Verifier, one: End, other: End): void {
+    if (one.note === undefined || other.note === undefined) return;
+    const vkeys = new Set([one, other].map(({ successor }) => successor && formatVkey(successor)));
+    if (vkeys.size === 1) return;
+    options.onEvidence?.(twoSuccessors(log, one.note, other.note));
+    throw new QedError(
+      'consistency-mismatch',
+      `${log.name} has named two successors: ${[...vkeys].join(' and ')}`,
     );
   }
 
@@ -239,6 +255,28 @@ export function openSeries(options: SeriesOptions): Series {
   }
 
   return { logs, membership, find };
+}
+
+/**
+ * The verdict on logs that a series has returned, and on the results from them. Following a series
+ * applies the policy of each log and the maximum age, and throws if one is not satisfied.
+ */
+export function seriesVerdict(
+  logs: readonly SeriesLog[],
+  maxAgeMs: number | undefined,
+  results: readonly Check[],
+): ClientVerdict {
+  const policies = logs.map(({ client }) => client.trust?.policy);
+  const policy = policies.every(needsQuorum) ? policies[0] : undefined;
+  const checks = logs.map(({ vkey }) => passed('signature', `trusted key ${vkey}`));
+  if (policy) checks.push(QUORUM_CHECK);
+  if (maxAgeMs !== undefined)
+    checks.push(passed('freshness', `the last log is closed or at most ${maxAgeMs / 1000} s old`));
+  checks.push(passed('series', logs.map(({ origin }) => origin).join(', then ')), ...results);
+  const lost = logs
+    .filter(({ end }) => end?.closedAt === null)
+    .map(({ origin }) => `events that ${origin} has lost`);
+  return conclude({ trust: { policy }, maxAgeMs }, ['series'], checks, lost).verdict;
 }
 
 /** Throws if a response from the supposedly last log came from its closed state. */

@@ -9,6 +9,7 @@ import { encodeHex, encodeUtf8, isSize, isUnicode } from '../crypto/encoding.ts'
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError, type ErrorCode } from '../errors.ts';
 import { type ApiRequest, type Caller } from './call.ts';
+import { passed, QUORUM_CHECK, signatureCheck, type Check } from './checks.ts';
 import { rolledBack, type Head } from './head.ts';
 import { type Quorum, type Vouching } from './vouch.ts';
 
@@ -113,20 +114,28 @@ function isCode(error: unknown, code: ErrorCode): boolean {
   return error instanceof QedError && error.code === code;
 }
 
+export interface Settled {
+  /** The state, signed by the current key of the log. */
+  readonly signedSnapshot: SignedSnapshot;
+  /** The same state or an extension of it, with the quorum that the policy requires. */
+  readonly cosigned: SignedSnapshot | undefined;
+  /** The checks that ran. */
+  readonly checks: readonly Check[];
+}
+
 /**
  * Checks a state of the log: its signature, its place in the history, the quorum behind it, and its
  * age. Every answer passes through here, so that the same rules hold for all questions. Does
- * nothing without trust. `since` is -1 for questions about the past. Returns the state as the
- * present key of the log has signed it.
+ * nothing without trust. `since` is -1 for questions about the past.
  */
 export async function settle(
   session: Session,
   shown: SignedSnapshot,
   since: number,
   until: number,
-): Promise<SignedSnapshot> {
-  const { head, vouching, caller, now } = session;
-  if (head === undefined) return shown;
+): Promise<Settled> {
+  const { head, trust, vouching, caller, now } = session;
+  if (!head || !trust) return { signedSnapshot: shown, cosigned: undefined, checks: [] };
   const signed = await session.underPresentKey(session, head, shown, until);
   const place = (one: SignedSnapshot, from: number): Promise<unknown> =>
     head.settle(one, from, (start, end) => askIncremental(session, start, end, until));
@@ -142,8 +151,10 @@ export async function settle(
     settle: (one) => place(one, -1),
     waitMs: until - now() - VOUCH_MARGIN_MS,
   });
-  if (since >= 0) checkAge(session, signed, quorum ?? null);
-  return signed;
+  const checks = [signatureCheck(trust.log, signed.snapshot.version + 1)];
+  if (quorum) checks.push(QUORUM_CHECK);
+  if (since >= 0) checks.push(...checkAge(session, signed, quorum ?? null));
+  return { signedSnapshot: signed, cosigned: quorum?.cosigned, checks };
 }
 
 /**
@@ -170,9 +181,14 @@ function readPublished(json: unknown): readonly unknown[] {
  * On a busy log, the first response often precedes every cosigned snapshot that the client knows.
  * `notRolledBack` then retries, and the snapshot that covered the first response dates the second.
  */
-function checkAge({ maxAgeMs, now }: Session, { snapshot }: SignedSnapshot, quorum: Quorum | null): void {
+function checkAge(
+  { maxAgeMs, now }: Session,
+  { snapshot }: SignedSnapshot,
+  quorum: Quorum | null,
+): readonly Check[] {
+  if (maxAgeMs === undefined) return [];
   // A closed log gets no older: nothing can have come since.
-  if (maxAgeMs === undefined || isClosed(snapshot)) return;
+  if (isClosed(snapshot)) return [passed('freshness', 'the log is closed')];
   const time = quorum === null ? snapshot.time : quorum.time && quorum.time * 1000;
   if (time === undefined) {
     throw new QedError(
@@ -181,7 +197,9 @@ function checkAge({ maxAgeMs, now }: Session, { snapshot }: SignedSnapshot, quor
     );
   }
   const age = now() - time;
-  if (age <= maxAgeMs) return;
+  const clock = quorum ? 'the quorum' : 'the log itself';
+  if (age <= maxAgeMs)
+    return [passed('freshness', `at most ${maxAgeMs / 1000} s old, according to ${clock}`)];
   throw new QedError(
     'head-stale',
     `the newest state of the log is ${age} ms old; ${maxAgeMs} ms are allowed`,

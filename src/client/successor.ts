@@ -11,7 +11,7 @@ import { keyAfter } from '../crypto/log-key.ts';
 import { checkPolicy } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
-import { snapshot as askSnapshot } from './ask.ts';
+import { latest } from './ask.ts';
 import { keepHead } from './head.ts';
 import { askIncremental, deadline, freshly, get, type Session } from './session.ts';
 
@@ -49,7 +49,7 @@ export async function askEnd(session: Session): Promise<End | undefined> {
 
 /** A 404 response is unsigned. Only a signed snapshot shows that a log is not closed. */
 async function isOpen(session: Session): Promise<boolean> {
-  return !isClosed((await askSnapshot(session)).snapshot);
+  return !isClosed((await latest(session)).signedSnapshot.snapshot);
 }
 
 export function successorMissing(origin: string): QedError {

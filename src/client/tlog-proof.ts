@@ -13,7 +13,7 @@
 //
 // The proof shows that the event is at that version. It does not show that this is the event's
 // first version, and it cannot show an absence. Saved proofs in JSON (bundle.ts) can do both.
-import { type SignedMembership } from '../balloon/proof.ts';
+import { type IncrementalProof, type SignedMembership } from '../balloon/proof.ts';
 import { checkCosignatures, type Primitives, type Trust } from '../balloon/verify.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { type Vouched } from '../crypto/policy.ts';
@@ -31,10 +31,12 @@ import {
 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../crypto/hash.ts';
 import { NOTE_BYTES_MAX } from '../crypto/note.ts';
-import { QedError } from '../errors.ts';
+import { assert, QedError } from '../errors.ts';
 import { checkInclusion } from '../history/check.ts';
 import { encodeEntry } from '../history/entry.ts';
-import { leafHash } from '../history/merkle.ts';
+import { leafHash, nodeHash } from '../history/merkle.ts';
+import { consistencySpans, inclusionSpans, splitPoint, type Span } from '../history/position.ts';
+import { type WithQuorum } from './quorum-proof.ts';
 
 export const TLOG_PROOF_MARK = 'c2sp.org/tlog-proof@v1';
 
@@ -60,10 +62,35 @@ export interface VerifiedTlogProof extends Vouched {
 }
 
 /** Undefined for an absence, which this format cannot show. */
-export function tlogProofOf({ proof, signedSnapshot }: SignedMembership): TlogProof | undefined {
+export function tlogProofOf({
+  proof,
+  signedSnapshot,
+  quorum,
+}: SignedMembership & WithQuorum): TlogProof | undefined {
   const { version, entry, history } = proof;
   if (version === null || entry === null || history === null) return undefined;
-  return { version, ...entry, hashes: history, checkpoint: signedSnapshot.checkpoint };
+  // The format has room for one checkpoint, so under a policy it must be the cosigned one.
+  const hashes = quorum ? extendInclusion(version, history, quorum.incremental) : history;
+  return { version, ...entry, hashes, checkpoint: (quorum?.signedSnapshot ?? signedSnapshot).checkpoint };
+}
+
+/** Combines verified inclusion and consistency proofs into an inclusion proof in the larger tree. */
+function extendInclusion(
+  version: number,
+  inclusion: readonly Uint8Array[],
+  { start, end, hashes }: IncrementalProof,
+): readonly Uint8Array[] {
+  if (start === end) return inclusion;
+  const spans = [...inclusionSpans(version, start + 1), ...consistencySpans(start + 1, end + 1)];
+  const values = [...inclusion, ...hashes];
+  function hashOf({ from, to }: Span): Uint8Array {
+    const known = values[spans.findIndex((span) => span.from === from && span.to === to)];
+    if (known) return known;
+    assert(to - from > 1, 'the proofs do not cover a subtree');
+    const middle = from + splitPoint(to - from);
+    return nodeHash(portableHash, hashOf({ from, to: middle }), hashOf({ from: middle, to }));
+  }
+  return inclusionSpans(version, end + 1).map(hashOf);
 }
 
 export function formatTlogProof({ version, hyperDigest, time, hashes, checkpoint }: TlogProof): string {

@@ -1,40 +1,42 @@
 // Checks a file that somebody has saved. Nothing is sent: the file and the trusted key are enough.
 import { useRef, useState } from 'preact/hooks';
-import { decodeHex, encodeHex } from '../crypto/encoding.ts';
+import { type FileRequest } from '../client/verify-file.ts';
 import { portableHash } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
 import { type Log } from './connect.ts';
 import { EventList } from './events.tsx';
 import { asQedError } from './hooks.tsx';
-import { fieldOf, Note, Trouble } from './parts.tsx';
-import { BEGINNING, checkSaved, kindOf, type SavedFile, type Verdict } from './saved.ts';
+import { Checks, fieldOf, Note, Trouble } from './parts.tsx';
+import { BEGINNING, checkSaved, kindOf, type FileReport, type SavedFile } from './saved.ts';
 
 export function CheckPage({ log }: { readonly log: Log }) {
   const [file, setFile] = useState<File>();
-  const [verdict, setVerdict] = useState<Verdict>();
+  const [report, setReport] = useState<FileReport>();
+  const [isProof, setProof] = useState(false);
   const [error, setError] = useState<QedError>();
   const [isOver, setOver] = useState(false);
   /** What was dropped last counts, although an earlier file may take longer. */
   const last = useRef(0);
 
-  async function check(dropped: File, eventDigest?: Uint8Array): Promise<void> {
+  async function check(dropped: File, request?: FileRequest): Promise<void> {
     last.current += 1;
     const turn = last.current;
-    const show = (found?: Verdict, refused?: QedError): void => {
+    const show = (found?: FileReport, refused?: QedError): void => {
       if (turn !== last.current) return;
-      setVerdict(found);
+      setReport(found);
       setError(refused);
     };
     setFile(dropped);
     show();
     try {
       const kind = kindOf(await dropped.slice(0, BEGINNING).text());
+      setProof(kind === 'proof' || kind === 'tlog-proof');
       if (!kind) {
         throw new QedError('proof-malformed', `${dropped.name} is not a file that qed has saved`, {
           hint: 'To see whether a document is in the log, look it up on the first page.',
         });
       }
-      show(await checkSaved(kind, savedFile(dropped), log.trust, Date.now(), eventDigest));
+      show(await checkSaved(kind, savedFile(dropped), log.trust, Date.now(), request));
     } catch (caught) {
       show(undefined, asQedError(caught));
     }
@@ -75,18 +77,18 @@ export function CheckPage({ log }: { readonly log: Log }) {
       </label>
       <div aria-live="polite">
         {error && <Trouble error={error} />}
-        {verdict && (
-          <Note tone={verdict.isGood ? 'good' : 'bad'} title={verdict.title}>
-            <p>{verdict.detail}</p>
-            {verdict.events && <EventList events={verdict.events} />}
+        {report && (
+          <Note tone={report.tone} title={report.title}>
+            <p>{report.detail}</p>
+            <Checks verdict={report.verdict} />
+            {report.events && <EventList events={report.events} />}
           </Note>
         )}
       </div>
-      {file && (verdict?.eventDigest !== undefined || error?.code === 'proof-question') && (
+      {file && isProof && (
         <Compare
-          key={file.name}
-          named={verdict?.eventDigest}
-          onDigest={(digest) => void check(file, digest)}
+          key={`${file.name} ${file.lastModified}`}
+          onRequest={(request) => void check(file, request)}
         />
       )}
     </section>
@@ -107,59 +109,49 @@ function savedFile(file: File): SavedFile {
   };
 }
 
-/** The file says which event it is about. Only a person knows whether that is the right one. */
-function Compare({
-  named,
-  onDigest,
-}: {
-  /** Undefined if the file names no event. */
-  readonly named: string | undefined;
-  readonly onDigest: (digest: Uint8Array) => void;
-}) {
-  const [given, setGiven] = useState<string>();
-  const isSame = given === named;
-  function take(bytes: Uint8Array): void {
-    const digest = encodeHex(portableHash.digest(bytes));
-    setGiven(digest);
-    if (named === undefined) onDigest(decodeHex(digest)!);
-  }
+/** Only the user knows which event or label the file should be about. */
+function Compare({ onRequest }: { readonly onRequest: (request: FileRequest) => void }) {
+  const checkEvent = (bytes: Uint8Array): void => onRequest({ eventDigest: portableHash.digest(bytes) });
   return (
-    <form
-      class="compare"
-      onSubmit={(submitted) => {
-        submitted.preventDefault();
-        take(new TextEncoder().encode(fieldOf(submitted.currentTarget, 'event')));
-      }}
-    >
+    <div class="compare">
       <h2>Is it about your event?</h2>
-      {named !== undefined && (
-        <p>
-          The file names the event with the digest <code class="long">{named}</code>. Give yours, as text or
-          as a file.
-        </p>
-      )}
-      <div class="ask">
-        <input
-          name="event"
-          aria-label="Your event as text"
-          placeholder="alice pays bob 10"
-          autoComplete="off"
-        />
-        <button type="submit">Compare</button>
-      </div>
+      <TextForm
+        title="Your event as text"
+        example="alice pays bob 10"
+        onText={(text) => checkEvent(new TextEncoder().encode(text))}
+      />
       <input
         type="file"
         aria-label="Your event as a file"
         onChange={({ currentTarget: { files } }) =>
-          void files?.[0]?.arrayBuffer().then((bytes) => take(new Uint8Array(bytes)))
+          void files?.[0]?.arrayBuffer().then((bytes) => checkEvent(new Uint8Array(bytes)))
         }
       />
-      {given !== undefined && named !== undefined && (
-        <Note
-          tone={isSame ? 'good' : 'bad'}
-          title={isSame ? 'Yes, it is the same event' : 'No, it is another event'}
-        />
-      )}
+      <h2>Is it about your label?</h2>
+      <TextForm title="Your label" example="user:alice" onText={(label) => onRequest({ label })} />
+    </div>
+  );
+}
+
+function TextForm({
+  title,
+  example,
+  onText,
+}: {
+  readonly title: string;
+  readonly example: string;
+  readonly onText: (text: string) => void;
+}) {
+  return (
+    <form
+      class="ask"
+      onSubmit={(submitted) => {
+        submitted.preventDefault();
+        onText(fieldOf(submitted.currentTarget, 'text'));
+      }}
+    >
+      <input name="text" aria-label={title} placeholder={example} autoComplete="off" />
+      <button type="submit">Compare</button>
     </form>
   );
 }

@@ -64,9 +64,10 @@ function State({ log, newest }: { readonly log: Log; readonly newest: SnapshotFo
       </p>
       <Follows log={log} />
       <ul class="checks">
-        <li class="good">Signed by the key of {log.info.origin}, and checked in this browser</li>
+        <li class="good">Signed by the key of {log.trust.log.name}, and checked in this browser</li>
         <li class="good">Grown out of every state that this browser has seen</li>
-        {log.choice.policy !== undefined && <li class="good">Vouched for by the quorum of your policy</li>}
+        {newest.quorum && <li class="good">Vouched for by the quorum of your policy</li>}
+        <li class="plain">Not checked: {newest.verdict.notChecked.join('; ')}</li>
         {published?.vouching.slice(0, 5).map(({ name, time: cosigned, isChecked }) => (
           <li key={name} class={isChecked ? 'good' : 'plain'}>
             Cosigned by {shortName(name, log.info.origin)} <Ago time={cosigned} now={now} />

@@ -3,6 +3,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Membership } from '../client/ask.ts';
 import { formatMembershipBundle } from '../client/bundle.ts';
+import { type ClientVerdict } from '../client/checks.ts';
 import { type Proven } from '../client/find.ts';
 import { type LoggedEvent } from '../client/list.ts';
 import { decodeDecimal, decodeHex, encodeHex } from '../crypto/encoding.ts';
@@ -12,7 +13,7 @@ import { QedError } from '../errors.ts';
 import { type Log } from './connect.ts';
 import { Content, EventList } from './events.tsx';
 import { asQedError } from './hooks.tsx';
-import { Note, ProofPath, saveAs, Trouble } from './parts.tsx';
+import { Checks, Note, ProofPath, saveAs, Trouble } from './parts.tsx';
 import { historyPath, hyperPath } from './path.ts';
 import { sayCount, sayMembership, sayNumber, sayOn } from './say.ts';
 
@@ -37,6 +38,7 @@ type Answer =
       readonly label: string;
       readonly events: readonly LoggedEvent[];
       readonly proven: Proven | undefined;
+      readonly verdict: ClientVerdict;
       readonly proof: () => Promise<unknown>;
     };
 
@@ -184,7 +186,7 @@ async function underLabel({ client }: Log, label: string): Promise<Answer> {
   const found = client.find(label, { limit: LABEL_EVENTS, keepProof: true });
   const events: LoggedEvent[] = [];
   for await (const event of found) events.push(event);
-  return { kind: 'label', label, events, proven: found.proven, proof: found.proof };
+  return { kind: 'label', label, events, proven: found.proven, verdict: found.verdict, proof: found.proof };
 }
 
 function MembershipAnswer({
@@ -224,6 +226,7 @@ function MembershipAnswer({
           ? `It was in the log before, since version ${sayNumber(version)}.`
           : about}
       </p>
+      <Checks verdict={found.verdict} />
       <details>
         <summary>Show the proof</summary>
         <p>
@@ -248,7 +251,7 @@ function MembershipAnswer({
   );
 }
 
-function LabelAnswer({ label, events, proven, proof }: Extract<Answer, { readonly kind: 'label' }>) {
+function LabelAnswer({ label, events, proven, verdict, proof }: Extract<Answer, { readonly kind: 'label' }>) {
   const range = proven ? `from version ${sayNumber(proven.from)} to ${sayNumber(proven.to)}` : '';
   const isAll = proven?.from === 0;
   const save = async (): Promise<void> =>
@@ -263,6 +266,7 @@ function LabelAnswer({ label, events, proven, proof }: Extract<Answer, { readonl
       }
     >
       <p>None is left out {range}: that is proven.</p>
+      <Checks verdict={verdict} />
       {events.length > 0 && <EventList events={events} />}
       <p>
         <button type="button" onClick={() => void save()}>

@@ -1,5 +1,6 @@
 // Small pieces that several views show: errors, digests, moments, and the path of a proof.
 import { type ComponentChildren } from 'preact';
+import { describeVerdict, type ClientVerdict } from '../client/checks.ts';
 import { errorTable, type QedError } from '../errors.ts';
 import { type Path } from './path.ts';
 import { sayAgo, sayExactly, shorten } from './say.ts';
@@ -75,6 +76,19 @@ export function Note({
       <strong>{title}</strong>
       {children}
     </div>
+  );
+}
+
+/** The same lines that the command line prints. */
+export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
+  return (
+    <ul class="checks">
+      {describeVerdict(verdict).map(({ isVerified, text }) => (
+        <li key={text} class={isVerified ? 'good' : 'plain'}>
+          {text}
+        </li>
+      ))}
+    </ul>
   );
 }
 

@@ -7,7 +7,7 @@ import { parseMembership } from '../balloon/proof.ts';
 import { formatMembershipBundle } from '../client/bundle.ts';
 import { formatTlogProof, tlogProofOf } from '../client/tlog-proof.ts';
 import { encodeHex } from '../crypto/encoding.ts';
-import { BEGINNING, checkSaved, kindOf, type SavedFile, type Verdict } from './saved.ts';
+import { BEGINNING, checkSaved, kindOf, type SavedFile, type FileReport } from './saved.ts';
 
 const log = signedLog([[digestOf('a'), digestOf('b')], [digestOf('c')]]);
 const fork = signedLog([[digestOf('a'), digestOf('b')], [digestOf('x')]]);
@@ -26,8 +26,8 @@ function fileOf(text: string): SavedFile {
   };
 }
 
-function check(text: string, eventDigest?: Uint8Array, trust = log.trust): Promise<Verdict> {
-  return checkSaved(kindOf(text.slice(0, BEGINNING))!, fileOf(text), trust, 0, eventDigest);
+function check(text: string, eventDigest?: Uint8Array, trust = log.trust): Promise<FileReport> {
+  return checkSaved(kindOf(text.slice(0, BEGINNING))!, fileOf(text), trust, 0, { eventDigest });
 }
 
 it('tells kinds of files apart by how they begin', () => {
@@ -41,8 +41,18 @@ it('tells kinds of files apart by how they begin', () => {
 
 it('says what a proof proves, and about which event', async () => {
   const verdict = await check(proof);
-  expect(verdict).toMatchObject({ isGood: true, eventDigest: encodeHex(digestOf('b')) });
+  expect(verdict).toMatchObject({ tone: 'good' });
+  expect(verdict.verdict.checks.at(-1)?.message).toContain(encodeHex(digestOf('b')));
   expect(verdict.title).toMatch(/^Logged at version 1 /);
+});
+
+it('checks the event or label that the user specifies', async () => {
+  expect(await check(proof, digestOf('b'))).toMatchObject({ tone: 'good' });
+  expect(await codeOfPromise(check(proof, digestOf('a')))).toBe('proof-question');
+  expect(await checkSaved('proof', fileOf(proof), log.trust, 0, { label: 'x' })).toMatchObject({
+    tone: 'warn',
+    verdict: { status: 'incomplete' },
+  });
 });
 
 it('refuses altered files, and files of another log', async () => {
@@ -58,7 +68,7 @@ it('refuses altered files, and files of another log', async () => {
 
 it('needs the event for a tlog-proof', async () => {
   const text = formatTlogProof(tlogProofOf(found)!);
-  expect(await codeOfPromise(check(text))).toBe('proof-question');
+  expect(await codeOfPromise(check(text))).toBe('bad-request');
   expect((await check(text, digestOf('b'))).title).toMatch(/^Logged at version 1 /);
   expect(await codeOfPromise(check(text, digestOf('a')))).toBe('history-mismatch');
 });
@@ -66,6 +76,6 @@ it('needs the event for a tlog-proof', async () => {
 it('shows evidence as what it is: a log that has cheated', async () => {
   const [one, other] = [log, fork].map((side) => side.signedSnapshot(2).checkpoint) as [string, string];
   const evidence = JSON.stringify(splitView(log.trust.log, one, other));
-  expect(await check(evidence)).toMatchObject({ isGood: false, title: 'This log has contradicted itself' });
+  expect(await check(evidence)).toMatchObject({ tone: 'bad', title: 'This log has contradicted itself' });
   expect(await codeOfPromise(check(JSON.stringify(splitView(log.trust.log, one, one))))).not.toBe(undefined);
 });

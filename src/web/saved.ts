@@ -3,11 +3,12 @@
 import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../balloon/evidence.ts';
 import { verifyEvidence } from '../balloon/evidence-check.ts';
 import { type Trust } from '../balloon/verify.ts';
-import { verifyBundle, vkeyRemark, type VerifiedBundle } from '../client/bundle.ts';
-import { verifyExport } from '../client/export.ts';
+import { vkeyRemark } from '../client/bundle.ts';
+import { evidenceVerdict, type ClientVerdict } from '../client/checks.ts';
 import { asLogged, type LoggedEvent } from '../client/list.ts';
-import { TLOG_PROOF_MARK, verifyTlogProof } from '../client/tlog-proof.ts';
-import { decodeJson, encodeHex } from '../crypto/encoding.ts';
+import { TLOG_PROOF_MARK } from '../client/tlog-proof.ts';
+import { verifyFile, type FileContent, type FileRequest, type ProofFile } from '../client/verify-file.ts';
+import { decodeJson } from '../crypto/encoding.ts';
 import { QedError } from '../errors.ts';
 import { sayCount, sayMembership, sayNumber, sayOn } from './say.ts';
 
@@ -18,14 +19,16 @@ export interface SavedFile {
   readonly parts: () => AsyncIterable<string>;
 }
 
-export interface Verdict {
+interface Summary {
   readonly title: string;
   readonly detail: string;
-  /** False if the file proves that the log has cheated. */
-  readonly isGood: boolean;
-  /** The event that the file is about, in hex. Whoever reads it should compare it with theirs. */
-  readonly eventDigest?: string | undefined;
   readonly events?: readonly LoggedEvent[] | undefined;
+}
+
+export interface FileReport extends Summary {
+  /** `bad` for evidence against the log. */
+  readonly tone: 'good' | 'warn' | 'bad';
+  readonly verdict: ClientVerdict;
 }
 
 /** What a file is, by its first characters. Undefined for a document of another kind. */
@@ -42,62 +45,44 @@ export function kindOf(beginning: string): SavedKind | undefined {
   return format === 'qed-proof/v1' ? 'proof' : undefined;
 }
 
-/** `eventDigest` is only needed for a tlog-proof, which does not name its event. */
 export async function checkSaved(
   kind: SavedKind,
   file: SavedFile,
   trust: Trust,
   now: number,
-  eventDigest?: Uint8Array,
-): Promise<Verdict> {
-  if (kind === 'export') return checkExport(file, trust);
+  request: FileRequest = {},
+): Promise<FileReport> {
+  async function report(proof: ProofFile): Promise<FileReport> {
+    const { content, verified, verdict } = await verifyFile(proof, request, trust);
+    if (verified) return { ...summarize(content, trust, now), tone: 'good', verdict };
+    return {
+      title: 'Verification is incomplete',
+      detail: 'The file does not cover your request.',
+      tone: 'warn',
+      verdict,
+    };
+  }
+  if (kind === 'export') return report({ kind, parts: file.parts() });
   if (file.size > EVIDENCE_BYTES_MAX) {
     throw new QedError('proof-malformed', `the file has more than ${EVIDENCE_BYTES_MAX} bytes`);
   }
   const text = await file.text();
-  if (kind === 'tlog-proof') return checkTlogProof(text, trust, now, eventDigest);
+  if (kind === 'tlog-proof') return report({ kind, text });
   const json = decodeJson(text);
   if (json === undefined) throw new QedError('proof-malformed', 'the file is no JSON, or was cut off');
   try {
-    return kind === 'evidence' ? checkEvidence(json, trust) : sayBundle(verifyBundle(json, {}, trust), now);
+    return kind === 'evidence' ? checkEvidence(json, trust) : await report({ kind, json });
   } catch (error) {
     throw explained(error, vkeyRemark(json), trust);
   }
 }
 
-async function checkExport(file: SavedFile, trust: Trust): Promise<Verdict> {
-  const { from, to, events } = await verifyExport(file.parts(), trust);
+function checkEvidence(json: unknown, trust: Trust): FileReport {
+  const evidence = verifyEvidence(json, trust);
+  const { conclusive, statement } = evidence;
   return {
-    isGood: true,
-    title: `${sayCount(events, 'event')}, complete and unchanged`,
-    detail: `The file holds every entry of ${trust.log.name} from version ${sayNumber(from)} to ${sayNumber(to)}.`,
-  };
-}
-
-function checkTlogProof(
-  text: string,
-  trust: Trust,
-  now: number,
-  eventDigest: Uint8Array | undefined,
-): Verdict {
-  if (eventDigest === undefined) {
-    throw new QedError('proof-question', 'this kind of proof does not name its event', {
-      hint: 'Give the event below, as text or as a file.',
-    });
-  }
-  const { version, time } = verifyTlogProof(text, eventDigest, trust);
-  return {
-    isGood: true,
-    title: `Logged at version ${sayNumber(version)} ${sayOn(time, now)}`,
-    detail: `The key of ${trust.log.name} has signed that.`,
-    eventDigest: encodeHex(eventDigest),
-  };
-}
-
-function checkEvidence(json: unknown, trust: Trust): Verdict {
-  const { conclusive, statement } = verifyEvidence(json, trust);
-  return {
-    isGood: false,
+    tone: 'bad',
+    verdict: evidenceVerdict(trust.log, evidence),
     title: conclusive ? 'This log has contradicted itself' : 'This is a serious claim, and no proof',
     detail: conclusive
       ? `${sentence(statement)} Anybody can check that with the key of the log alone.`
@@ -110,34 +95,39 @@ function sentence(text: string): string {
   return whole.slice(0, 1).toUpperCase() + whole.slice(1);
 }
 
-function sayBundle(proven: VerifiedBundle, now: number): Verdict {
+function summarize(proven: FileContent, { log }: Trust, now: number): Summary {
   switch (proven.kind) {
+    case 'export':
+      return {
+        title: `${sayCount(proven.events, 'event')}, complete and unchanged`,
+        detail: `The file holds every entry of ${log.name} from version ${sayNumber(proven.from)} to ${sayNumber(proven.to)}.`,
+      };
+    case 'tlog-proof':
+      return {
+        title: `Logged at version ${sayNumber(proven.version)} ${sayOn(proven.time, now)}`,
+        detail: `The key of ${log.name} has signed that.`,
+      };
     case 'membership': {
       const { snapshot } = proven;
       const { title, detail } = sayMembership(proven, now);
       const kept = `The proof reaches to version ${sayNumber(snapshot.version)}, logged ${sayOn(snapshot.time, now)}.`;
       return {
-        isGood: true,
         title,
         detail: proven.exists ? kept : detail,
-        eventDigest: encodeHex(proven.eventDigest),
       };
     }
     case 'incremental':
       return {
-        isGood: true,
         title: 'The log only grew',
         detail: `Its state at version ${sayNumber(proven.end.snapshot.version)} holds all of its state at version ${sayNumber(proven.start.snapshot.version)}, unchanged.`,
       };
     case 'snapshot':
       return {
-        isGood: true,
         title: `A signed state of ${sayCount(proven.snapshot.version + 1, 'entry', 'entries')}`,
         detail: `The log signed it; its newest entry was logged ${sayOn(proven.snapshot.time, now)}.`,
       };
     case 'label':
       return {
-        isGood: true,
         title: `${sayCount(proven.events.length, 'event')} under one label, none left out`,
         detail: `That holds from version ${sayNumber(proven.from)} to ${sayNumber(proven.to)}.`,
         events: proven.events.map((event) => asLogged(event, true)),

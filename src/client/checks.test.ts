@@ -1,0 +1,199 @@
+// Verdicts under a policy, against a busy log: its responses are never cosigned, and it has always
+// grown by the time it publishes a cosigned snapshot.
+import { codeOf, codeOfPromise } from '../../testutils/code-of.ts';
+import { injectTransport } from '../../testutils/inject-transport.ts';
+import { digestOf, jsonAnswer } from '../../testutils/log-transport.ts';
+import { NATIVE, witness } from '../../testutils/signed-log.ts';
+import { openTestApi, type TestApi } from '../../testutils/test-node.ts';
+import { formatSignedSnapshot } from '../balloon/proof.ts';
+import { type Trust } from '../balloon/verify.ts';
+import { encodeHex } from '../crypto/encoding.ts';
+import { addSignatures } from '../crypto/note.ts';
+import { thresholdPolicy } from '../crypto/policy.ts';
+import {
+  formatIncrementalBundle,
+  formatMembershipBundle,
+  formatSnapshotBundle,
+  verifyBundle,
+} from './bundle.ts';
+import { createClient, type Client, type ClientOptions } from './client.ts';
+import { formatTlogProof, tlogProofOf, verifyTlogProof } from './tlog-proof.ts';
+import { type TransportAnswer } from './transport.ts';
+import { verifyFile, type FileContent, type FileRequest, type ProofFile } from './verify-file.ts';
+
+const cosigner = witness(51);
+const eventDigest = digestOf('paid');
+let api: TestApi;
+let trust: Trust;
+let files: Record<FileContent['kind'], ProofFile>;
+
+async function publish(): Promise<TransportAnswer> {
+  await api.node.add({ key: undefined, eventDigests: digestOf('other') });
+  const signed = api.node.latest().signedSnapshot;
+  const head = {
+    origin: trust.log.name,
+    size: signed.snapshot.version + 1,
+    root: signed.snapshot.historyDigest,
+  };
+  const checkpoint = addSignatures(signed.checkpoint, cosigner.cosign(head, Math.floor(Date.now() / 1000)));
+  return jsonAnswer(200, { snapshots: [formatSignedSnapshot({ ...signed, checkpoint })] });
+}
+
+/** `forged` replaces the responses for some paths. */
+function clientOf(options: Partial<ClientOptions> = {}, forged: Record<string, unknown> = {}): Client {
+  return createClient({
+    endpoints: ['http://log.example'],
+    discover: false,
+    trust,
+    primitives: NATIVE,
+    transport(method, url, ...rest) {
+      const { pathname } = new URL(url);
+      if (pathname in forged) return Promise.resolve(jsonAnswer(200, forged[pathname]));
+      return pathname === '/snapshots' ? publish() : injectTransport(api.app)(method, url, ...rest);
+    },
+    ...options,
+  });
+}
+
+async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all: Item[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+beforeAll(async () => {
+  api = await openTestApi();
+  trust = { log: api.node.identity.signer.verifier, policy: thresholdPolicy([cosigner.verifier], 1) };
+  const client = clientOf();
+  await client.add('first');
+  await client.add('paid', { labels: ['account:42'] });
+  const membership = await client.membership('paid');
+  const found = client.find('account:42', { keepProof: true });
+  await collect(found);
+  files = {
+    membership: { kind: 'proof', json: formatMembershipBundle(membership, null) },
+    snapshot: { kind: 'proof', json: formatSnapshotBundle(await client.snapshot(), null) },
+    incremental: { kind: 'proof', json: formatIncrementalBundle(await client.incremental(0, 2), null) },
+    label: { kind: 'proof', json: await found.proof() },
+    export: { kind: 'export', parts: await collect(client.export()) },
+    'tlog-proof': { kind: 'tlog-proof', text: formatTlogProof(tlogProofOf(membership)!) },
+  };
+});
+afterAll(() => api.close());
+
+describe('a maximum age', () => {
+  const maxAgeMs = 600_000;
+
+  it.each<[string, (client: Client) => Promise<unknown>]>([
+    ['add', (client) => client.add('new')],
+    ['membership', (client) => client.membership('paid')],
+    ['event', (client) => client.event(0)],
+    ['incremental', (client) => client.incremental(0, 1)],
+  ])('is verified for %s', async (_name, call) => {
+    expect(await call(clientOf({ maxAgeMs }))).toMatchObject({
+      verdict: { status: 'verified', notChecked: [] },
+    });
+  });
+
+  it('is not satisfied by a recent checkpoint that extends a replayed response', async () => {
+    const payload = { eventDigest: encodeHex(digestOf('theft')) };
+    const old: unknown = (
+      await api.app.inject({ method: 'POST', url: '/proofs/membership', payload })
+    ).json();
+    await clientOf().add('theft');
+    const client = clientOf({ maxAgeMs }, { '/proofs/membership': old });
+    expect(await codeOfPromise(client.membership('theft'))).toBe('head-stale');
+  });
+
+  it('is rejected without a trusted key', () => {
+    expect(codeOf(() => clientOf({ maxAgeMs, trust: 'none' }))).toBe('bad-request');
+  });
+});
+
+it.each([1, 3, 40])('detects one missing event in an append of %i', async (count) => {
+  const events = Array.from({ length: count }, (_, i) => `payment ${i}`);
+  const { versionFirst, versionLast, verified } = await clientOf().addBulk(events);
+  expect(verified).toBe(true);
+  // This event is in the log, but not at the claimed version.
+  const dropped = events.with(Math.floor(count / 2), 'first');
+  const response = {
+    versions: [versionFirst, versionLast],
+    eventDigests: dropped.map((event) => encodeHex(digestOf(event))),
+    signedSnapshot: formatSignedSnapshot(api.node.latest().signedSnapshot),
+  };
+  const client = clientOf({}, { '/events/bulk/digests': response });
+  expect(await codeOfPromise(count === 1 ? client.add('first') : client.addBulk(dropped))).toBe(
+    'proof-question',
+  );
+});
+
+it('reports a search as incomplete until it has finished', async () => {
+  const found = clientOf().find('account:42');
+  expect(found.verdict.status).toBe('incomplete');
+  await collect(found);
+  expect(found.verdict).toMatchObject({ status: 'verified', notChecked: ['freshness'] });
+});
+
+describe('a saved file', () => {
+  it('satisfies the policy under which it was saved, and no other', async () => {
+    const other = { ...trust, policy: thresholdPolicy([witness(52).verifier], 1) };
+    for (const file of Object.values(files)) {
+      const request = file.kind === 'tlog-proof' ? { eventDigest } : {};
+      expect(await verifyFile(file, request, trust, NATIVE)).toMatchObject({ verified: true });
+      expect(await codeOfPromise(verifyFile(file, request, other, NATIVE))).toBe('cosignatures-missing');
+    }
+  });
+
+  it('is rejected unless its quorum proof extends its snapshot', async () => {
+    const early = await clientOf().snapshot();
+    await clientOf().add('in between');
+    const late = await clientOf().snapshot();
+    const code = (signed: typeof late) =>
+      codeOf(() => verifyBundle(formatSnapshotBundle(signed, null), {}, trust, NATIVE));
+    const quorum = late.quorum!;
+    expect(code(late)).toBe('accepted');
+    expect(code({ ...late, quorum: undefined })).toBe('cosignatures-missing');
+    expect(code({ ...late, quorum: early.quorum })).toBe('cosignatures-missing');
+    expect(code({ ...early, quorum })).toBe('proof-question');
+    expect(code({ ...late, quorum: { ...quorum, incremental: { ...quorum.incremental, hashes: [] } } })).toBe(
+      'consistency-mismatch',
+    );
+  });
+
+  it('extends a tlog-proof to the cosigned checkpoint in trees of any shape', async () => {
+    const client = clientOf({ trust: { log: trust.log } });
+    const proofs = [];
+    for (let i = 0; i < 9; i++) {
+      await client.add(`shape ${i}`);
+      for (const event of ['first', 'shape 0', `shape ${i}`]) proofs.push(await client.membership(event));
+      const { signedSnapshot } = api.node.latest();
+      for (const found of proofs) {
+        const incremental = api.node.incremental(found.versionAsked, signedSnapshot.snapshot.version);
+        const text = formatTlogProof(tlogProofOf({ ...found, quorum: { signedSnapshot, incremental } })!);
+        expect(verifyTlogProof(text, found.eventDigest, { log: trust.log }, NATIVE).size).toBe(
+          incremental.end + 1,
+        );
+      }
+    }
+  });
+
+  it.each<[FileContent['kind'], FileRequest, string]>([
+    ['membership', { eventDigest }, 'verified'],
+    ['label', { label: 'account:42' }, 'verified'],
+    ['tlog-proof', { eventDigest, version: 2 }, 'verified'],
+    ['tlog-proof', { eventDigest, version: 0 }, 'incomplete'],
+    ['export', { eventDigest }, 'incomplete'],
+    ['export', { label: 'account:42' }, 'incomplete'],
+    ['membership', { label: 'account:42' }, 'incomplete'],
+    ['label', { eventDigest }, 'incomplete'],
+    ['snapshot', { version: 0 }, 'incomplete'],
+    ['incremental', { eventDigest }, 'incomplete'],
+  ])('of kind %s cannot remove a requested check (%#)', async (kind, request, status) => {
+    expect((await verifyFile(files[kind], request, trust, NATIVE)).verdict.status).toBe(status);
+  });
+
+  it('is rejected by verifyBundle for a request of another kind', async () => {
+    const json = formatSnapshotBundle(await clientOf().snapshot(), null);
+    expect(codeOf(() => verifyBundle(json, { eventDigest }, trust))).toBe('bad-request');
+  });
+});

@@ -1,0 +1,148 @@
+// The checks that clients perform, and their descriptions. Responses and saved files are reported in
+// the same words, whether by the SDK, a command or the console.
+import { type CheckedEvidence } from '../balloon/evidence-check.ts';
+import { decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
+import { encodeHex } from '../crypto/encoding.ts';
+import { type Policy } from '../crypto/policy.ts';
+import { formatVkey, type Verifier } from '../crypto/vkey.ts';
+
+export type CheckName =
+  | 'signature'
+  | 'quorum'
+  | 'freshness'
+  | 'append'
+  | 'event'
+  | 'label'
+  | 'range'
+  | 'consistency'
+  | 'series'
+  | 'evidence';
+
+export type Check = CheckResult<CheckName>;
+
+export interface ClientVerdict extends Verdict<Check> {
+  /** What the caller did not request, and must not conclude from the verdict. */
+  readonly notChecked: readonly string[];
+}
+
+export interface Checked {
+  /** Shorthand for `verdict.status === 'verified'`. */
+  readonly verified: boolean;
+  readonly verdict: ClientVerdict;
+}
+
+/** The caller's settings that add checks to every request. */
+export interface Requirements {
+  readonly trust: { readonly policy?: Policy | undefined } | undefined;
+  readonly maxAgeMs?: number | undefined;
+}
+
+export function needsQuorum(policy: Policy | undefined): boolean {
+  return policy !== undefined && policy.quorum.kind !== 'none';
+}
+
+/** Without a trusted key no result counts, because every proof ends in a signature. */
+export function conclude(
+  { trust, maxAgeMs }: Requirements,
+  requested: readonly CheckName[],
+  results: readonly Check[],
+  caveats: readonly string[] = [],
+): Checked {
+  const required: CheckName[] = ['signature', ...requested];
+  const notChecked: string[] = [];
+  if (needsQuorum(trust?.policy)) required.push('quorum');
+  else notChecked.push('witness quorum');
+  if (maxAgeMs === undefined) notChecked.push('freshness');
+  else required.push('freshness');
+  const verdict = {
+    ...decideVerdict(required, trust ? results : []),
+    notChecked: [...notChecked, ...caveats],
+  };
+  return { verified: verdict.status === 'verified', verdict };
+}
+
+/** The verdict before any check has run. */
+export const UNCHECKED = conclude({ trust: undefined }, [], []).verdict;
+
+export function passed(name: CheckName, message: string): Check {
+  return { name, status: 'verified', message };
+}
+
+export function signatureCheck(log: Verifier, size: number): Check {
+  return passed('signature', `checkpoint of size ${size}, trusted key ${formatVkey(log)}`);
+}
+
+export const QUORUM_CHECK = passed(
+  'quorum',
+  'the witnesses of the policy cosigned this checkpoint or an extension of it',
+);
+
+interface ProvenEvent {
+  readonly eventDigest: Uint8Array;
+  readonly exists: boolean;
+  readonly version: number | null;
+  readonly versionAsked: number;
+}
+
+export function inclusionCheck(eventDigest: Uint8Array, version: number): Check {
+  return passed('event', `${encodeHex(eventDigest)} is at version ${version}`);
+}
+
+export function membershipCheck({ eventDigest, exists, version, versionAsked }: ProvenEvent): Check {
+  if (exists && version !== null) return inclusionCheck(eventDigest, version);
+  return passed('event', `${encodeHex(eventDigest)} is NOT in the log up to version ${versionAsked}`);
+}
+
+interface Interval {
+  readonly from: number;
+  readonly to: number;
+}
+
+export function describeLabel(label: string | Uint8Array): string {
+  return typeof label === 'string' ? JSON.stringify(label) : `label digest ${encodeHex(label)}`;
+}
+
+export function labelCheck(label: string | Uint8Array, interval: Interval): Check {
+  return passed('label', `all events of ${describeLabel(label)} ${describeInterval(interval)}`);
+}
+
+export function rangeCheck(interval: Interval): Check {
+  return passed('range', `all entries ${describeInterval(interval)}`);
+}
+
+export function consistencyCheck(start: number, end: number): Check {
+  return passed('consistency', `the log at version ${end} extends the log at version ${start}`);
+}
+
+/** A policy does not apply to evidence: the log's own signatures convict it. */
+export function evidenceVerdict(log: Verifier, { conclusive, statement }: CheckedEvidence): ClientVerdict {
+  const message = conclusive ? statement : 'the signed data alone does not prove the claim';
+  return conclude(
+    { trust: {} },
+    ['evidence'],
+    [
+      passed('signature', `trusted key ${formatVkey(log)}`),
+      { name: 'evidence', status: conclusive ? 'verified' : 'incomplete', message },
+    ],
+  ).verdict;
+}
+
+function describeInterval({ from, to }: Interval): string {
+  return from > to ? 'in the requested interval, which is empty' : `from version ${from} to ${to}`;
+}
+
+export interface VerdictLine {
+  readonly isVerified: boolean;
+  readonly text: string;
+}
+
+const PREFIXES = { verified: 'Checked', failed: 'Failed', incomplete: 'Could not check' } as const;
+
+export function describeVerdict({ checks, notChecked }: ClientVerdict): readonly VerdictLine[] {
+  const lines = checks.map(({ name, status, message }) => ({
+    isVerified: status === 'verified',
+    text: `${PREFIXES[status]} ${name}: ${message}`,
+  }));
+  if (notChecked.length === 0) return lines;
+  return [...lines, { isVerified: false, text: `Not checked: ${notChecked.join('; ')}` }];
+}
