@@ -20,5 +20,7 @@ it.each([
   'http://a:1/ http://b:1',
   'ftp://log',
 ])('rejects the URL %s', (text) => {
-  expect(() => readUrls(text, '--to')).toThrow(expect.objectContaining({ code: 'option-malformed' }));
+  expect(() => readUrls(text, '--to')).toThrow(
+    expect.objectContaining({ code: 'option-malformed' }) as Error,
+  );
 });

@@ -51,7 +51,10 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     const isFailing = troubleSince !== null && Date.now() - troubleSince >= graceMs;
     const error = gateway.obstacle() ?? (isFailing ? { code: 'unreachable', message: warning } : undefined);
     if (!error) return sendJson(reply, JSON.stringify({ status: 'ready', warning }));
-    return sendJson(reply.code(503), JSON.stringify({ code: error.code, message: error.message }));
+    return sendJson(
+      reply.code(503),
+      JSON.stringify({ status: 'not ready', code: error.code, reason: error.message }),
+    );
   }
 
   app.post('/events', { config }, async (request, reply) => {

@@ -50,6 +50,8 @@ export interface LogPort extends LogReader {
 }
 
 export interface Succession {
+  /** The key with which the old log was trusted. */
+  readonly vkey: string;
   readonly next: NextLog;
   /** Reads the final state of the old log. */
   readonly final: LogReader;
@@ -120,10 +122,10 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     }
   }
 
-  async function follow({ next, final, archivedSize = Infinity }: Succession): Promise<void> {
+  async function follow({ vkey, next, final, archivedSize = Infinity }: Succession): Promise<void> {
     // The final state of the old log either has an event, or never will.
     await rewind(final);
-    const { range, isOurs, secret: old, vkey = '', firstVkey = vkey } = spool.state;
+    const { range, isOurs, secret: old, firstVkey = vkey } = spool.state;
     if (range !== undefined && isOurs) await provePrefix(range, spool.next.offset, final);
     await release(archivedSize);
     const { proven, released } = spool.state;

@@ -213,13 +213,13 @@ export function createLogPort(options: LogPortOptions): LogPort {
       if (!position) {
         const files = openWeb({ urls, apiKey, fetch: transport });
         const final = archiveReader(await openTree({ files, hash: nativeHash, checkpoint: end }));
-        return { next: successor, final, archivedSize: end.size };
+        return { vkey, next: successor, final, archivedSize: end.size };
       }
       // From here on, this client rejects responses from any earlier state.
       const { snapshot } = await client.snapshot(undefined, { linearizable: true });
       if (!equalBytes(snapshot.historyDigest, end.root))
         throw new QedError('busy', `the nodes of ${closed.origin} do not serve its final state yet`);
-      return { next: successor, final: nodeReader(client), archivedSize: position.archivedSize };
+      return { vkey, next: successor, final: nodeReader(client), archivedSize: position.archivedSize };
     },
   };
 }

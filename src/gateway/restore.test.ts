@@ -64,6 +64,7 @@ function afterLoss(
     );
     const gateway = await createGateway({
       to: ['http://log'],
+      trust: server.node.identity.signer.vkey,
       spool: join(world.path, 'spool'),
       transport: (...request) => hosts.get(new URL(request[1]).host)?.(...request) ?? refused(),
       ...options,

@@ -121,6 +121,7 @@ export class ToyLog {
         const { successor, name, entries, archivedSize } = await now();
         if (losesAnswer() || !successor) throw new QedError('unreachable', 'the next log does not answer');
         return {
+          vkey: name,
           next: { vkey: successor.name, old: name, last: entries.length },
           final: reader,
           archivedSize,
