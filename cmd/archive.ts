@@ -1,13 +1,15 @@
 // qed archive: writes the log of a node as plain files, to a directory or an object store.
 import { type Argv } from 'yargs';
-import type { Archiver } from '../src/archive/archiver.ts';
+import type { Archived, Archiver } from '../src/archive/archiver.ts';
 import { QedError } from '../src/errors.ts';
-import { addCommand, print, type Command } from './cli/command.ts';
+import { addCommand, type Command } from './cli/command.ts';
 import { openBar } from './cli/bar.ts';
 import { readSeconds, readVkey, usage } from './cli/flags.ts';
 import { untilStopped } from './cli/daemon.ts';
 import { type World } from './cli/world.ts';
-import { openFiles, openNode, openWritable, placeOptions, writingOptions } from './archive/places.ts';
+import { openSource, openWritable, payloadOptions, placeOptions, writingOptions } from './archive/places.ts';
+import { copyVerdict } from '../src/archive/copy-verdict.ts';
+import { printVerdict } from './archive/print-verdict.ts';
 
 const options = {
   from: {
@@ -22,11 +24,7 @@ const options = {
     default: false,
     describe: 'First compare all files that are there with the log, and write damaged ones anew',
   },
-  events: {
-    type: 'boolean',
-    default: true,
-    describe: 'Archive the events too, where the log keeps them; --no-events writes what everybody may see',
-  },
+  ...payloadOptions,
   follow: { type: 'boolean', default: false, describe: 'Go on until it is stopped' },
   every: { type: 'number', default: 5, describe: 'With --follow: seconds from one archiving to the next' },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
@@ -58,37 +56,36 @@ export const archive: Command<typeof options> = {
     const everyMs = readSeconds(flags.every, '--every', 0.1);
     const { createArchiver } = await import('../src/archive/archiver.ts');
     const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
-    const source = await openFiles(flags.from, '--from', flags);
     const files = await openWritable(flags.to, '--to', flags);
-    const node = await openNode(flags.from, source, log, flags);
+    const source = await openSource(flags.from, '--from', log, flags, world.network);
     const bar = await openBar(world, 'events');
     const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
       bar.update(events, of);
-    const archiver = createArchiver({
-      source,
-      files,
-      log,
-      hash,
-      kept: flags.events ? node?.kept : undefined,
-      checkpointAt: node?.checkpointAt,
-      onProgress,
-    });
+    const archiver = createArchiver({ ...source, files, log, hash, onProgress });
     try {
       const repaired = flags.repair ? await archiver.repair() : [];
       for (const path of repaired) world.err(`written anew: ${path}`);
       const archived = await archiver.advance();
       bar.stop();
-      const { from = 0, size = 0, note = null } = archived ?? {};
-      const added = size > from ? `${size - from} events archived: ` : 'nothing new: ';
-      const text = `${added}${files.name} holds ${size} events of ${log.name}`;
-      print(world, flags.json, { archive: files.name, from, size, repaired, checkpoint: note }, text);
+      if (archived) {
+        const { from, size, note, payloads } = archived;
+        printVerdict(world, flags.json, copyVerdict(archived, flags.events), {
+          json: { archive: files.name, from, size, payloads, repaired, checkpoint: note },
+          heading: `${describeStep(archived)}: ${files.name} holds ${size} events of ${log.name}`,
+        });
+      } else if (flags.follow) world.err(`waiting for the first event of ${flags.from}`);
+      else throw new QedError('log-empty', `cannot archive ${flags.from}: it has no checkpoint or no events`);
       if (flags.follow) await follow(archiver, everyMs, world);
     } finally {
       bar.stop();
-      await Promise.all([source.close(), files.close(), node?.close()]);
+      await Promise.all([source.close(), files.close()]);
     }
   },
 };
+
+function describeStep({ from, size, payloads }: Archived): string {
+  return `${size - from} events and ${payloads.verified} payloads archived`;
+}
 
 async function follow(archiver: Archiver, everyMs: number, world: World): Promise<void> {
   const { keepUp } = await import('../src/archive/keep-up.ts');
@@ -98,7 +95,7 @@ async function follow(archiver: Archiver, everyMs: number, world: World): Promis
   const keeping = keepUp({
     archiver,
     everyMs,
-    onArchived: ({ from, size }) => world.err(`${size - from} events archived, ${size} in all`),
+    onArchived: (archived) => world.err(`${describeStep(archived)}, ${archived.size} events in all`),
     onFailure(error) {
       if (!(error instanceof QedError) || error.kind !== 'world') {
         refusal =

@@ -2,18 +2,18 @@
 import { writeFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { resolve } from 'node:path';
-import { type Argv } from 'yargs';
+import { type Argv, type InferredOptionTypes } from 'yargs';
 import type { Audit } from '../agents/audit/audit.ts';
 import type { Other } from '../agents/audit/heads.ts';
 import type { Files, WritableFiles } from '../src/archive/files.ts';
 import { reasonOf } from '../src/errors.ts';
-import { openFiles, placeOptions } from './archive/places.ts';
+import { isUrl, openFiles, openSource, placeOptions } from './archive/places.ts';
 import { openBar } from './cli/bar.ts';
 import { addCommand, formatJson, type Command } from './cli/command.ts';
-import { EXIT_REFUSED, EXIT_UNCHECKED } from './cli/exit.ts';
-import { readVkey, splitList, usage } from './cli/flags.ts';
+import { readPolicy, readSeconds, readVkey, splitList, usage } from './cli/flags.ts';
 import { type World } from './cli/world.ts';
 import { software } from './version.ts';
+import { printVerdict } from './archive/print-verdict.ts';
 
 const options = {
   vkey: { type: 'string', demandOption: true, describe: 'The vkey of the log, or a file with it' },
@@ -39,6 +39,22 @@ const options = {
     default: false,
     describe: 'Leave out the index of events, which takes 130 bytes of memory for each',
   },
+  foreign: {
+    type: 'boolean',
+    default: false,
+    describe: 'The target is a C2SP tiled log of another implementation: check only its history',
+  },
+  events: {
+    type: 'boolean',
+    describe: 'Verify payloads; --no-events checks only the public data',
+    defaultDescription: 'true for a directory or bucket, false for a URL',
+  },
+  policy: { type: 'string', describe: 'Policy file whose quorum must have cosigned the checkpoint' },
+  wait: {
+    type: 'number',
+    default: 10,
+    describe: 'Seconds to wait for the target to reach the largest compared checkpoint',
+  },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...placeOptions,
 } as const;
@@ -53,9 +69,7 @@ const auditCommand: Command<typeof options> = {
         type: 'string',
         describe: 'URL of a node or of a mirror, s3://bucket/prefix, or a directory',
       })
-      .epilogue(
-        'Exit codes: 0 all is right, 1 something is false, 2 something could not be checked, 64 wrong command line.',
-      ),
+      .epilogue('Exit codes: 0 verified, 1 failed, 2 incomplete, 64 wrong command line.'),
   examples: [
     ['$0 audit http://log:8800 --vkey log.pub', 'a node'],
     ['$0 audit s3://backups/audit --vkey log.pub --report audit.html', 'an archive, with a page for others'],
@@ -71,15 +85,20 @@ const auditCommand: Command<typeof options> = {
     // The report is read elsewhere, where a relative path means nothing.
     const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
     const log = readVkey(flags.vkey);
+    const policy = readPolicy(flags.policy, '--policy');
+    const waitMs = readSeconds(flags.wait, '--wait', 0);
+    if (flags.foreign && flags.events) throw usage('--events cannot be combined with --foreign');
+    const { events = !isUrl(target) && !flags.foreign } = flags;
     const { audit } = await import('../agents/audit/audit.ts');
     const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
-    const files = await openFiles(target, 'TARGET', flags);
-    const opened: Files[] = [files];
+    const source = await openSource(target, 'TARGET', log, { ...flags, events }, world.network);
+    const { source: files, kept } = source;
+    const opened: Pick<Files, 'close'>[] = [source];
     const bar = await openBar(world, 'events');
     try {
       const others = [await shownIn(files, target)];
       for (const one of splitList(flags.compare)) {
-        const other = await openFiles(one, '--compare', flags);
+        const other = await openFiles(one, '--compare', flags, world.network);
         opened.push(other);
         const { paths, publishes } = await shownIn(other, one);
         others.push({ files: other, paths: ['checkpoint', ...paths], publishes });
@@ -89,6 +108,11 @@ const auditCommand: Command<typeof options> = {
         log,
         hash,
         others,
+        kept,
+        policy,
+        waitMs,
+        sleep: world.network?.sleep,
+        foreign: flags.foreign,
         isArchive: 'list' in files,
         statePath: flags.since,
         historyOnly: flags['history-only'],
@@ -109,8 +133,8 @@ const auditCommand: Command<typeof options> = {
  * elsewhere.
  */
 async function shownIn(files: Files, target: string): Promise<Other> {
-  if (/^https?:/i.test(target)) return { files, paths: [], publishes: true };
-  const paths: string[] = [];
+  if (isUrl(target)) return { files, paths: [], publishes: true };
+  const paths = ['next'];
   if ('list' in files) {
     const { list } = files as WritableFiles;
     for await (const path of list('backups/')) paths.push(path);
@@ -118,17 +142,22 @@ async function shownIn(files: Files, target: string): Promise<Other> {
   return { files, paths, publishes: false };
 }
 
-interface TellFlags {
-  readonly target: string;
-  readonly vkey: string;
-  readonly compare?: readonly string[] | undefined;
-  readonly report?: string | undefined;
-  readonly evidence: string;
-  readonly json: boolean;
+type TellFlags = InferredOptionTypes<typeof options> & { readonly target: string };
+
+/** The command that repeats this audit with the same scope. */
+function commandLine(vkey: string, flags: TellFlags): string {
+  return [
+    `qed audit ${flags.target} --vkey '${vkey}'`,
+    ...splitList(flags.compare).map((place) => `--compare ${place}`),
+    ...(flags.policy === undefined ? [] : [`--policy ${flags.policy}`]),
+    ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
+    ...(flags.foreign ? ['--foreign'] : []),
+    ...(flags['history-only'] ? ['--history-only'] : []),
+  ].join(' ');
 }
 
 async function tell(audit: Audit, flags: TellFlags, world: World): Promise<void> {
-  const { formatReport, hasCompared, summary, verdictOf } = await import('../agents/audit/report.ts');
+  const { formatReport, summary, verdictOf } = await import('../agents/audit/report.ts');
   const evidence = audit.checks.flatMap((check) => check.evidence ?? []);
   const evidencePaths: string[] = [];
   for (const [at, one] of evidence.entries()) {
@@ -136,30 +165,27 @@ async function tell(audit: Audit, flags: TellFlags, world: World): Promise<void>
     await write(path, formatJson(one), '--evidence');
     evidencePaths.push(path);
   }
-  const compared = splitList(flags.compare).map((place) => ` --compare ${place}`);
-  const command = `qed audit ${flags.target} --vkey '${audit.vkey}'${compared.join('')}`;
+  const command = commandLine(audit.vkey, flags);
   if (flags.report !== undefined) {
     const by = `${userInfo().username} on ${hostname()}`;
     await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report');
   }
-  world.exit({ ok: 0, false: EXIT_REFUSED, unchecked: EXIT_UNCHECKED }[audit.outcome]);
-  if (flags.json) {
-    const { note: checkpoint, checks, ...rest } = audit;
-    const shown = checks.map(({ outcome, text, detail = null }) => ({ outcome, text, detail }));
-    world.out(formatJson({ ...rest, checkpoint, checks: shown, evidence: evidencePaths }));
-    return;
-  }
-  const signs = { ok: ' ok ', false: 'FALSE', unchecked: '  ? ' } as const;
-  world.out(`${audit.origin}: ${summary(audit)}\n`);
-  for (const { outcome, text, detail } of audit.checks) {
-    world.out(`${signs[outcome].padEnd(6)}${text}`);
-    if (detail !== undefined && outcome !== 'ok') world.out(`      ${detail}`);
-  }
-  world.out(`\n${verdictOf(audit)}`);
-  if (audit.outcome === 'ok' && !hasCompared(audit))
-    world.out('Others may have been shown another history. To find out, name them with --compare.');
-  for (const path of evidencePaths)
-    world.out(`Evidence is in ${path}. Anybody can check it: qed client verify-evidence ${path} --vkey …`);
+  const { note: checkpoint, status, checks, notChecked, ...details } = audit;
+  printVerdict(
+    world,
+    flags.json,
+    { status, checks, notChecked },
+    {
+      json: { ...details, checkpoint, evidence: evidencePaths },
+      heading: `${audit.origin}: ${summary(audit)}`,
+      footer: [
+        verdictOf(audit),
+        ...evidencePaths.map(
+          (path) => `Evidence is in ${path}. To check it: qed client verify-evidence ${path} --vkey …`,
+        ),
+      ],
+    },
+  );
   if (flags.report !== undefined) world.err(`The report is in ${flags.report}.`);
 }
 

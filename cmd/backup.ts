@@ -3,13 +3,15 @@
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import type { Backup, BackupsOptions } from '../src/archive/backups.ts';
-import { openFiles, openWritable, placeOptions, writingOptions } from './archive/places.ts';
+import { openSource, openWritable, payloadOptions, placeOptions, writingOptions } from './archive/places.ts';
 import { openBar } from './cli/bar.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { readVkey, usage } from './cli/flags.ts';
 import { formatTable } from './cli/table.ts';
 import { type World } from './cli/world.ts';
 import { askNode, clusterOptions, readAnswer } from './members.ts';
+import { copyVerdict } from '../src/archive/copy-verdict.ts';
+import { printVerdict } from './archive/print-verdict.ts';
 
 const options = {
   archive: {
@@ -23,8 +25,9 @@ const options = {
   ...writingOptions,
   timeout: { type: 'number', default: 600, describe: 'Seconds after which to give up on a node' },
 } as const;
+const verifyOptions = { ...options, ...payloadOptions } as const;
 const createOptions = {
-  ...options,
+  ...verifyOptions,
   name: { type: 'string', describe: 'Name of the backup', defaultDescription: 'the time' },
   node: {
     type: 'string',
@@ -38,7 +41,14 @@ type Flags = InferredOptionTypes<typeof options>;
 const backupAnswer = z.object({ name: z.string(), events: z.int(), lastEventTime: z.string().nullable() });
 const listAnswer = z.object({ backups: z.array(backupAnswer) });
 const deletedAnswer = z.object({ deleted: z.string() });
-const verifiedAnswer = z.object({ name: z.string(), events: z.int() });
+const payloadCounts = z.object({
+  mode: z.enum(['stored', 'digests-only', 'excluded']),
+  verified: z.int(),
+  erased: z.int(),
+  absent: z.int(),
+});
+const createResponse = backupAnswer.extend({ payloads: payloadCounts });
+const verifyResponse = z.object({ events: z.int(), payloads: payloadCounts });
 type BackupAnswer = z.output<typeof backupAnswer>;
 
 const create: Command<typeof createOptions> = {
@@ -50,21 +60,23 @@ const create: Command<typeof createOptions> = {
     ['$0 backup create --to /mnt/nas/audit --vkey log.pub --node http://log:8800', 'in any archive'],
   ],
   async run(flags, world) {
+    if (flags.archive === undefined && !flags.events) throw usage('--no-events requires --to');
     const made =
       flags.archive === undefined
-        ? readAnswer(backupAnswer, await askNode(flags, world, '/backups', { name: flags.name }))
+        ? readAnswer(createResponse, await askNode(flags, world, '/backups', { name: flags.name }))
         : await inArchive(flags, world, async (place) => {
             const { createBackup, nameOfNow } = await import('../src/archive/backups.ts');
             const { createArchiver } = await import('../src/archive/archiver.ts');
-            const source = await openFiles(flags.node, '--node', flags);
+            const source = await openSource(flags.node, '--node', place.log, flags, world.network);
             try {
-              const archiver = createArchiver({ ...place, source });
-              return formatBackup(await createBackup(place, archiver, flags.name ?? nameOfNow(world.now())));
+              const archiver = createArchiver({ ...place, ...source });
+              const backup = await createBackup(place, archiver, flags.name ?? nameOfNow(world.now()));
+              return { ...formatBackup(backup), payloads: backup.payloads };
             } finally {
               await source.close();
             }
           });
-    print(world, flags.json, made, `backup ${made.name}: ${made.events} events`);
+    printBackup(world, flags, made);
   },
 };
 
@@ -107,10 +119,10 @@ const remove: Command<typeof options> = {
   },
 };
 
-const verify: Command<typeof options> = {
+const verify: Command<typeof verifyOptions> = {
   command: 'verify [name]',
   describe: 'Read all files of a backup, or of the newest state, and hold them to what the log has signed',
-  options,
+  options: verifyOptions,
   positional: withName,
   examples: [
     ['$0 backup verify --from /mnt/nas/audit --vkey log.pub', 'the newest state'],
@@ -120,28 +132,23 @@ const verify: Command<typeof options> = {
     const name = flags['name'] === undefined ? undefined : nameIn(flags);
     if (flags.archive === undefined && name === undefined)
       throw usage('name a backup, or an archive with --from');
-    const events =
+    const { events, payloads } =
       flags.archive === undefined
         ? readAnswer(
-            verifiedAnswer,
+            verifyResponse,
             await askNode(flags, world, `/backups/${encodeURIComponent(name!)}/verify`, {}),
-          ).events
+          )
         : await inArchive(flags, world, async (place) => {
             const { verifyBackup } = await import('../src/archive/backups.ts');
             const bar = await openBar(world, 'events');
             try {
-              return (await verifyBackup(place, name, bar.update)).size;
+              const { size, payloads } = await verifyBackup(place, name, bar.update);
+              return { events: size, payloads };
             } finally {
               bar.stop();
             }
           });
-    const what = name === undefined ? 'the newest state' : `backup ${name}`;
-    print(
-      world,
-      flags.json,
-      { name: name ?? null, events, verified: true },
-      `${what}: ${events} events\nVerify: OK`,
-    );
+    printBackup(world, flags, { name: name ?? null, events, payloads });
   },
 };
 
@@ -174,6 +181,19 @@ export function addBackup(main: Argv, world: World): Argv {
   );
 }
 
+function printBackup(
+  world: World,
+  flags: InferredOptionTypes<typeof verifyOptions>,
+  backup: z.output<typeof verifyResponse> & { readonly name: string | null },
+): void {
+  const { name, events, payloads } = backup;
+  const subject = name === null ? "the archive's checkpoint" : `backup ${name}`;
+  printVerdict(world, flags.json, copyVerdict({ from: 0, size: events, payloads }, flags.events), {
+    json: backup,
+    heading: `${subject}: ${events} events, ${payloads.verified} payloads`,
+  });
+}
+
 function withName(command: Argv): Argv {
   return command.positional('name', { type: 'string', describe: 'Name of the backup' });
 }
@@ -185,7 +205,7 @@ function nameIn(flags: Readonly<Record<string, unknown>>): string {
 }
 
 async function inArchive<Result>(
-  flags: Flags,
+  flags: Flags & { readonly events?: boolean },
   world: World,
   work: (place: BackupsOptions) => Promise<Result>,
 ): Promise<Result> {
@@ -199,7 +219,12 @@ async function inArchive<Result>(
   const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
   const files = await openWritable(flags.archive ?? '', '--archive', flags);
   try {
-    return await work({ files, log: await presentKey(files, known), hash });
+    return await work({
+      files,
+      log: await presentKey(files, known),
+      hash,
+      excludePayloads: flags.events === false,
+    });
   } finally {
     await files.close();
   }

@@ -4,14 +4,19 @@ import { type Argv } from 'yargs';
 import type { RestoredMode } from '../src/archive/restore.ts';
 import type { End } from '../src/balloon/succession.ts';
 import { QedError } from '../src/errors.ts';
-import { openFiles, placeOptions } from './archive/places.ts';
+import { openSource, payloadOptions, placeOptions } from './archive/places.ts';
 import { openBar } from './cli/bar.ts';
-import { addCommand, print, type Command } from './cli/command.ts';
+import { addCommand, type Command } from './cli/command.ts';
 import { readVkey, usage } from './cli/flags.ts';
 import { type World } from './cli/world.ts';
+import { copyVerdict } from '../src/archive/copy-verdict.ts';
+import { printVerdict } from './archive/print-verdict.ts';
 
 const options = {
-  from: { type: 'string', describe: 'The archive: a directory, s3://bucket/prefix, or the URL of a mirror' },
+  from: {
+    type: 'string',
+    describe: 'The archive: a directory, s3://bucket/prefix, or the URL of a node or mirror',
+  },
   backup: { type: 'string', describe: 'Name of a backup; without it the newest state is restored' },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'Data directory: a new one' },
   vkey: { type: 'string', demandOption: true, describe: 'The vkey of the log, or a file with it' },
@@ -21,6 +26,7 @@ const options = {
     describe: 'Allow appends. If the archive lacks acknowledged events, this forks the log',
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
+  ...payloadOptions,
   ...placeOptions,
 } as const;
 
@@ -60,23 +66,31 @@ const restoreCommand: Command<typeof options> = {
     const { backupPath } = await import('../src/archive/backups.ts');
     const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
     const checkpointPath = flags.backup === undefined ? undefined : backupPath(flags.backup);
-    const files = await openFiles(flags.from, '--from', flags);
+    const { source: files, kept, close } = await openSource(flags.from, '--from', log, flags, world.network);
     const bar = await openBar(world, 'events');
     try {
       const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
         bar.update(events, of);
       const { path } = flags;
       const acceptsDataLoss = flags['accept-data-loss'];
-      const restored = await restore({ files, checkpointPath, path, log, hash, acceptsDataLoss, onProgress });
+      const restored = await restore({
+        files,
+        kept,
+        checkpointPath,
+        path,
+        log,
+        hash,
+        acceptsDataLoss,
+        onProgress,
+      });
       bar.stop();
-      const { size, note, signed, end, mode } = restored;
+      const { size, note, before, payloads, signed, end, mode } = restored;
       if (acceptsDataLoss && mode === 'superseded')
         throw new QedError('head-rollback', `cannot allow appends to ${path}: they would fork the log`, {
           hint: ADVICE.superseded,
         });
       const missing = signed - size;
       const lines = [
-        `${size} events of ${log.name} are in ${resolve(path)}: they lead to the root that the log has signed`,
         ...(missing > 0
           ? [
               `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}. A node must not go on from here.`,
@@ -84,15 +98,21 @@ const restoreCommand: Command<typeof options> = {
             ]
           : [...(end ? [whatEnded(end)] : []), ADVICE[mode]]),
       ];
-      print(
-        world,
-        flags.json,
-        { path: resolve(path), size, missing, mode, checkpoint: note },
-        lines.join('\n'),
-      );
+      const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
+      const newest =
+        missing > 0
+          ? [{ name: 'newest', status: 'incomplete', code: 'head-rollback', message } as const]
+          : [];
+      printVerdict(world, flags.json, copyVerdict({ from: before, size, payloads }, flags.events, newest), {
+        json: { path: resolve(path), size, missing, mode, checkpoint: note, payloads },
+        heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.verified} payloads copied`,
+        footer: flags.events
+          ? lines
+          : ['ATTENTION: the restored log stores no payloads, including future ones.', ...lines],
+      });
     } finally {
       bar.stop();
-      await files.close();
+      await close();
     }
   },
 };

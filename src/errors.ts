@@ -297,6 +297,12 @@ const rows = {
   },
 
   // --- world: the replicated log
+  'payloads-unavailable': {
+    kind: 'world',
+    status: 503,
+    meaning:
+      'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-events`.',
+  },
   busy: {
     kind: 'world',
     status: 503,

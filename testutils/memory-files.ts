@@ -5,6 +5,7 @@ import { QedError } from '../src/errors.ts';
 import { parseTilePath, tileBytes } from '../src/history/served.ts';
 import { checkPath, type Files, type WritableFiles } from '../src/archive/files.ts';
 import { type SignedLog } from './signed-log.ts';
+import { DIGESTS_ONLY, DIGESTS_ONLY_CONTENT } from '../src/archive/payloads.ts';
 
 export interface MemoryFiles extends WritableFiles {
   readonly content: Map<string, Uint8Array>;
@@ -72,6 +73,7 @@ export function filesOfLog(
       await Promise.resolve();
       const { version } = snapshots[batches - 1]!;
       if (path === 'checkpoint') return { bytes: encodeUtf8(signedSnapshot(version).checkpoint), tag: '' };
+      if (path === DIGESTS_ONLY) return { bytes: DIGESTS_ONLY_CONTENT, tag: '' };
       const tile = parseTilePath(path);
       return tile && { bytes: tileBytes(balloon.view, tile), tag: '' };
     },

@@ -37,7 +37,7 @@ const auditLog = (of: SignedLog, options: Partial<AuditOptions> = {}): Promise<A
 
 /** The texts of all checks that are not right. */
 const complaints = ({ checks }: Audit): string[] =>
-  checks.flatMap(({ outcome, text, detail = '' }) => (outcome === 'ok' ? [] : [`${text} ${detail}`]));
+  checks.flatMap(({ status, message, code = '' }) => (status === 'verified' ? [] : [`${message} ${code}`]));
 
 function isConvicted({ checks }: Audit): boolean {
   const evidence = checks.flatMap((check) => check.evidence ?? []);
@@ -48,7 +48,7 @@ describe('an audit', () => {
   it('finds nothing wrong with a log that is right', async () => {
     const audited = await auditLog(log);
     expect(complaints(audited)).toEqual([]);
-    expect(audited).toMatchObject({ outcome: 'ok', size: 1_532, distinct: 1_532 });
+    expect(audited).toMatchObject({ status: 'verified', size: 1_532, distinct: 1_532 });
     expect(audited.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(1_532);
   });
 
@@ -61,9 +61,9 @@ describe('an audit', () => {
     const files = filesOfLog(closed);
     const shown = { bytes: encodeUtf8(JSON.stringify(end)), tag: '' };
     const get: Files['get'] = (path) => (path === 'successor' ? Promise.resolve(shown) : files.get(path));
-    const { checks, outcome } = await auditFiles({ ...files, get });
-    expect(outcome).toBe('ok');
-    expect(checks[1]!.text).toMatch(/^The log was closed on .* no other log goes on after it\.$/);
+    const { checks, status } = await auditFiles({ ...files, get });
+    expect(status).toBe('verified');
+    expect(checks[1]!.message).toMatch(/^The log was closed on .* it has no successor\.$/);
   });
 
   it('convicts a log whose index of events is false, wherever that begins', async () => {
@@ -71,7 +71,7 @@ describe('an audit', () => {
       for (const lie of Object.values(lies)) {
         const lying = signedLog(content, { tree: new LyingTree(lie(from)) });
         const audited = await auditLog(lying);
-        expect(audited.outcome).toBe('false');
+        expect(audited.status).toBe('failed');
         expect(isConvicted(audited)).toBe(true);
       }
     }
@@ -87,13 +87,16 @@ describe('an audit', () => {
   it('names a file that was changed, and one that is missing', async () => {
     const files = memoryFiles();
     await createArchiver({ source: filesOfLog(log), files, log: trust.log, hash }).advance();
-    expect((await auditFiles(files)).outcome).toBe('ok');
+    expect((await auditFiles(files)).status).toBe('verified');
     for (const path of ['log.vkey', 'next', 'checkpoint']) {
       const bytes = files.content.get(path)!;
       for (let turn = 0; turn < 6; turn += 1) {
         const at = random.below(bytes.length);
         files.content.set(path, bytes.with(at, bytes[at]! ^ 1));
-        const found = await auditFiles(files, { isArchive: true }).then(
+        const found = await auditFiles(files, {
+          isArchive: true,
+          others: [{ files, paths: ['next'], publishes: false }],
+        }).then(
           (audited) => complaints(audited)[0],
           (error: unknown) => String(error),
         );
@@ -124,8 +127,8 @@ describe('an audit', () => {
     };
     await createArchiver({ source: filesOfLog(ours), files, log: trust.log, hash, kept }).advance();
     const right = await auditFiles(files);
-    expect(right.checks.map(({ text }) => text)).toContain(
-      '599 events can be read here, just as logged. Marked as erased: 1.',
+    expect(right.checks.map(({ message }) => message)).toContain(
+      '599 payloads match their entries (1 erased, 0 events without a payload).',
     );
     const piece = files.content.get('events/001/0')!;
     files.content.set('events/001/0', piece.with(40, piece[40]! ^ 1));
@@ -138,15 +141,18 @@ describe('an audit', () => {
     withTempDir(async (directory) => {
       const statePath = join(directory, 'state');
       const { before, after, files } = rotatedLog(content.slice(0, 3), content.slice(3, 5));
-      expect((await auditLog(before, { statePath })).outcome).toBe('ok');
+      expect((await auditLog(before, { statePath })).status).toBe('verified');
       const audited = await auditFiles(files, { statePath });
       expect(complaints(audited)).toEqual([]);
-      expect(audited).toMatchObject({ outcome: 'ok', vkey: after.signer.vkey, since: { size: 258 } });
-      expect(audited.checks.map(({ text }) => text).join(' ')).toContain('changed its key');
+      expect(audited).toMatchObject({ status: 'verified', vkey: after.signer.vkey, since: { size: 258 } });
+      expect(audited.checks.map(({ message }) => message).join(' ')).toContain('changed its key');
 
       const hidden = { ...files, get: (path: string) => files.get(path === 'rotations' ? 'none' : path) };
-      const blind = await auditFiles(hidden, { log: after.trust.log });
-      expect(complaints(blind)[0]).toContain("the rotation of the log's key at version 258 is missing");
+      // The replica that a failed audit leaves must not make the next one pass.
+      for (let run = 0; run < 2; run++) {
+        const blind = await auditFiles(hidden, { log: after.trust.log, statePath: join(directory, 'blind') });
+        expect(complaints(blind)[0]).toContain("the rotation of the log's key at version 258 is missing");
+      }
     }));
 
   it('goes on from the last one, and notices what has changed since', () =>
@@ -154,26 +160,55 @@ describe('an audit', () => {
       const statePath = join(directory, 'state');
       const first = signedLog(content.slice(0, 4));
       expect((await auditLog(first, { statePath })).since).toBeUndefined();
-      expect(await auditLog(log, { statePath })).toMatchObject({ outcome: 'ok', since: { size: 558 } });
+      expect(await auditLog(log, { statePath })).toMatchObject({ status: 'verified', since: { size: 558 } });
       const again = await auditLog(log, { statePath });
-      expect(again).toMatchObject({ outcome: 'ok', since: { size: 1_532 }, distinct: 1_532 });
+      expect(again).toMatchObject({ status: 'verified', since: { size: 1_532 }, distinct: 1_532 });
       expect(again.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(1_532);
 
       expect(complaints(await auditLog(first, { statePath }))[0]).toContain('Events are missing');
       for (const sizes of [[1_532], [1_600]]) {
         const changed = await auditLog(signedLog(batches(...sizes)), { statePath });
-        expect(complaints(changed)[0]).toContain('Something was changed');
+        expect(complaints(changed)[0]).toContain('consistency-mismatch');
         expect(isConvicted(changed)).toBe(true);
       }
       // What was false is not remembered.
-      expect((await auditLog(log, { statePath })).outcome).toBe('ok');
+      expect((await auditLog(log, { statePath })).status).toBe('verified');
     }));
+
+  it.each([false, true])('rejects a wiped log (history only: %s)', (historyOnly) =>
+    withTempDir(async (statePath) => {
+      const note = signText(`example.org/log\n0\n${encodeBase64(hash.digest(new Uint8Array(0)))}\n`);
+      const wiped = memoryFiles({ content: new Map([['checkpoint', encodeUtf8(note)]]) });
+      const options = { historyOnly, kept: 'excluded' } as const;
+      expect(await auditFiles(wiped, options)).toMatchObject({ status: 'verified', size: 0 });
+      expect((await auditLog(log, { ...options, statePath })).status).toBe('verified');
+      const others = [{ files: filesOfLog(log), paths: ['checkpoint'], publishes: false }];
+      for (const [more, status] of [
+        [{ statePath }, 'failed'],
+        [{ others }, 'incomplete'],
+      ] as const) {
+        const audited = await auditFiles(wiped, { ...options, ...more });
+        expect(audited.status).toBe(status);
+        expect(complaints(audited)[0]).toContain('head-rollback');
+      }
+    }),
+  );
 
   it('compares what others have seen', async () => {
     const fork = signedLog([...content.slice(0, 3), ...batches(400)]);
     const longer = signedLog([...content, ...batches(9)]);
     const other = (of: SignedLog) => ({ files: filesOfLog(of), paths: ['checkpoint'], publishes: false });
-    expect((await auditLog(log, { others: [other(log), other(longer)] })).outcome).toBe('ok');
+    expect((await auditLog(longer, { others: [other(log), other(longer)] })).status).toBe('verified');
+    const truncated = await auditLog(log, { others: [other(longer)] });
+    expect(truncated).toMatchObject({ status: 'incomplete', heads: [{ relation: 'ahead' }] });
+    expect(complaints(truncated)[0]).toContain('head-rollback');
+    let served = filesOfLog(log);
+    const lagging: Files = { ...served, get: (path) => served.get(path) };
+    const sleep = (): Promise<void> => Promise.resolve(void (served = filesOfLog(longer)));
+    expect(await auditFiles(lagging, { others: [other(longer)], waitMs: 1, sleep })).toMatchObject({
+      status: 'verified',
+      size: 1_541,
+    });
     for (const pair of [
       [log, fork],
       [fork, log],
@@ -189,7 +224,7 @@ describe('an audit', () => {
     const audited = await auditLog(log, {
       others: [{ files: silent, paths: ['checkpoint'], publishes: true }],
     });
-    expect(audited.outcome).toBe('unchecked');
+    expect(audited.status).toBe('incomplete');
   });
 
   it('compares every snapshot that was published', async () => {
@@ -203,13 +238,13 @@ describe('an audit', () => {
       },
     });
     const others = (of: SignedLog) => [{ files: publisher(of), paths: [], publishes: true }];
-    const texts = (await auditLog(log, { others: others(log) })).checks.map(({ text }) => text);
-    expect(texts.at(-1)).toBe('8 snapshots that the log has published belong to this history.');
+    const texts = (await auditLog(log, { others: others(log) })).checks.map(({ message }) => message);
+    expect(texts.at(-1)).toBe('The audited history includes 8 snapshots listed by log.');
     const fork = signedLog([...content.slice(0, 5), ...batches(4)]);
     expect(isConvicted(await auditLog(log, { others: others(fork) }))).toBe(true);
   });
 
-  it('checks the history of a log that is not ours', async () => {
+  it('checks the history of a foreign log only on request', async () => {
     const entries = Array.from({ length: 300 }, (_, at) => encodeUtf8(`leaf ${'x'.repeat(at % 40)} ${at}`));
     const twin = historyTwin((version) => entries[Number(version)]!);
     const bundle = (from: number, to: number): Uint8Array =>
@@ -226,11 +261,15 @@ describe('an audit', () => {
         ['tile/1/000.p/1', twin.mth(0n, 256n)],
       ]),
     });
-    const audited = await auditFiles(files);
-    expect(audited).toMatchObject({ outcome: 'ok', size: 300, distinct: undefined });
-    expect(audited.checks.at(-1)!.text).toContain('this is not a log of qed');
+    expect(complaints(await auditFiles(files))[0]).toMatch(/--foreign.*note-malformed/);
+    const audited = await auditFiles(files, { foreign: true });
+    expect(audited).toMatchObject({ status: 'verified', size: 300, distinct: undefined });
+    expect(audited.notChecked[0]).toContain('--foreign');
+    // Nor do entries of another length switch off the map check.
+    files.content.set('checkpoint', encodeUtf8(signText(text.replace('another line\n', ''))));
+    expect(complaints(await auditFiles(files, { kept: 'excluded' }))[0]).toContain('proof-malformed');
     files.content.get('tile/entries/000')![100]! ^= 1;
-    expect((await auditFiles(files)).outcome).toBe('false');
+    expect((await auditFiles(files, { foreign: true })).status).toBe('failed');
   });
 
   it('writes a page in which nothing can be smuggled', async () => {
@@ -244,7 +283,7 @@ describe('an audit', () => {
     expect(page).not.toMatch(/<script|<c>/);
     expect(page).toContain('&lt;script&gt;');
     expect(page).toContain('1,532 entries');
-    expect(page).toContain('This audit has compared nobody else');
+    expect(page).toContain('--compare checks that');
     expect(page).not.toMatch(/https?:|url\(|undefined|NaN/);
   });
 });

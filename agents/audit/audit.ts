@@ -2,26 +2,44 @@
 // computed anew, and all heads that can be had are held against them. What comes out is a list of
 // checks in words that need no knowledge of trees.
 //
-// "False" and "could not be checked" are never mixed. Where a check is false, those that rest on it
-// are not made.
+// The options alone decide which checks are required. Nothing that the log serves can remove one.
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { CHECKPOINT } from '../../src/archive/archiver.ts';
+import { payloadLimits } from '../../src/archive/copy-verdict.ts';
+import { emptyCounts, openPayloads, type PayloadCounts, type Payloads } from '../../src/archive/payloads.ts';
+import { decideVerdict, type VerdictStatus } from '../../src/base/verdict.ts';
+import { type Policy } from '../../src/crypto/policy.ts';
 import { type Files } from '../../src/archive/files.ts';
-import { openTree, type Tree } from '../../src/archive/tree.ts';
-import { inconsistent, splitView } from '../../src/balloon/evidence.ts';
-import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
+import { openTree } from '../../src/archive/tree.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
 import { keyAfter, vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { readRotations } from '../../src/archive/rotations.ts';
-import { QedError } from '../../src/errors.ts';
 import { openReplay } from '../auditor/replay.ts';
-import { type Check, type Outcome } from './check.ts';
-import { compareHeads, type Head, type Other } from './heads.ts';
+import { errorCheck, type Check, type CheckName } from './check.ts';
+import {
+  compareHeads,
+  comparePublished,
+  findFork,
+  observe,
+  type Head,
+  type HeadsOptions,
+  type Observation,
+  type Other,
+} from './heads.ts';
 import { readAudited, writeAudited, type Audited } from './state.ts';
-import { checkNames, ended, readTarget, signed, type Target } from './target.ts';
-import { growTimeline, type Timeline } from './timeline.ts';
+import {
+  checkEnd,
+  checkOwner,
+  checkQuorum,
+  openTarget,
+  readTarget,
+  signed,
+  type LogIdentity,
+  type Target,
+} from './target.ts';
+import { growTimeline, type GrowingTimeline, type Timeline } from './timeline.ts';
 import { walk, type Walked } from './walk.ts';
 import { count, dateOf } from './words.ts';
 
@@ -32,8 +50,9 @@ export interface Audit {
   /** Milliseconds since 1970. */
   readonly time: number;
   readonly seconds: number;
-  readonly size: number;
-  readonly note: string;
+  /** Undefined if no valid checkpoint could be read. */
+  readonly size: number | undefined;
+  readonly note: string | undefined;
   /** Where it went on from an earlier audit. */
   readonly since: { readonly time: number; readonly size: number } | undefined;
   readonly distinct: number | undefined;
@@ -42,13 +61,19 @@ export interface Audit {
   readonly timeline: Timeline;
   readonly heads: readonly Head[];
   readonly checks: readonly Check[];
-  /** The worst of all checks. */
-  readonly outcome: Outcome;
+  readonly notChecked: readonly string[];
+  readonly payloads: PayloadCounts | undefined;
+  readonly status: VerdictStatus;
 }
 
-export interface AuditOptions {
+export interface AuditOptions extends LogIdentity {
   readonly files: Files;
-  readonly log: Verifier;
+  /** Default: the payloads among the files. */
+  readonly kept?: Payloads | undefined;
+  /** Requires this policy's quorum on the audited checkpoint. */
+  readonly policy?: Policy | undefined;
+  /** How long to wait for the audited copy to reach the largest compared checkpoint. */
+  readonly waitMs?: number | undefined;
   readonly hash: Hash;
   /** Others who show checkpoints of the log: nodes, stores, archives. */
   readonly others: readonly Other[];
@@ -56,130 +81,213 @@ export interface AuditOptions {
   readonly statePath?: string | undefined;
   /** Whether the files are those of an archive, which has some beside the log. */
   readonly isArchive?: boolean | undefined;
-  /** Reads the history tree alone, as for logs that are not ours. */
+  /** Skips the map check. */
   readonly historyOnly?: boolean | undefined;
+  readonly sleep?: ((ms: number) => Promise<void>) | undefined;
   readonly now: () => number;
   readonly onProgress: (events: number, of: number) => void;
 }
 
-export async function audit(given: AuditOptions): Promise<Audit> {
-  const { files, hash, statePath, now } = given;
-  const [startedAt, from] = [now(), performance.now()];
-  const rotations = await readRotations(files);
-  const log = keyAfter(given.log, rotations);
-  const options = { ...given, log, rotations };
-  const target = await readTarget(files, log);
-  const vkey = formatVkey(log);
-  const before = statePath === undefined ? undefined : readAudited(statePath, vkeysOf(log));
-  const timeline = growTimeline(before?.timeline);
-  const checks: Check[] = [
-    signed(target, log),
-    ...(await ended(files, log, target)),
-    ...(options.isArchive ? await checkNames(files, log) : []),
-  ];
-  let walked: Walked = { firstTime: before?.firstTime ?? undefined };
-  let heads: readonly Head[] = [];
+/** What an audit has established so far. An error ends the audit but does not discard this. */
+interface Findings {
+  log: Verifier;
+  target?: Target;
+  before?: Audited | undefined;
+  walked?: Walked;
+  /** The first version that was read. */
+  first: number;
+  timeline: GrowingTimeline;
+  heads: readonly Head[];
+  readonly checks: Check[];
+}
+
+const POLL_MS = 250;
+
+export async function audit(options: AuditOptions): Promise<Audit> {
+  const [time, started] = [options.now(), performance.now()];
+  const found: Findings = { log: options.log, first: 0, timeline: growTimeline(), heads: [], checks: [] };
+  try {
+    await runChecks(options, found);
+  } catch (error) {
+    found.checks.push(errorCheck(found.target ? 'entries' : 'signature', error));
+  }
+  const { status, checks } = decideVerdict(requiredChecks(options), found.checks);
+  const { log, target, before, walked, heads } = found;
+  const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];
+  // A source of comparison that is down does not invalidate the work on the log itself.
+  const isResumable =
+    status !== 'failed' &&
+    checks.every((check) => check.status === 'verified' || ['compare', 'snapshots'].includes(check.name));
+  if (options.statePath !== undefined && target && isResumable)
+    await writeAudited(options.statePath, {
+      vkey,
+      time,
+      size: target.size,
+      note: target.note,
+      firstTime: walked?.firstTime ?? null,
+      timeline: { ...timeline, counts: [...timeline.counts] },
+    });
+  return {
+    target: options.files.name,
+    origin: target?.origin ?? log.name,
+    vkey,
+    time,
+    seconds: (performance.now() - started) / 1000,
+    size: target?.size,
+    note: target?.note,
+    since: before && { time: before.time, size: before.size },
+    distinct: walked?.distinct,
+    firstTime: walked?.firstTime,
+    lastTime: walked?.lastTime,
+    payloads: walked?.payloads,
+    timeline,
+    heads,
+    checks,
+    notChecked: limitsOf(options, found),
+    status,
+  };
+}
+
+function requiredChecks({
+  foreign,
+  historyOnly,
+  kept,
+  policy,
+  statePath,
+  others,
+}: AuditOptions): CheckName[] {
+  const required: CheckName[] = ['signature', 'entries'];
+  if (!foreign && !historyOnly) required.push('map');
+  if (!foreign && kept !== 'excluded') required.push('payloads');
+  if (policy) required.push('policy');
+  if (statePath !== undefined) required.push('since');
+  if (others.some(({ paths }) => paths.includes(CHECKPOINT))) required.push('compare');
+  return required;
+}
+
+async function runChecks(options: AuditOptions, found: Findings): Promise<void> {
+  const { files, hash, statePath, foreign, policy } = options;
+  const { checks } = found;
+  const required = requiredChecks(options);
+  const rotations = foreign ? [] : await readRotations(files);
+  const log = (found.log = keyAfter(options.log, rotations));
+  const observations = await observe(options.others, { log, foreign });
+  const target = (found.target = await awaitTarget({ ...options, log }, observations));
+  checks.push(signed(target, log));
+
+  /** Runs a check whose failure does not prevent the others. */
+  async function attempt(name: CheckName, run: () => readonly Check[] | Promise<readonly Check[]>) {
+    try {
+      checks.push(...(await run()));
+    } catch (error) {
+      checks.push(errorCheck(name, error));
+    }
+  }
+
+  if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
+  if (!foreign) await attempt('end', () => checkEnd(files, log, target));
+  if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
+  const context = { log, foreign, hash, target, tree: await openTree({ files, hash, checkpoint: target }) };
+  const compared = await compareHeads(observations, context);
+  found.heads = compared.heads;
+  checks.push(...compared.checks);
+  if (statePath !== undefined) {
+    found.before = readAudited(statePath, vkeysOf(log));
+    found.timeline = growTimeline(found.before?.timeline);
+    checks.push(await checkSince(found.before, context));
+  }
+  // The stored replica must follow neither a fork nor a checkpoint that lacks its quorum.
+  if (
+    checks.some(
+      ({ name, status, evidence }) =>
+        evidence ?? (['since', 'policy'].includes(name) && status !== 'verified'),
+    )
+  )
+    return;
+  let payloads: Payloads = 'excluded';
+  try {
+    if (required.includes('payloads')) payloads = options.kept ?? (await openPayloads(files, hash));
+  } catch (error) {
+    checks.push(errorCheck('payloads', error));
+  }
   const path = statePath === undefined ? undefined : join(statePath, 'replica');
   const replay = await openReplay({ path, hash, onEvent: () => undefined });
   try {
-    if (target.size > 0) {
-      const tree = await openTree({ files, hash, checkpoint: target });
-      const changed = before && (await compareBefore(before, tree, target, log));
-      if (before) checks.push(changed ?? unchanged(before));
-      if (!changed) {
-        walked = await walk({ ...options, tree, target, replay, timeline, firstTime: walked.firstTime });
-        checks.push(...(walked.checks ?? []));
-      }
-      const isWhole = checks.every(({ outcome }) => outcome !== 'false');
-      if (isWhole) {
-        const isReplayed = replay.size === tree.size;
-        const rootAt = isReplayed ? replay.rootAt : undefined;
-        const compared = await compareHeads({ ...options, tree, note: target.note, rootAt });
-        heads = compared.heads;
-        checks.push(...compared.checks);
-      }
-    }
-  } catch (error) {
-    checks.push(troubleOf(error));
+    const { before, timeline } = found;
+    const checksMap = required.includes('map');
+    const first = (found.first = checksMap ? Math.min(before?.size ?? 0, replay.size) : 0);
+    const progress = { first, timeline, firstTime: before?.firstTime ?? undefined };
+    found.walked = await walk({
+      ...options,
+      ...context,
+      ...progress,
+      rotations,
+      payloads,
+      checksMap,
+      replay,
+    });
+    checks.push(...found.walked.checks);
+    if (found.walked.distinct === undefined) return;
+    for (const other of options.others)
+      if (other.publishes) checks.push(...(await comparePublished(other.files, context, replay.rootAt)));
   } finally {
     await replay.close();
   }
-  const outcome = worstOf(checks);
-  const { firstTime, lastTime, distinct } = walked;
-  const { origin, size, note } = target;
-  if (statePath !== undefined && outcome !== 'false' && distinct !== undefined) {
-    const shown = timeline.shown();
-    const audited = { vkey, time: startedAt, size, note, firstTime: firstTime ?? null };
-    await writeAudited(statePath, { ...audited, timeline: { ...shown, counts: [...shown.counts] } });
+}
+
+/** A follower or an archive may lag behind the compared sources for a few seconds. */
+async function awaitTarget(options: AuditOptions, observations: readonly Observation[]): Promise<Target> {
+  const size = observations.reduce(
+    (max, one) => Math.max(max, 'checkpoint' in one ? one.checkpoint.size : 0),
+    0,
+  );
+  const { files, waitMs = 0, sleep = setTimeout } = options;
+  for (let waited = 0; ; waited += POLL_MS) {
+    const target = await readTarget(files, options);
+    if (target.size >= size || waited >= waitMs) return target;
+    await sleep(POLL_MS);
   }
-  return {
-    target: files.name,
-    origin,
-    vkey,
-    time: startedAt,
-    seconds: (performance.now() - from) / 1000,
-    size,
-    note,
-    since: before && { time: before.time, size: before.size },
-    distinct,
-    firstTime,
-    lastTime,
-    timeline: timeline.shown(),
-    heads,
-    checks,
-    outcome,
-  };
 }
 
-export function worstOf(checks: readonly Check[]): Outcome {
-  const has = (wanted: Outcome): boolean => checks.some(({ outcome }) => outcome === wanted);
-  return has('false') ? 'false' : has('unchecked') ? 'unchecked' : 'ok';
-}
-
-/**
- * What was found to be false is a check; what failed in the world is one that could not be made.
- */
-export function troubleOf(error: unknown): Check {
-  if (!(error instanceof QedError) || error.kind === 'bug') throw error;
-  const detail = `${error.message} (${error.code})`;
-  if (error.code === 'archive-damaged')
-    return { outcome: 'false', text: 'A file is missing, or is not what the log has signed.', detail };
-  if (error.kind === 'refused')
-    return { outcome: 'false', text: 'Something that the log shows is false.', detail };
-  return { outcome: 'unchecked', text: 'The rest could not be read, so it is not known.', detail };
-}
-
-async function compareBefore(
-  before: Audited,
-  tree: Tree,
-  target: Target,
-  log: Verifier,
-): Promise<Check | undefined> {
-  const known = openCheckpoint(before.note, log, nativeVerify);
-  const on = dateOf(before.time);
-  if (known.size > tree.size)
+async function checkSince(before: Audited | undefined, context: HeadsOptions): Promise<Check> {
+  const name = 'since';
+  if (!before)
     return {
-      outcome: 'false',
-      text: `Events are missing: on ${on} the log had ${count(known.size, 'entry')}.`,
-      detail:
-        'A node may lag behind for a moment. If this lasts, keep both checkpoints: the log has gone back.',
+      name,
+      status: 'verified',
+      message: 'No earlier audit is recorded, so this one starts at version 0.',
     };
-  if (known.size === 0) return undefined;
-  const startRoot = await tree.rootAt(known.size);
-  if (equalBytes(startRoot, known.root)) return undefined;
-  const evidence =
-    known.size === tree.size
-      ? splitView(log, before.note, target.note)
-      : inconsistent(log, before.note, target.note, {
-          startRoot,
-          hashes: await tree.consistency(known.size),
-        });
-  return { outcome: 'false', text: `Something was changed that was already there on ${on}.`, evidence };
+  const known = openTarget(before.note, context);
+  const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
+  if (known.size > context.tree.size) {
+    const message = `Events are missing: on ${date} the log had ${entries}.`;
+    return { name, status: 'failed', code: 'head-rollback', message };
+  }
+  const message = `The checkpoint extends the ${entries} audited on ${date}.`;
+  return (
+    (await findFork(name, `the audit of ${date}`, known, context)) ?? { name, status: 'verified', message }
+  );
 }
 
-function unchanged({ time, size }: Audited): Check {
-  return {
-    outcome: 'ok',
-    text: `Nothing has changed among the ${count(size, 'entry')} that were audited on ${dateOf(time)}.`,
-  };
+/** What a reader must not conclude from the verdict. */
+function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly string[] {
+  const required = requiredChecks(options);
+  const limits: string[] = [];
+  if (options.foreign) limits.push('The meaning of the entries, because of --foreign.');
+  else {
+    if (options.historyOnly)
+      limits.push('The map, key rotations and published snapshots, because of --history-only.');
+    if (!required.includes('payloads')) limits.push(...payloadLimits(emptyCounts('excluded')));
+    else if (walked?.payloads?.mode === 'stored') limits.push(...payloadLimits(walked.payloads));
+  }
+  if (first > 0)
+    limits.push(`The files and payloads of the first ${count(first, 'entry')}, because of --since.`);
+  if (!options.policy) limits.push('Cosignatures. --policy checks them.');
+  limits.push(
+    required.includes('compare')
+      ? 'Whether sources that were not compared have a longer or different history.'
+      : 'Whether others have a longer or different history. --compare checks that.',
+    'Whether every event was logged, and whether payloads and timestamps are truthful.',
+  );
+  return limits;
 }

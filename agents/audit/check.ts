@@ -1,13 +1,29 @@
-// What an audit says about one thing.
+// The result of one check in an audit.
 import { type Evidence } from '../../src/balloon/evidence.ts';
+import { checkFromError, type CheckResult } from '../../src/base/verdict.ts';
+import { QedError } from '../../src/errors.ts';
 
-export type Outcome = 'ok' | 'false' | 'unchecked';
+export type CheckName =
+  | 'signature'
+  | 'policy'
+  | 'end'
+  | 'metadata'
+  | 'since'
+  | 'entries'
+  | 'map'
+  | 'payloads'
+  | 'rotations'
+  | 'compare'
+  | 'snapshots';
 
-export interface Check {
-  readonly outcome: Outcome;
-  /** One sentence for everybody. */
-  readonly text: string;
-  /** For those who want to know more: a code, the name of a file. */
-  readonly detail?: string | undefined;
+export interface Check extends CheckResult<CheckName> {
   readonly evidence?: Evidence | undefined;
+}
+
+/** Rethrows programming errors, which say nothing about the log. */
+export function errorCheck(name: CheckName, error: unknown, subject?: string): Check {
+  if (!(error instanceof QedError) || error.kind === 'bug') throw error;
+  const prefix = subject === undefined ? '' : `${subject}: `;
+  const hint = error.hint === undefined ? '' : `. ${error.hint}`;
+  return { ...checkFromError(name, error), message: prefix + error.message + hint };
 }

@@ -1,20 +1,19 @@
 // Holds what others have seen the log sign against what was replayed: the newest checkpoints of
 // nodes, stores and archives, backups, and everything that was published. One signature over
 // another history is enough to convict a log.
-import { inconsistent, splitView, type Evidence } from '../../src/balloon/evidence.ts';
+import { inconsistent, splitView } from '../../src/balloon/evidence.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { checkSignedSnapshot } from '../../src/balloon/verify.ts';
-import { CHECKPOINT, readNote } from '../../src/archive/archiver.ts';
+import { CHECKPOINT, NEXT, readNote } from '../../src/archive/archiver.ts';
 import { type Files } from '../../src/archive/files.ts';
 import { openTree, type Tree } from '../../src/archive/tree.ts';
-import { openCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeJson, equalBytes } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/errors.ts';
-import { type Check } from './check.ts';
+import { errorCheck, type Check, type CheckName } from './check.ts';
 import { count } from './words.ts';
+import { openTarget, type LogIdentity, type Target } from './target.ts';
 
 export interface Other {
   readonly files: Files;
@@ -28,146 +27,146 @@ export interface Other {
 export interface Head {
   readonly from: string;
   readonly size: number | undefined;
-  readonly relation: 'same' | 'other' | 'silent';
+  readonly relation: 'same' | 'ahead' | 'other' | 'silent';
 }
 
-export interface HeadsOptions {
-  readonly others: readonly Other[];
+/** A checkpoint from another source, or the reason why it could not be read. */
+export type Observation = { readonly files: Files; readonly from: string } & (
+  { readonly checkpoint: Target } | { readonly problem: Check }
+);
+
+export interface HeadsOptions extends LogIdentity {
   readonly tree: Tree;
-  readonly note: string;
-  readonly log: Verifier;
+  readonly target: Target;
   readonly hash: Hash;
-  /** The root at a size up to that of the tree. Undefined where no snapshots are compared. */
-  readonly rootAt: ((size: number) => Uint8Array) | undefined;
-}
-
-export interface Compared {
-  readonly heads: readonly Head[];
-  readonly checks: readonly Check[];
 }
 
 const SNAPSHOTS = 256;
 
-export async function compareHeads(options: HeadsOptions): Promise<Compared> {
+/** Call this before reading the audited checkpoint, so that growth cannot look like truncation. */
+export async function observe(
+  others: readonly Other[],
+  identity: LogIdentity,
+): Promise<readonly Observation[]> {
+  const observations: Observation[] = [];
+  for (const { files, paths } of others)
+    for (const path of paths) {
+      const from = path === CHECKPOINT ? files.name : `${files.name}/${path}`;
+      try {
+        const note = await readNote(files, path);
+        if (note !== undefined) observations.push({ files, from, checkpoint: openTarget(note, identity) });
+        else if (path !== NEXT) throw new QedError('unreachable', 'not found');
+      } catch (error) {
+        const check = errorCheck('compare', error, `${path} of ${files.name}`);
+        // The caller may have named the wrong log. A backup always belongs to this one.
+        const status = path === CHECKPOINT ? 'incomplete' : check.status;
+        observations.push({ files, from, problem: { ...check, status } });
+      }
+    }
+  return observations;
+}
+
+export async function compareHeads(
+  observations: readonly Observation[],
+  options: HeadsOptions,
+): Promise<{ readonly heads: readonly Head[]; readonly checks: readonly Check[] }> {
   const heads: Head[] = [];
   const checks: Check[] = [];
-  for (const other of options.others) {
-    for (const path of other.paths) {
-      const from = path === 'checkpoint' ? other.files.name : `${other.files.name}/${path}`;
-      const { size, check } = await compareOne(other, path, options);
-      const relation = check?.evidence ? 'other' : check ? 'silent' : 'same';
-      heads.push({ from, size, relation });
-      if (check) checks.push(check);
+  for (const observation of observations) {
+    const { files, from } = observation;
+    if ('problem' in observation) {
+      heads.push({ from, size: undefined, relation: 'silent' });
+      checks.push(observation.problem);
+      continue;
     }
-    if (other.publishes && options.rootAt)
-      checks.push(...(await comparePublished(other, options, options.rootAt)));
+    const check = await compareOne(files, from, observation.checkpoint, options);
+    const relation = !check ? 'same' : check.status === 'failed' ? 'other' : 'ahead';
+    heads.push({ from, size: observation.checkpoint.size, relation });
+    if (check) checks.push(check);
   }
   const agreeing = heads.filter(({ relation }) => relation === 'same').length;
   if (agreeing > 0) {
-    const text = `${count(agreeing, 'checkpoint')} that others show ${agreeing === 1 ? 'belongs' : 'belong'} to the same history.`;
-    checks.push({ outcome: 'ok', text });
+    const message = `The audited history includes ${count(agreeing, 'compared checkpoint')}.`;
+    checks.push({ name: 'compare', status: 'verified', message });
   }
   return { heads, checks };
 }
 
 async function compareOne(
-  { files }: Other,
-  path: string,
-  { tree, note, log, hash }: HeadsOptions,
-): Promise<{ readonly size: number | undefined; readonly check?: Check }> {
-  let shown: (Checkpoint & { readonly note: string }) | undefined;
+  files: Files,
+  from: string,
+  other: Target,
+  options: HeadsOptions,
+): Promise<Check | undefined> {
+  const { target, hash } = options;
+  if (other.size <= target.size) return findFork('compare', from, other, options);
   try {
-    const theirs = await readNote(files, path);
-    if (theirs === undefined) throw new QedError('unreachable', `${files.name} shows no ${path}`);
-    shown = { ...openCheckpoint(theirs, log, nativeVerify), note: theirs };
-    const { size, root } = shown;
-    if (size === 0) return { size };
-    if (size <= tree.size) {
-      const ours = await tree.rootAt(size);
-      if (equalBytes(ours, root)) return { size };
-      const growth = { startRoot: ours, hashes: await tree.consistency(size) };
-      return {
-        size,
-        check: contradiction(files.name, evidenceOf(log, shown, { size: tree.size, note }, growth)),
-      };
-    }
-    const their = await openTree({ files, hash, checkpoint: shown });
-    const startRoot = await their.rootAt(tree.size);
-    if (equalBytes(startRoot, tree.root)) return { size };
-    const growth = { startRoot, hashes: await their.consistency(tree.size) };
-    return {
-      size,
-      check: contradiction(files.name, evidenceOf(log, { size: tree.size, note }, shown, growth)),
-    };
+    const tree = await openTree({ files, hash, checkpoint: other });
+    const fork = await findFork('compare', from, target, { ...options, tree, target: other });
+    if (fork) return fork;
   } catch (error) {
+    // A store serves no tiles. Its checkpoint alone shows that entries are missing.
     if (!(error instanceof QedError) || error.kind === 'bug') throw error;
-    const detail = `${path} of ${files.name}: ${error.message} (${error.code})`;
-    // A checkpoint of another log may be a mistake in the question. A backup is always of this one.
-    const isFalse = error.kind === 'refused' && path !== CHECKPOINT;
-    const text = isFalse
-      ? 'A backup was changed, or its files were.'
-      : `What ${files.name} shows could not be compared.`;
-    return { size: shown?.size, check: { outcome: isFalse ? 'false' : 'unchecked', text, detail } };
   }
+  const message = `${from} shows a signed checkpoint of ${count(other.size, 'entry')}, but the audited copy has ${count(target.size, 'entry')}: it lags or was truncated.`;
+  return { name: 'compare', status: 'incomplete', code: 'head-rollback', message };
 }
 
-interface Noted {
-  readonly size: number;
-  readonly note: string;
+/** A failed check if `older`, which is no larger than the tree, is not a prefix of it. */
+export async function findFork(
+  name: CheckName,
+  from: string,
+  older: Omit<Target, 'origin'>,
+  { tree, target, log, foreign }: HeadsOptions,
+): Promise<Check | undefined> {
+  if (older.size === 0) return undefined;
+  const startRoot = await tree.rootAt(older.size);
+  if (equalBytes(startRoot, older.root)) return undefined;
+  const message = `The audited history differs from that of ${from}. The log has signed both.`;
+  const check: Check = { name, status: 'failed', code: 'consistency-mismatch', message };
+  // The evidence format covers only qed checkpoints.
+  if (foreign) return check;
+  if (older.size === tree.size) return { ...check, evidence: splitView(log, older.note, target.note) };
+  const hashes = await tree.consistency(older.size);
+  return { ...check, evidence: inconsistent(log, older.note, target.note, { startRoot, hashes }) };
 }
 
-function evidenceOf(
-  log: Verifier,
-  older: Noted,
-  newer: Noted,
-  growth: { readonly startRoot: Uint8Array; readonly hashes: readonly Uint8Array[] },
-): Evidence {
-  if (older.size === newer.size) return splitView(log, older.note, newer.note);
-  return inconsistent(log, older.note, newer.note, growth);
-}
-
-function contradiction(from: string, evidence: Evidence): Check {
-  const text = `${from} was shown another history than this one. The log has signed both.`;
-  return { outcome: 'false', text, evidence };
-}
-
-async function comparePublished(
-  { files }: Other,
-  { tree, note, log, hash }: HeadsOptions,
+/** `rootAt` returns the replayed root at a size, without fetching tiles. */
+export async function comparePublished(
+  files: Files,
+  options: HeadsOptions,
   rootAt: (size: number) => Uint8Array,
 ): Promise<readonly Check[]> {
+  const { tree, log, hash } = options;
   const primitives = { hash, verify: nativeVerify };
   let compared = 0;
   try {
     for (let from = 0; from < tree.size;) {
       const page = await readPublished(files, from);
       for (const signed of page) {
-        const size = signed.snapshot.version + 1;
+        const [size, root] = [signed.snapshot.version + 1, signed.snapshot.historyDigest];
         if (size > tree.size) continue;
         checkSignedSnapshot(signed, { log }, primitives);
-        if (!equalBytes(rootAt(size), signed.snapshot.historyDigest)) {
-          const growth = { startRoot: rootAt(size), hashes: await tree.consistency(size) };
-          const shown = { size, note: signed.checkpoint };
-          return [contradiction(files.name, evidenceOf(log, shown, { size: tree.size, note }, growth))];
-        }
         compared += 1;
+        if (equalBytes(rootAt(size), root)) continue;
+        const fork = await findFork(
+          'snapshots',
+          files.name,
+          { size, root, note: signed.checkpoint },
+          options,
+        );
+        if (fork) return [fork];
       }
       const last = page.at(-1);
       if (!last || last.snapshot.version < from) break;
       from = last.snapshot.version + 1;
     }
   } catch (error) {
-    if (!(error instanceof QedError) || error.kind === 'bug') throw error;
-    const detail = `${error.message} (${error.code})`;
-    const isFalse = error.kind === 'refused';
-    const text = isFalse
-      ? `${files.name} lists a snapshot that does not hold.`
-      : `Not all snapshots that ${files.name} lists could be read.`;
-    return [{ outcome: isFalse ? 'false' : 'unchecked', text, detail }];
+    return [errorCheck('snapshots', error, `the snapshots of ${files.name}`)];
   }
   if (compared === 0) return [];
-  const text = `${count(compared, 'snapshot')} that the log has published ${compared === 1 ? 'belongs' : 'belong'} to this history.`;
-  return [{ outcome: 'ok', text, detail: `as listed by ${files.name}` }];
+  const message = `The audited history includes ${count(compared, 'snapshot')} listed by ${files.name}.`;
+  return [{ name: 'snapshots', status: 'verified', message }];
 }
 
 async function readPublished(files: Files, from: number): Promise<readonly SignedSnapshot[]> {

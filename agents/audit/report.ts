@@ -1,10 +1,11 @@
 // The report of an audit: a page of its own, without scripts and without anything that it would
 // have to load, so that it can be mailed, printed and kept.
 import { type Audit } from './audit.ts';
-import { type Check, type Outcome } from './check.ts';
+import { type Check } from './check.ts';
 import { type Head } from './heads.ts';
 import { type Timeline } from './timeline.ts';
 import { count, dateOf } from './words.ts';
+import { type VerdictStatus } from '../../src/base/verdict.ts';
 
 export interface ReportOptions {
   /** Who audited, as far as the machine knows. */
@@ -17,19 +18,19 @@ export interface ReportOptions {
 }
 
 /** The sentence that counts. A damaged copy does not speak against the log, but evidence does. */
-export function verdictOf({ outcome, checks }: Pick<Audit, 'outcome' | 'checks'>): string {
-  if (outcome === 'ok') return 'This log is whole. Nothing was changed, removed or slipped in.';
-  if (outcome === 'unchecked') return 'Nothing false was found, but not everything could be checked.';
+export function verdictOf({ status, checks }: Pick<Audit, 'status' | 'checks'>): string {
+  if (status === 'verified') return 'Verified: the audited entries are exactly those that the log signed.';
+  if (status === 'incomplete') return 'Incomplete: not every requested check could be completed.';
   return checks.some(({ evidence }) => evidence !== undefined)
-    ? 'This log is not to be trusted. It has contradicted itself, and there is proof.'
-    : 'Something is wrong with this log, or with this copy of it.';
+    ? 'Failed: the log has contradicted itself, and there is proof.'
+    : 'Failed: this log, or this copy of it, did not pass a check.';
 }
 
 const STYLE = `
 :root { color-scheme: light dark; --ground: #f6f6f3; --paper: #fff; --ink: #1c2024; --soft: #5f676e; --line: #dfe1dd;
-  --ok: #17734a; --ok-ground: #e4f2ea; --false: #b3261e; --false-ground: #fbe7e5; --unchecked: #8a5a00; --unchecked-ground: #fbf0d9; --bar: #3c7d9c; }
+  --verified: #17734a; --verified-ground: #e4f2ea; --failed: #b3261e; --failed-ground: #fbe7e5; --incomplete: #8a5a00; --incomplete-ground: #fbf0d9; --bar: #3c7d9c; }
 @media (prefers-color-scheme: dark) { :root { --ground: #14171a; --paper: #1d2125; --ink: #e7e9ea; --soft: #9aa3aa; --line: #32383d;
-  --ok: #6fcf9c; --ok-ground: #17322a; --false: #ff9d94; --false-ground: #41201e; --unchecked: #f0c05a; --unchecked-ground: #3a2f17; --bar: #6fb3d2; } }
+  --verified: #6fcf9c; --verified-ground: #17322a; --failed: #ff9d94; --failed-ground: #41201e; --incomplete: #f0c05a; --incomplete-ground: #3a2f17; --bar: #6fb3d2; } }
 * { box-sizing: border-box; }
 body { margin: 0; background: var(--ground); color: var(--ink); font: 16px/1.55 system-ui, sans-serif; }
 main { max-width: 52rem; margin: 0 auto; padding: 2.5rem 1.25rem 4rem; }
@@ -37,9 +38,9 @@ h1 { font-size: 1.05rem; font-weight: 600; margin: 0 0 1rem; overflow-wrap: anyw
 h2 { font-size: 1.05rem; margin: 2.5rem 0 .75rem; }
 .verdict { border-radius: .6rem; padding: 1.4rem 1.5rem; font-size: 1.5rem; line-height: 1.3; font-weight: 600; text-wrap: balance; }
 .verdict p { font-size: 1rem; font-weight: 400; margin: .6rem 0 0; color: var(--ink); }
-.ok { color: var(--ok); } .verdict.ok { background: var(--ok-ground); }
-.false { color: var(--false); } .verdict.false { background: var(--false-ground); }
-.unchecked { color: var(--unchecked); } .verdict.unchecked { background: var(--unchecked-ground); }
+.verified { color: var(--verified); } .verdict.verified { background: var(--verified-ground); }
+.failed { color: var(--failed); } .verdict.failed { background: var(--failed-ground); }
+.incomplete { color: var(--incomplete); } .verdict.incomplete { background: var(--incomplete-ground); }
 section { background: var(--paper); border: 1px solid var(--line); border-radius: .6rem; padding: 1.1rem 1.4rem; }
 ul { list-style: none; margin: 0; padding: 0; }
 li { display: grid; grid-template-columns: 1.6rem 1fr; padding: .55rem 0; }
@@ -60,7 +61,7 @@ pre:last-child { margin-bottom: 0; }
 `;
 
 export function formatReport(audit: Audit, options: ReportOptions): string {
-  const { origin, outcome, time, heads, timeline } = audit;
+  const { origin, status, time, heads, timeline } = audit;
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -73,18 +74,16 @@ export function formatReport(audit: Audit, options: ReportOptions): string {
 <body>
 <main>
 <h1>Audit of ${escape(origin)}</h1>
-<div class="verdict ${outcome}">${verdictOf(audit)}<p>${escape(summary(audit))}</p></div>
+<div class="verdict ${status}">${verdictOf(audit)}<p>${escape(summary(audit))}</p></div>
 ${chart(timeline)}
 <h2>What was checked</h2>
 <section><ul>
 ${audit.checks.map(item).join('\n')}
 </ul></section>
 ${headTable(heads)}
-<h2>What this audit does not say</h2>
+<h2>What was not checked</h2>
 <section><ul>
-${limitsOf(audit)
-  .map((text) => `<li><b>·</b><div>${escape(text)}</div></li>`)
-  .join('\n')}
+${audit.notChecked.map((text) => `<li><b>·</b><div>${escape(text)}</div></li>`).join('\n')}
 </ul></section>
 <h2>This audit</h2>
 <section><dl>
@@ -99,7 +98,7 @@ ${facts(audit, options)
 <small>The key of the log:</small>
 <pre>${escape(audit.vkey)}</pre>
 <small>What the log has signed, and everything above was held to:</small>
-<pre>${escape(audit.note)}</pre>
+<pre>${escape(audit.note ?? 'No valid checkpoint.')}</pre>
 </section>
 </main>
 </body>
@@ -107,38 +106,19 @@ ${facts(audit, options)
 `;
 }
 
-/** True if somebody else than the audited place has shown a state of the log. */
-export function hasCompared({ target, heads }: Pick<Audit, 'target' | 'heads'>): boolean {
-  return heads.some(({ from, relation }) => relation !== 'silent' && !from.startsWith(target));
-}
-
-/** What a reader might conclude from a good verdict, but must not. */
-function limitsOf(audit: Audit): readonly string[] {
-  const hasCosignatures = audit.note.split('\n\n')[1]?.trim().includes('\n') === true;
-  return [
-    'Whether all that happened was logged, and whether what was logged is true. The log only proves that nothing has changed since.',
-    'Whether the times are right. They come from the clocks of the nodes.',
-    hasCompared(audit)
-      ? 'Whether anybody who is not in the list above was shown another history.'
-      : 'Whether others were shown another history. This audit has compared nobody else: qed audit --compare does.',
-    ...(hasCosignatures
-      ? ['Who the cosigners below are. Their signatures were not checked: qed client get --policy does.']
-      : []),
-  ];
-}
-
 /** One sentence about the log, for the page and the terminal. */
 export function summary({ size, firstTime, lastTime }: Audit): string {
+  if (size === undefined) return 'No valid checkpoint.';
   const entries = count(size, 'entry');
   if (firstTime === undefined || lastTime === undefined) return `${entries}.`;
   return `${entries}, from ${dateOf(firstTime)} to ${dateOf(lastTime)}.`;
 }
 
-const SIGNS: Readonly<Record<Outcome, string>> = { ok: '✓', false: '✗', unchecked: '?' };
+const SIGNS: Readonly<Record<VerdictStatus, string>> = { verified: '✓', failed: '✗', incomplete: '?' };
 
-function item({ outcome, text, detail }: Check): string {
-  const more = detail === undefined ? '' : `<small>${escape(detail)}</small>`;
-  return `<li><b class="${outcome}">${SIGNS[outcome]}</b><div>${escape(text)}${more}</div></li>`;
+function item({ status, message, code }: Check): string {
+  const more = code === undefined ? '' : `<small>${escape(code)}</small>`;
+  return `<li><b class="${status}">${SIGNS[status]}</b><div>${escape(message)}${more}</div></li>`;
 }
 
 function chart({ from, widthMs, counts }: Timeline): string {
@@ -184,10 +164,11 @@ function headTable(heads: readonly Head[]): string {
   if (heads.length === 0) return '';
   const words = {
     same: 'the same history',
+    ahead: 'more entries than were audited',
     other: 'another history',
     silent: 'could not be compared',
   } as const;
-  const classes = { same: 'ok', other: 'false', silent: 'unchecked' } as const;
+  const classes = { same: 'verified', ahead: 'incomplete', other: 'failed', silent: 'incomplete' } as const;
   const rows = heads.map(({ from, size, relation }) => {
     const events = size === undefined ? '–' : size.toLocaleString('en-US');
     return `<tr><td>${escape(from)}</td><td>${events}</td><td class="${classes[relation]}">${words[relation]}</td></tr>`;

@@ -1,10 +1,11 @@
 // What an audit leaves for the next one, in a directory: the replay of the log, and which state was
 // found to be right when.
 import { readFileSync } from 'node:fs';
-import { mkdir, rename, writeFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { QedError } from '../../src/errors.ts';
+import { QedError, reasonOf } from '../../src/errors.ts';
+import { writeFileAtomic } from '../../src/base/atomic-file.ts';
 
 const size = z.int().min(0);
 const auditedSchema = z.strictObject({
@@ -28,8 +29,10 @@ export function readAudited(directory: string, vkeys: readonly string[]): Audite
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
-  } catch {
-    return undefined;
+  } catch (cause) {
+    // An unreadable state must not pass as a first audit.
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new QedError('store-failed', `cannot read ${path}: ${reasonOf(cause)}`, { cause });
   }
   const { format: _, ...audited } = parse(path, text);
   if (vkeys.includes(audited.vkey)) return audited;
@@ -57,6 +60,5 @@ export async function writeAudited(directory: string, audited: Audited): Promise
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const path = join(directory, FILE);
   const text = `${JSON.stringify({ format: 'qed audit v1', ...audited }, undefined, 2)}\n`;
-  await writeFile(`${path}.new`, text, { flush: true });
-  await rename(`${path}.new`, path);
+  await writeFileAtomic(path, text);
 }

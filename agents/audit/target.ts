@@ -1,105 +1,93 @@
 // What is audited: the newest checkpoint that is shown, and the files of an archive that are under
 // no checkpoint.
-import { CHECKPOINT, NEXT, OWNER, readNote } from '../../src/archive/archiver.ts';
-import { readEnd, SUCCESSOR } from '../../src/archive/end.ts';
-import { type Files } from '../../src/archive/files.ts';
+import { CHECKPOINT, OWNER, readNote } from '../../src/archive/archiver.ts';
+import { readEnd } from '../../src/archive/end.ts';
+import { damagedFile, type Files } from '../../src/archive/files.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeBase64, decodeDecimal } from '../../src/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
 import { openNote } from '../../src/crypto/note.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/errors.ts';
-import { type Check } from './check.ts';
+import { errorCheck, type Check } from './check.ts';
 import { count, dateOf } from './words.ts';
+import { checkPolicy, type Policy } from '../../src/crypto/policy.ts';
 
 export interface Target {
   readonly origin: string;
   readonly size: number;
   readonly root: Uint8Array;
   readonly note: string;
-  /** Whether it has the form that logs of qed have. */
-  readonly isOurs: boolean;
 }
 
-export async function readTarget(files: Files, log: Verifier): Promise<Target> {
+export interface LogIdentity {
+  readonly log: Verifier;
+  /** The caller declares this a tiled log of another implementation. */
+  readonly foreign?: boolean | undefined;
+}
+
+export async function readTarget(files: Files, identity: LogIdentity): Promise<Target> {
   const note = await readNote(files, CHECKPOINT);
   if (note === undefined)
     throw new QedError('unreachable', `${files.name} shows no checkpoint`, {
       hint: 'Name a directory, s3://bucket/prefix, or the URL at which /checkpoint answers.',
     });
   try {
-    return { ...openCheckpoint(note, log, nativeVerify), note, isOurs: true };
+    return openTarget(note, identity);
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
-    const isForm = error.code === 'note-malformed' || error.code === 'origin-mismatch';
-    if (isForm) return { ...readForeign(files, note, log), note, isOurs: false };
-    throw damagedCheckpoint(files, error);
-  }
-}
-
-/** Other logs may have an origin that is not the name of the key, and further lines. */
-function readForeign(files: Files, note: string, log: Verifier): Omit<Target, 'note' | 'isOurs'> {
-  try {
-    const [origin = '', decimal = '', base64 = ''] = openNote(note, [log], nativeVerify).text.split('\n');
-    const [size, root] = [decodeDecimal(decimal), decodeBase64(base64)];
-    if (size !== undefined && root?.length === DIGEST_BYTES) return { origin, size, root };
-    throw new QedError('note-malformed', 'it has no size and root in its second and third line');
-  } catch (error) {
-    throw error instanceof QedError ? damagedCheckpoint(files, error) : error;
-  }
-}
-
-function damagedCheckpoint({ name }: Files, { code, message }: QedError): QedError {
-  return new QedError(code, `the checkpoint of ${name}: ${message}`);
-}
-
-/** The files of an archive that are under no checkpoint. */
-export async function checkNames(files: Files, log: Verifier): Promise<readonly Check[]> {
-  const isRight: Readonly<Record<string, (text: string) => boolean | Promise<boolean>>> = {
-    [OWNER]: (text) => vkeysOf(log).some((vkey) => text === `${vkey}\n`),
-    [NEXT]: (text) => openCheckpoint(text, log, nativeVerify).size >= 0,
-    [SUCCESSOR]: async () => (await readEnd(files, log)) !== undefined,
-  };
-  const checks: Check[] = [];
-  for (const [path, check] of Object.entries(isRight)) {
-    const text = await readNote(files, path);
-    let why = 'it names another log';
-    try {
-      if (text === undefined || (await check(text))) continue;
-    } catch (error) {
-      if (!(error instanceof QedError)) throw error;
-      why = `${error.message} (${error.code})`;
-    }
-    const detail = `${path} of ${files.name}: ${why}`;
-    checks.push({
-      outcome: 'false',
-      text: 'A file beside the log was changed, or is of another log.',
-      detail,
+    const mayBeForeign = !identity.foreign && ['note-malformed', 'origin-mismatch'].includes(error.code);
+    throw new QedError(error.code, `the checkpoint of ${files.name}: ${error.message}`, {
+      hint: mayBeForeign ? 'If this is not a qed log, pass --foreign.' : error.hint,
     });
   }
-  return checks;
 }
 
-/** Tells people whether anything can come yet. */
-export async function ended(files: Files, log: Verifier, { size }: Target): Promise<readonly Check[]> {
-  try {
-    const end = await readEnd(files, log);
-    if (end?.size !== size) return [];
-    const next = end.successor ? `${end.successor.name} goes on after it` : 'no other log goes on after it';
-    const what =
-      end.closedAt === null
-        ? 'has lost what came behind these entries'
-        : `was closed on ${dateOf(end.closedAt)}`;
-    return [{ outcome: 'ok', text: `The log ${what}, and ${next}.` }];
-  } catch (error) {
-    // Logs that are not ours answer with anything there. `checkNames` looks at archives.
-    if (error instanceof QedError) return [];
-    throw error;
+/** A foreign log's checkpoint may have extension lines, and an origin other than its key's name. */
+export function openTarget(note: string, { log, foreign }: LogIdentity): Target {
+  if (!foreign) return { ...openCheckpoint(note, log, nativeVerify), note };
+  const [origin = '', decimal = '', base64 = ''] = openNote(note, [log], nativeVerify).text.split('\n');
+  const [size, root] = [decodeDecimal(decimal), decodeBase64(base64)];
+  if (size !== undefined && root?.length === DIGEST_BYTES) return { origin, size, root, note };
+  throw new QedError('note-malformed', 'it has no size and root in its second and third line');
+}
+
+/** Checks the key file, which no checkpoint covers. */
+export async function checkOwner(files: Files, log: Verifier): Promise<readonly Check[]> {
+  const text = await readNote(files, OWNER);
+  if (text === undefined || vkeysOf(log).some((vkey) => text === `${vkey}\n`)) return [];
+  return [errorCheck('metadata', damagedFile(files, OWNER, 'it names another log'))];
+}
+
+/** Reports whether the log has ended. */
+export async function checkEnd(files: Files, log: Verifier, { size }: Target): Promise<readonly Check[]> {
+  const end = await readEnd(files, log);
+  if (!end) return [];
+  if (end.size !== size) {
+    const message = `The log ended at size ${end.size}, but the audited checkpoint has size ${size}.`;
+    return [{ name: 'end', status: 'incomplete', message }];
   }
+  const next = end.successor ? `its successor is ${end.successor.name}` : 'it has no successor';
+  const what = end.closedAt === null ? 'has lost its later entries' : `was closed on ${dateOf(end.closedAt)}`;
+  return [{ name: 'end', status: 'verified', message: `The log ${what}, and ${next}.` }];
+}
+
+export function checkQuorum({ note }: Target, log: Verifier, policy: Policy): Check {
+  const vkeys = vkeysOf(log);
+  if (policy.logs.length > 0 && !policy.logs.some(({ verifier }) => vkeys.includes(formatVkey(verifier))))
+    throw new QedError('vkey-unknown', `the policy does not list the key of ${log.name}`);
+  const { cosignatures, quorumTime } = checkPolicy(note, policy, nativeVerify);
+  const names = cosignatures.map(({ name }) => name).join(', ');
+  const message =
+    quorumTime === null
+      ? 'The policy requires no cosignatures.'
+      : `The policy's quorum cosigned the checkpoint on ${dateOf(quorumTime * 1000)}: ${names}.`;
+  return { name: 'policy', status: 'verified', message };
 }
 
 export function signed({ size }: Target, log: Verifier): Check {
-  return { outcome: 'ok', text: `The key of ${log.name} has signed a state of ${count(size, 'entry')}.` };
+  const message = `The key ${formatVkey(log)} signed a checkpoint of ${count(size, 'entry')}.`;
+  return { name: 'signature', status: 'verified', message };
 }

@@ -1,12 +1,9 @@
 // Reads every entry of a log once, and computes both trees anew.
-import { checkEvents, keepsEvents } from '../../src/archive/events.ts';
 import { cutBatches } from '../../src/archive/batches.ts';
 import { checkAll } from '../../src/archive/check.ts';
-import { type Files } from '../../src/archive/files.ts';
 import { type Tree } from '../../src/archive/tree.ts';
 import { BATCH_EVENTS_MAX } from '../../src/balloon/balloon.ts';
 import { falseBatch, falseTime, type Evidence } from '../../src/balloon/evidence.ts';
-import { KEY_LABEL } from '../../src/balloon/labels.ts';
 import { Rotations } from '../../src/balloon/rotations.ts';
 import { concat, equalBytes } from '../../src/crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../src/crypto/hash.ts';
@@ -19,21 +16,33 @@ import { type Check } from './check.ts';
 import { type Target } from './target.ts';
 import { type GrowingTimeline } from './timeline.ts';
 import { count } from './words.ts';
+import { payloadChecks } from '../../src/archive/copy-verdict.ts';
+import {
+  createErasureCheck,
+  emptyCounts,
+  verifyPayloads,
+  type PayloadCounts,
+  type Payloads,
+} from '../../src/archive/payloads.ts';
+import { QedError } from '../../src/errors.ts';
 
 const SEGMENT_BYTES = 16_384 * ENTRY_BYTES;
 
 export interface Walked {
-  readonly checks?: readonly Check[];
+  readonly checks: readonly Check[];
+  readonly payloads?: PayloadCounts;
   readonly distinct?: number | undefined;
   readonly firstTime?: number | undefined;
   readonly lastTime?: number | undefined;
 }
 
 export interface WalkOptions {
-  readonly files: Files;
+  readonly payloads: Payloads;
+  /** An earlier audit verified the entries before this version, and they are not read again. */
+  readonly first: number;
   readonly log: Verifier;
   readonly hash: Hash;
-  readonly historyOnly?: boolean | undefined;
+  readonly checksMap: boolean;
   /** How the log's key was rotated, as the log shows. */
   readonly rotations: readonly LoggedRotation[];
   readonly onProgress: (events: number, of: number) => void;
@@ -45,55 +54,55 @@ export interface WalkOptions {
 }
 
 export async function walk(options: WalkOptions): Promise<Walked> {
-  const { tree, target, replay, timeline, onProgress } = options;
+  const { tree, hash, payloads, first, checksMap, replay, timeline, onProgress } = options;
   const stop = new AbortController().signal;
   if (!(await goesOn(replay, tree))) return { checks: [otherBeginning(replay.size)] };
   let { firstTime } = options;
   let lastTime: number | undefined;
-  let isReplayed = target.isOurs && options.historyOnly !== true;
   let waiting: Uint8Array = new Uint8Array(0);
-  const first = isReplayed ? replay.size : 0;
-  const hasEvents = isReplayed && (await keepsEvents(options.files));
-  let [kept, erased] = [0, 0];
+  const counts = emptyCounts(payloads);
+  const checkErasures = createErasureCheck(payloads, hash, tree);
   const events = new Map(options.rotations.map(({ version, event }) => [version, event]));
   const rotated: LoggedRotation[] = [];
-  for await (const { name, entries } of checkAll(tree, Math.floor(first / TILE_WIDTH))) {
+  for await (const bundle of checkAll(tree, Math.floor(first / TILE_WIDTH))) {
+    const { name, entries } = bundle;
     const start = name.index * TILE_WIDTH;
     const isLast = start + entries.length === tree.size;
     onProgress(start + entries.length, tree.size);
-    if (start === 0 && entries.some(({ length }) => length !== ENTRY_BYTES)) isReplayed = false;
-    if (!isReplayed) continue;
+    await checkErasures(bundle);
+    await verifyPayloads(bundle, { payloads, hash, counts, from: first });
+    if (!checksMap) continue;
+    if (entries.some(({ length }) => length !== ENTRY_BYTES))
+      throw new QedError('proof-malformed', `bundle ${name.index} has entries that are not qed entries`, {
+        hint: 'If this is not a qed log, pass --foreign.',
+      });
     lastTime = decodeEntry(entries.at(-1)!)?.time;
-    if (hasEvents) {
-      const counts = await checkEvents(options.files, options.hash, start, entries);
-      kept += counts.kept;
-      erased += counts.erased;
-    }
     waiting = concat(waiting, ...entries.slice(Math.max(0, first - start)));
     if (waiting.length < SEGMENT_BYTES && !isLast) continue;
     const { batches, rest } = cutBatches(waiting, isLast);
     const segment = waiting.subarray(0, waiting.length - rest.length);
     waiting = rest;
     if (segment.length === 0) continue;
-    const appended = replay.append(segment);
-    const wrong = await replay.adopt(segment, appended, stop);
-    if (wrong) return { checks: [whole(tree.size), await wrongBatch(wrong, options)], firstTime };
-    rotated.push(...new Rotations(options.hash).rowsIn(batchOf(segment, replay.size), events));
+    const end = start + entries.length - rest.length / ENTRY_BYTES;
+    // An audit that did not finish may have replayed some of these entries already.
+    if (end > replay.size) {
+      const fresh = segment.subarray(segment.length - (end - replay.size) * ENTRY_BYTES);
+      const wrong = await replay.adopt(fresh, replay.append(fresh), stop);
+      if (wrong) return { checks: [await wrongBatch(wrong, options)], firstTime };
+    }
+    rotated.push(...new Rotations(hash).rowsIn(batchOf(segment, end), events));
     for (const batch of batches) {
       const { time } = decodeEntry(batch.subarray(0, ENTRY_BYTES))!;
       firstTime ??= time;
       timeline.add(time, batch.length / ENTRY_BYTES);
     }
   }
-  if (!isReplayed) return { checks: [whole(tree.size), unknownMap(target.isOurs)], firstTime };
-  const { distinct } = replay;
-  const text = `The log's own index of its events is right, so its proofs that something is there, or is not, can be relied on.`;
-  const detail = `${count(distinct, 'different entry')}; each batch leads to the hyper digest that was signed with it`;
-  const checks: Check[] = [whole(tree.size), { outcome: 'ok', text, detail }];
-  if (hasEvents)
-    checks.push(keptEvents(kept, erased, tree.size - Math.floor(first / TILE_WIDTH) * TILE_WIDTH));
-  if (options.rotations.length > 0) checks.push(rotations(options.rotations, rotated, first));
-  return { checks, distinct, firstTime, lastTime };
+  const checks: Check[] = [entriesCheck(first, tree.size), ...payloadChecks(counts)];
+  if (!checksMap) return { checks, payloads: counts, firstTime };
+  const message = 'The map behind membership and label proofs matches the entries after every batch.';
+  checks.push({ name: 'map', status: 'verified', message });
+  if (options.rotations.length > 0) checks.push(rotations(options, rotated));
+  return { checks, payloads: counts, distinct: replay.distinct, firstTime, lastTime };
 }
 
 function batchOf(entries: Uint8Array, size: number): { digests: Uint8Array; versionFirst: number } {
@@ -105,22 +114,20 @@ function batchOf(entries: Uint8Array, size: number): { digests: Uint8Array; vers
 }
 
 /** Those before `first` were checked by an earlier audit. */
-function rotations(shown: readonly LoggedRotation[], found: readonly LoggedRotation[], first: number): Check {
+function rotations({ rotations: shown, first, tree }: WalkOptions, found: readonly LoggedRotation[]): Check {
   const unknown = shown.find(
     ({ version }) => version >= first && !found.some((one) => one.version === version),
   );
   if (unknown)
     return {
-      outcome: 'false',
-      text: 'The log shows a new key that it has never given itself.',
-      detail: `version ${unknown.version} is not filed under ${KEY_LABEL}`,
+      name: 'rotations',
+      // An archiver writes a rotation before the checkpoint that covers it.
+      status: unknown.version < tree.size ? 'failed' : 'incomplete',
+      message: `The key rotation listed for version ${unknown.version} is not among the audited entries.`,
     };
-  const times = shown.length === 1 ? 'once' : `${shown.length} times`;
-  return {
-    outcome: 'ok',
-    text: `The log has changed its key ${times}, and the key before has signed each change.`,
-    detail: `at version ${shown.map(({ version }) => version).join(', ')}`,
-  };
+  const versions = shown.map(({ version }) => version).join(', ');
+  const message = `The log changed its key at version ${versions}, signed by the previous key.`;
+  return { name: 'rotations', status: 'verified', message };
 }
 
 /** An audit that was cut off may have seen more than the last one that came to its end. */
@@ -131,46 +138,21 @@ async function goesOn(replay: Replay, tree: Tree): Promise<boolean> {
 }
 
 function otherBeginning(size: number): Check {
-  return {
-    outcome: 'false',
-    text: 'Something was changed or removed that an earlier audit had read before it was cut off.',
-    detail: `its first ${count(size, 'entry')} were others, or more; begin anew with an empty --since to audit what is there now`,
-  };
+  const message = `The log no longer begins with the ${count(size, 'entry')} that an unfinished audit read.`;
+  return { name: 'since', status: 'failed', code: 'consistency-mismatch', message };
 }
 
-function whole(size: number): Check {
-  return {
-    outcome: 'ok',
-    text: `All ${count(size, 'entry')} are there, in the order that was signed: none was changed, removed or slipped in.`,
-    detail: 'the entries and all tiles lead to the root in the checkpoint',
-  };
-}
-
-function keptEvents(kept: number, erased: number, entries: number): Check {
-  const gone = erased === 0 ? '' : ` Marked as erased: ${erased.toLocaleString('en-US')}.`;
-  const others = entries - kept - erased;
-  return {
-    outcome: 'ok',
-    text: `${count(kept, 'event')} can be read here, just as logged.${gone}`,
-    detail:
-      others === 0
-        ? undefined
-        : `${count(others, 'entry')} without text: labels, and events of which only the digest is here`,
-  };
-}
-
-function unknownMap(isOurs: boolean): Check {
-  const text = isOurs
-    ? "The log's index of its events was not checked, because only the history was asked for."
-    : 'What the entries mean is not known: this is not a log of qed. Its history was checked, and no more.';
-  return { outcome: 'ok', text };
+function entriesCheck(first: number, size: number): Check {
+  const message = `The signed root matches ${count(size - first, 'entry')} from version ${first}.`;
+  return { name: 'entries', status: 'verified', message };
 }
 
 async function wrongBatch(wrong: WrongBatch, options: WalkOptions): Promise<Check> {
   return {
-    outcome: 'false',
-    text: `The log has signed something false about its own events, at version ${wrong.versionLast}.`,
-    detail: `${wrong.why.message} (${wrong.why.code}); nothing behind that can be relied on`,
+    name: 'map',
+    status: 'failed',
+    code: wrong.why.code,
+    message: `The log signed an invalid batch at version ${wrong.versionLast}: ${wrong.why.message}`,
     evidence: await evidenceOf(wrong, options),
   };
 }

@@ -11,7 +11,7 @@ import { concat, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { startServer, type Server } from '../../src/server/server.ts';
-import { openFiles, openNode } from './places.ts';
+import { openSource } from './places.ts';
 import { serverOptions } from '../../testutils/servers.ts';
 
 const KEY = 'a key that is long enough for everybody';
@@ -31,17 +31,15 @@ async function withLog(
     const { verifier: log } = server.node.identity.signer;
     try {
       await work(server, async (files) => {
-        const flags = { 'api-key': KEY };
-        const source = await openFiles(url, '--from', flags);
-        const node = await openNode(url, source, log, flags);
+        const source = await openSource(url, '--from', log, { 'api-key': KEY, events: true });
         try {
-          const archiver = createArchiver({ source, files, log, hash, ...node, stepEvents: 300 });
+          const archiver = createArchiver({ ...source, files, log, hash, stepEvents: 300 });
           const size = server.node.version! + 1;
           await found('all is published', async () =>
             (await archiver.advance())?.size === size ? size : undefined,
           );
         } finally {
-          await Promise.all([source.close(), node?.close()]);
+          await source.close();
         }
       });
     } finally {

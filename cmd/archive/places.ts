@@ -1,9 +1,11 @@
 // Where the files of a log are, as people name it: a directory, s3://bucket/prefix, or the URL of a
 // node, a mirror or another log.
+import type { ArchiverOptions } from '../../src/archive/archiver.ts';
 import type { Files, WritableFiles } from '../../src/archive/files.ts';
 import type { Verifier } from '../../src/crypto/vkey.ts';
 import { readText, readUrls, splitList, usage } from '../cli/flags.ts';
 import type { LogSource } from './log-source.ts';
+import { type World } from '../cli/world.ts';
 
 export const placeOptions = {
   'api-key': {
@@ -12,6 +14,14 @@ export const placeOptions = {
     describe: 'API key, where a node asks for one; better given as QED_API_KEY',
   },
   'tls-ca': { type: 'string', describe: 'Certificates that those of an HTTPS server must lead to, PEM' },
+} as const;
+
+export const payloadOptions = {
+  events: {
+    type: 'boolean',
+    default: true,
+    describe: 'Include payloads if the log stores them; --no-events covers only the public data',
+  },
 } as const;
 
 export const writingOptions = {
@@ -32,10 +42,15 @@ function readCa({ 'tls-ca': path }: PlaceFlags): string | undefined {
   return path === undefined ? undefined : readText(path, '--tls-ca');
 }
 
-const isUrl = (target: string): boolean => /^https?:\/\//i.test(target);
+export const isUrl = (target: string): boolean => /^https?:\/\//i.test(target);
 
 /** For reading. Several URLs with commas between them are nodes of one log. */
-export async function openFiles(target: string, flag: string, flags: PlaceFlags): Promise<Files> {
+export async function openFiles(
+  target: string,
+  flag: string,
+  flags: PlaceFlags,
+  network?: World['network'],
+): Promise<Files> {
   if (!isUrl(target)) return openWritable(target, flag, flags);
   const { openWeb } = await import('../../src/archive/web.ts');
   const { nodeTransport } = await import('../../src/client/transport-node.ts');
@@ -43,22 +58,39 @@ export async function openFiles(target: string, flag: string, flags: PlaceFlags)
   return openWeb({
     urls: readUrls(splitList(target), flag),
     apiKey: flags['api-key'],
-    fetch: transport,
+    fetch: network?.transport ?? transport,
+    sleep: network?.sleep,
     close,
   });
 }
 
-/** The nodes behind the files, if it is a log of qed that they are read from. */
-export async function openNode(
+export interface Source extends Pick<ArchiverOptions, 'source' | 'kept' | 'checkpointAt'> {
+  readonly close: () => Promise<void>;
+}
+
+/** Opens a node, mirror or archive with its payloads. Every command that copies a log uses this. */
+export async function openSource(
   target: string,
-  files: Files,
+  flag: string,
   log: Verifier,
-  flags: PlaceFlags,
-): Promise<LogSource | undefined> {
-  if (!isUrl(target)) return undefined;
-  const { openLogSource } = await import('./log-source.ts');
-  const urls = readUrls(splitList(target), '--from');
-  return openLogSource(files, { urls, apiKey: flags['api-key'], ca: readCa(flags), log });
+  flags: PlaceFlags & { readonly events: boolean },
+  network?: World['network'],
+): Promise<Source> {
+  const source = await openFiles(target, flag, flags, network);
+  let node: LogSource | undefined;
+  if (isUrl(target)) {
+    const { openLogSource } = await import('./log-source.ts');
+    const urls = readUrls(splitList(target), flag);
+    node = await openLogSource(source, { urls, apiKey: flags['api-key'], ca: readCa(flags), log, network });
+  }
+  return {
+    source,
+    kept: flags.events ? node?.kept : 'excluded',
+    checkpointAt: node?.checkpointAt,
+    async close() {
+      await Promise.all([source.close(), node?.close()]);
+    },
+  };
 }
 
 export async function openWritable(target: string, flag: string, flags: PlaceFlags): Promise<WritableFiles> {

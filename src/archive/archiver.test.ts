@@ -279,7 +279,7 @@ describe(`an archiver, seed ${seed}`, () => {
     const files = memoryFiles();
     const kept = keptOf(events.with(300, encodeUtf8('event 299')));
     const options = { source: filesOfLog(keeping), files, log: keeping.trust.log, hash, kept };
-    await expect(createArchiver(options).advance()).rejects.toThrow('another event than that of version 300');
+    await expect(createArchiver(options).advance()).rejects.toThrow('version 300 does not match its entry');
     expect(files.content.has('checkpoint')).toBe(false);
   });
 

@@ -13,12 +13,20 @@ import { QedError } from '../errors.ts';
 import { edgeTile, levelsAt, TILE_WIDTH } from '../history/position.ts';
 import { formatTilePath } from '../history/served.ts';
 import { createEventWriter, type EventWriter } from './event-writer.ts';
-import { keepsEvents, type KeptSource } from './events.ts';
+import { keepsEvents } from './events.ts';
 import { copyEnd, SUCCESSOR } from './end.ts';
 import { type File, type Files, type WritableFiles } from './files.ts';
 import { createLanes } from './lanes.ts';
-import { presentKey, readRotations, ROTATIONS } from './rotations.ts';
+import { createRotationCheck, presentKey, readRotations, ROTATIONS } from './rotations.ts';
 import { openTree, widthAt, type Tree } from './tree.ts';
+import {
+  DIGESTS_ONLY,
+  DIGESTS_ONLY_CONTENT,
+  emptyCounts,
+  openPayloads,
+  type PayloadCounts,
+  type Payloads,
+} from './payloads.ts';
 
 export const CHECKPOINT = 'checkpoint';
 export const NEXT = 'next';
@@ -30,8 +38,8 @@ export interface ArchiverOptions {
   readonly files: WritableFiles;
   readonly log: Verifier;
   readonly hash: Hash;
-  /** The events themselves, where the log keeps them. */
-  readonly kept?: KeptSource | undefined;
+  /** Default: the payloads among the source's files. */
+  readonly kept?: Payloads | undefined;
   /**
    * The first checkpoint that covers a version, if the source can show earlier ones. Then a large
    * log is archived in steps, and whoever is interrupted goes on behind the last one.
@@ -54,6 +62,8 @@ export interface Archived {
   /** The size that it has now. */
   readonly size: number;
   readonly note: string;
+  /** What this call copied. */
+  readonly payloads: PayloadCounts;
 }
 
 export interface Archiver {
@@ -94,6 +104,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   let noteDone = '';
   /** Another log goes on after this one. */
   let hasEnded = false;
+  let payloads: Payloads | undefined;
   let events: EventWriter | undefined;
   let last: Promise<unknown> = Promise.resolve();
 
@@ -102,28 +113,52 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     if (note === undefined) return undefined;
     const target = await open(note, source);
     if (target.size === 0) return undefined;
+    const counts = emptyCounts(await openSourcePayloads());
     // Most times nothing is new, and the store need not be asked.
     if (done && note === noteDone) {
       hasEnded ||= await copyEnd(source, files, log, done.size);
-      return { ...done, from: done.size };
+      return { ...done, from: done.size, payloads: counts };
     }
-    if (!isOurs) await claim();
+    if (!isOurs) {
+      await claim();
+      if (payloads === 'digests-only') await declareDigestsOnly();
+    }
     isOurs = true;
-    done = await reach({ ...target, note });
+    done = { ...(await reach({ ...target, note }, counts)), payloads: counts };
     noteDone = note;
     hasEnded ||= await copyEnd(source, files, log, done.size);
-    await eventWriter()?.retry(() => openTree({ files: source, hash, checkpoint: target }));
+    await events?.retry(() => openTree({ files: source, hash, checkpoint: target }));
     return done;
   }
 
   /** Whether a log keeps events may be decided only after this archiver has begun. */
-  function eventWriter(): EventWriter | undefined {
-    const { kept } = options;
-    return kept && (events ??= createEventWriter({ files, kept, hash }));
+  async function openSourcePayloads(): Promise<Payloads> {
+    payloads ??= options.kept ?? (await openPayloads(source, hash));
+    if (typeof payloads !== 'string') events ??= createEventWriter({ files, kept: payloads, hash });
+    return payloads;
+  }
+
+  /** Adds payloads to an archive that has every entry but was written without them. */
+  async function backfill(present: Checkpoint, target: Checkpoint, counts: PayloadCounts): Promise<void> {
+    if (!events || (await keepsEvents(files))) return;
+    if (present.size > target.size)
+      throw new QedError(
+        'payloads-unavailable',
+        `cannot copy payloads: ${source.name} is behind ${files.name}`,
+      );
+    const tree = await openTree({ files: source, hash, checkpoint: target });
+    await events.write(tree, tree.size, tree.size, counts);
+  }
+
+  async function declareDigestsOnly(): Promise<void> {
+    if (await keepsEvents(files)) throw withoutEvents();
+    const found = await files.get(DIGESTS_ONLY);
+    if (!found || !equalBytes(found.bytes, DIGESTS_ONLY_CONTENT))
+      await files.put(DIGESTS_ONLY, DIGESTS_ONLY_CONTENT, 'any');
   }
 
   /** Takes as many steps as it needs until the archive has all that the target covers. */
-  async function reach(target: Signed): Promise<Archived> {
+  async function reach(target: Signed, counts: PayloadCounts): Promise<Omit<Archived, 'payloads'>> {
     let from: number | undefined;
     let tree: Tree | undefined;
     await copyRotations();
@@ -132,6 +167,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       from ??= present.size;
       if (present.size >= target.size) {
         await compare(present, target);
+        await backfill(present, target, counts);
         if (!isFresher(target, present)) return { from, size: present.size, note: present.note };
         if (!(await replace(present.file, target.note))) continue;
         return { from, size: target.size, note: target.note };
@@ -145,7 +181,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       tree ??= await openTree({ files: source, hash, checkpoint: target });
       if (!equalBytes(await tree.rootAt(present.size), present.root) && present.size > 0)
         throw otherHistory();
-      if (!options.kept && (await keepsEvents(files))) throw withoutEvents();
+      if (!events && (await keepsEvents(files))) throw withoutEvents();
       await files.put(NEXT, encodeUtf8(target.note), 'any');
       const next = await nextStop(present.size, target, tree);
       const part =
@@ -154,7 +190,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
           : await openTree({ files: source, hash, checkpoint: next, laterSize: target.size });
       await writeTiles(part, present.size, target.size);
       // The checkpoint may only cover an erasure when the bytes are gone from here as well.
-      await eventWriter()?.write(part, present.size, next.size);
+      await events?.write(part, present.size, next.size, counts);
       if (!(await replace(present.file, next.note))) continue;
       sizeSeen = next.size;
       if (next === target) return { from, size: target.size, note: target.note };
@@ -254,14 +290,18 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       await files.put(path, bytes, 'any');
       repaired.push(path);
     });
-    if (await keepsEvents(files)) repaired.push(...((await eventWriter()?.repair(tree)) ?? []));
+    await openSourcePayloads();
+    repaired.push(...((await events?.repair(tree)) ?? []));
     return repaired;
   }
 
   async function writeTiles(tree: Tree, from: number, of: number, put = create): Promise<void> {
     const lanes = createLanes(LANES);
     const write = (path: string, bytes: Uint8Array): Promise<void> => lanes.run(() => put(path, bytes));
-    for await (const { name, bytes, leafHashes, entries } of tree.bundles(edgeTile(from, 0))) {
+    const checkRotations = await createRotationCheck(source, hash);
+    for await (const bundle of tree.bundles(edgeTile(from, 0))) {
+      const { name, bytes, leafHashes, entries } = bundle;
+      checkRotations(bundle);
       await write(formatTilePath(name), bytes);
       await write(formatTilePath({ ...name, level: 0 }), leafHashes);
       onProgress({ events: name.index * TILE_WIDTH + entries.length, of });
@@ -304,7 +344,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     return new QedError(
       'archive-foreign',
       `${files.name} holds the events themselves, which ${source.name} does not give`,
-      { hint: 'Let a node keep this archive up: qed start --archive. Or archive to another place.' },
+      { hint: 'Use a source that has the payloads and omit --no-events, or archive to another location.' },
     );
   }
 
@@ -347,7 +387,7 @@ function cosignedAt({ note }: Signed): number {
 
 export async function readNote(files: Files, path: string): Promise<string | undefined> {
   const file = await files.get(path);
-  return file && textOf(file, path);
+  return file && textOf(file, `${path} of ${files.name}`);
 }
 
 function textOf({ bytes }: File, path: string): string {

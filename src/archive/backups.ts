@@ -1,5 +1,5 @@
 // Backups: checkpoints under a name, in the archive whose files they share.
-import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
+import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
@@ -10,9 +10,17 @@ import { edgeTile, TILE_WIDTH } from '../history/position.ts';
 import { parseTilePath } from '../history/served.ts';
 import { CHECKPOINT, readNote, type Archiver } from './archiver.ts';
 import { checkAll } from './check.ts';
-import { checkEvents, keepsEvents } from './events.ts';
 import { missingFile, type Files, type WritableFiles } from './files.ts';
 import { openTree, widthAt } from './tree.ts';
+import { readEnd } from './end.ts';
+import {
+  createErasureCheck,
+  emptyCounts,
+  openPayloads,
+  verifyPayloads,
+  type PayloadCounts,
+} from './payloads.ts';
+import { createRotationCheck, presentKey } from './rotations.ts';
 
 export interface Backup {
   readonly name: string;
@@ -45,21 +53,34 @@ export interface BackupsOptions {
   readonly files: WritableFiles;
   readonly log: Verifier;
   readonly hash: Hash;
+  readonly excludePayloads?: boolean;
 }
 
-/** Archives all that the log has published, and gives that a name. */
+export interface VerifiedBackup {
+  readonly size: number;
+  readonly payloads: PayloadCounts;
+}
+
+type VerifyOptions = Omit<BackupsOptions, 'files'> & { readonly files: Files };
+
+/** Archives what the log has published, verifies the whole copy, and then names it. */
 export async function createBackup(
-  { files, log, hash }: BackupsOptions,
+  options: BackupsOptions,
   archiver: Archiver,
   name: string,
-): Promise<Backup> {
+): Promise<Backup & VerifiedBackup> {
+  const { files, hash } = options;
   const path = backupPath(name);
   if (await files.get(path)) throw taken(files, name);
   const archived = await archiver.advance();
   if (!archived)
     throw new QedError('log-empty', 'the log holds no event yet, so there is nothing to back up');
+  // The archiver may have copied a key rotation.
+  const log = await presentKey(files, options.log);
+  // The backup shares files with earlier runs, and those may have been damaged since.
+  const { payloads } = await verifyCopy({ ...options, log }, archived.note);
   if (!(await files.put(path, encodeUtf8(archived.note), 'new'))) throw taken(files, name);
-  return describe({ files, log, hash }, name, archived.note);
+  return { ...(await describe({ files, log, hash }, name, archived.note)), payloads };
 }
 
 /** The oldest first. */
@@ -90,21 +111,37 @@ export async function deleteBackup(files: WritableFiles, name: string): Promise<
 
 /** Reads everything under a backup, or under the newest checkpoint. Resolves with its size. */
 export async function verifyBackup(
-  { files, log, hash }: Omit<BackupsOptions, 'files'> & { readonly files: Files },
+  options: VerifyOptions,
   name: string | undefined,
   onProgress: (events: number, of: number) => void,
-): Promise<Checkpoint> {
+): Promise<VerifiedBackup> {
+  const { files } = options;
   const path = name === undefined ? CHECKPOINT : backupPath(name);
   const note = await readNote(files, path);
   if (note === undefined) throw name === undefined ? missingFile(files, path) : unknown(files, name);
+  return verifyCopy(options, note, onProgress);
+}
+
+async function verifyCopy(
+  { files, log, hash, excludePayloads = false }: VerifyOptions,
+  note: string,
+  onProgress?: (events: number, of: number) => void,
+): Promise<VerifiedBackup> {
   const checkpoint = openCheckpoint(note, log, nativeVerify);
   const tree = await openTree({ files, hash, checkpoint, laterSize: await presentSize(files, log) });
-  const hasEvents = await keepsEvents(files);
-  for await (const { name: bundle, entries } of checkAll(tree)) {
-    if (hasEvents) await checkEvents(files, hash, bundle.index * TILE_WIDTH, entries);
-    onProgress(bundle.index * TILE_WIDTH + entries.length, tree.size);
+  const payloads = excludePayloads ? 'excluded' : await openPayloads(files, hash);
+  const counts = emptyCounts(payloads);
+  const checkErasures = createErasureCheck(payloads, hash, tree);
+  const checkRotations = await createRotationCheck(files, hash);
+  for await (const bundle of checkAll(tree)) {
+    checkRotations(bundle);
+    await checkErasures(bundle);
+    await verifyPayloads(bundle, { payloads, hash, counts });
+    onProgress?.(bundle.name.index * TILE_WIDTH + bundle.entries.length, tree.size);
   }
-  return checkpoint;
+  // A restore rejects a damaged successor file.
+  await readEnd(files, log);
+  return { size: tree.size, payloads: counts };
 }
 
 /**

@@ -59,7 +59,7 @@ async function inRestored(files: Files, work: (durable: DurableBalloon) => void)
 it('is copied with the whole log, restored with it, and does not keep cosignatures away', () =>
   closedLog(async (source, node) => {
     const files = memoryFiles();
-    const archiver = createArchiver({ source, files, log, hash });
+    const archiver = createArchiver({ kept: 'digests-only', source, files, log, hash });
     expect(await archiver.advance()).toMatchObject({ size: 3 });
     expect(await readEnd(files, log)).toMatchObject({ size: 3, successor: next.verifier });
 
@@ -68,7 +68,13 @@ it('is copied with the whole log, restored with it, and does not keep cosignatur
       checkpoint,
       witness(7).cosign(openCheckpoint(checkpoint, log), 4_000_000_000),
     );
-    const later = createArchiver({ source: openNodeFiles(node, () => cosigned), files, log, hash });
+    const later = createArchiver({
+      kept: 'digests-only',
+      source: openNodeFiles(node, () => cosigned),
+      files,
+      log,
+      hash,
+    });
     expect(await later.advance()).toMatchObject({ size: 3 });
     expect(decodeUtf8(files.content.get('checkpoint')!)).toBe(cosigned);
 
@@ -96,7 +102,7 @@ describe('a log that has lost its end', () => {
 
   async function left(): Promise<MemoryFiles> {
     const files = memoryFiles();
-    await createArchiver({ source: filesOfLog(whole, 2), files, log, hash }).advance();
+    await createArchiver({ kept: 'digests-only', source: filesOfLog(whole, 2), files, log, hash }).advance();
     return files;
   }
 
@@ -106,7 +112,7 @@ describe('a log that has lost its end', () => {
     expect(end).toMatchObject({ size: 2, successor: next.verifier, closedAt: null });
     const { verifier: another } = createLogSigner('example.org/other', keyOfSeed(3));
     expect(await nameAfterLoss({ ...lost, files, successor: another })).toEqual(end);
-    const archiver = createArchiver({ source: filesOfLog(whole), files, log, hash });
+    const archiver = createArchiver({ kept: 'digests-only', source: filesOfLog(whole), files, log, hash });
     expect(await codeOf(archiver.advance())).toBe('archive-foreign');
   });
 

@@ -5,13 +5,22 @@
 //
 //   events/missing      numbers of bundles, one a line
 import { isMark } from '../balloon/labels.ts';
-import { decodeDecimal, decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { decodeDecimal, decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
-import { QedError } from '../errors.ts';
 import { TILE_WIDTH } from '../history/position.ts';
-import { appendEvents, eraseEvent, fillEvents, keepsEvents, mendEvents, type KeptSource } from './events.ts';
-import { type WritableFiles } from './files.ts';
+import {
+  appendEvents,
+  eraseEvent,
+  eventPath,
+  piecePath,
+  fillEvents,
+  keepsEvents,
+  mendEvents,
+  type KeptSource,
+} from './events.ts';
+import { missingFile, type WritableFiles } from './files.ts';
 import { type Tree } from './tree.ts';
+import { readPayloads, type PayloadCounts } from './payloads.ts';
 
 export interface EventWriterOptions {
   readonly files: WritableFiles;
@@ -21,7 +30,7 @@ export interface EventWriterOptions {
 
 export interface EventWriter {
   /** Adds the events of versions `from` to `to` - 1, and takes out what these have erased. */
-  readonly write: (tree: Tree, from: number, to: number) => Promise<void>;
+  readonly write: (tree: Tree, from: number, to: number, counts: PayloadCounts) => Promise<void>;
   /** Asks again for some events that were missing. The tree is only opened if there are any. */
   readonly retry: (openTree: () => Promise<Tree>) => Promise<void>;
   /**
@@ -42,21 +51,27 @@ export function createEventWriter({ files, kept, hash }: EventWriterOptions): Ev
   let turn = 0;
 
   /** The same source, held to the entries. `onMissing` is called with versions that lack bytes. */
-  function held(tree: Tree, onMissing: (version: number) => void): Pick<KeptSource, 'items'> {
+  function held(
+    tree: Tree,
+    onMissing: (version: number) => void,
+    counts?: PayloadCounts,
+  ): Pick<KeptSource, 'items'> {
     return {
       async items(from, to) {
-        const items = await kept.items(from, to);
-        const { entries } = await tree.bundle(bundleOf(from));
+        const bundle = await tree.bundle(bundleOf(from));
+        const items = await readPayloads({ source: kept, hash, bundle, from, to, counts });
         for (const [i, item] of items.entries()) {
-          const version = from + i;
-          const digest = entries[version % TILE_WIDTH]!.subarray(0, DIGEST_BYTES);
-          if (item === undefined && !isMark(digest)) onMissing(version);
-          if (!(item instanceof Uint8Array) || equalBytes(hash.digest(item), digest)) continue;
-          throw new QedError('server-failed', `the log gave another event than that of version ${version}`);
+          const digest = bundle.entries[(from + i) % TILE_WIDTH]!.subarray(0, DIGEST_BYTES);
+          if (item === undefined && !isMark(digest)) onMissing(from + i);
         }
         return items;
       },
     };
+  }
+
+  async function applyErasures(tree: Tree, from: number, to: number): Promise<void> {
+    for (const { by, versions } of await kept.erasures(from, to, tree))
+      for (const version of versions) await eraseEvent(files, version, by);
   }
 
   async function list(change: (listed: readonly number[]) => readonly number[]): Promise<void> {
@@ -71,11 +86,15 @@ export function createEventWriter({ files, kept, hash }: EventWriterOptions): Ev
   }
 
   return {
-    async write(tree, from, to) {
+    async write(tree, from, to, counts) {
       const missing = new Set<number>();
       const note = (version: number): void => void missing.add(bundleOf(version));
-      const source = held(tree, note);
+      const source = held(tree, note, counts);
       const isFirst = from > 0 && !(await keepsEvents(files));
+      // A new first piece would shadow the remaining ones, and erasures would then miss them.
+      if (isFirst)
+        for await (const path of files.list(`${eventPath(0)}/`))
+          if (path !== piecePath(0) && !(await keepsEvents(files))) throw missingFile(files, piecePath(0));
       // An archive without events gets all of them. Its first bundle comes last, since it says that
       // the others are there.
       if (isFirst && to > TILE_WIDTH) await appendEvents(files, source, TILE_WIDTH, to, note);
@@ -84,8 +103,7 @@ export function createEventWriter({ files, kept, hash }: EventWriterOptions): Ev
         await list((listed) =>
           [...new Set([...listed, ...missing])].sort((a, b) => a - b).slice(-LISTED_MAX),
         );
-      for (const { by, versions } of await kept.erasures(isFirst ? 0 : from, to, tree))
-        for (const version of versions) await eraseEvent(files, version, by);
+      await applyErasures(tree, isFirst ? 0 : from, to);
     },
     async retry(openTree) {
       const file = await files.get(MISSING);
@@ -110,6 +128,7 @@ export function createEventWriter({ files, kept, hash }: EventWriterOptions): Ev
         for (const path of await mendEvents(files, { kept: source, hash }, from, entries)) paths.add(path);
         for (const path of (await fillEvents(files, source, from, entries)).written) paths.add(path);
       }
+      await applyErasures(tree, 0, tree.size);
       return [...paths];
     },
   };

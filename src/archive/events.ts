@@ -14,7 +14,7 @@ import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { QedError } from '../errors.ts';
 import { TILE_WIDTH } from '../history/position.ts';
 import { formatTilePath } from '../history/served.ts';
-import { damagedFile, missingFile, type File, type Files, type WritableFiles } from './files.ts';
+import { damagedFile, type File, type Files, type WritableFiles } from './files.ts';
 import { createLanes } from './lanes.ts';
 import { type Tree } from './tree.ts';
 
@@ -36,6 +36,8 @@ export interface KeptSource {
   readonly items: (from: number, to: number) => Promise<readonly Item[]>;
   /** What was erased by versions `from` to `to` - 1. `tree` has all entries before `to`. */
   readonly erasures: (from: number, to: number, tree: Tree) => Promise<readonly Erasure[]>;
+  /** The error for an invalid payload, if the source can name the file. */
+  readonly damaged?: (version: number, reason: string) => Promise<QedError>;
 }
 
 const HEAD = encodeUtf8('qed events v1\n');
@@ -88,7 +90,7 @@ interface Piece {
 }
 
 /** `events/x001/234/17`. */
-function piecePath(version: number): string {
+export function piecePath(version: number): string {
   const index = Math.floor(version / TILE_WIDTH);
   const bundle = formatTilePath({ level: 'entries', index, width: TILE_WIDTH });
   return `${bundle.replace('tile/entries', 'events')}/${version % TILE_WIDTH}`;
@@ -111,7 +113,7 @@ async function readPiece(files: Files, first: number): Promise<Piece | undefined
 }
 
 /** All pieces of the bundle that holds a version, in order. */
-async function* piecesOf(files: Files, version: number): AsyncGenerator<Piece> {
+export async function* piecesOf(files: Files, version: number): AsyncGenerator<Piece> {
   const start = version - (version % TILE_WIDTH);
   for (let at = start; at < start + TILE_WIDTH;) {
     const piece = await readPiece(files, at);
@@ -134,39 +136,8 @@ export async function keepsEvents(files: Files): Promise<boolean> {
   return (await files.get(piecePath(0))) !== undefined;
 }
 
-export interface EventCounts {
-  readonly kept: number;
-  readonly erased: number;
-}
-
-/**
- * Holds the kept events of a bundle to its entries, from which on they are there. Throws
- * `archive-damaged` with the name of a piece that is missing or holds something else.
- */
-export async function checkEvents(
-  files: Files,
-  hash: Hash,
-  first: number,
-  entries: readonly Uint8Array[],
-): Promise<EventCounts> {
-  let [at, kept, erased] = [0, 0, 0];
-  for await (const { path, items } of piecesOf(files, first)) {
-    for (const item of items.slice(0, entries.length - at)) {
-      const digest = entries[at]!.subarray(0, DIGEST_BYTES);
-      if (item instanceof Uint8Array && !equalBytes(hash.digest(item), digest))
-        throw damagedFile(
-          files,
-          path,
-          `the event at version ${first + at} has another digest than its entry`,
-        );
-      if (item instanceof Uint8Array) kept += 1;
-      else if (item) erased += 1;
-      at += 1;
-    }
-    if (at === entries.length) break;
-  }
-  if (at < entries.length) throw missingFile(files, piecePath(first + at));
-  return { kept, erased };
+function conflicts(a: Item, b: Item): boolean {
+  return a instanceof Uint8Array && b instanceof Uint8Array && !equalBytes(a, b);
 }
 
 /** Bundles that are written at the same time. */
@@ -196,6 +167,8 @@ export async function appendEvents(
       const isWritten = await files.put(piecePath(at), encodePiece(items), 'new');
       // Another archiver may have written a longer or a shorter one.
       const there = isWritten ? items : ((await readPiece(files, at))?.items ?? []);
+      if (!isWritten && there.some((item, slot) => conflicts(item, items[slot])))
+        throw damagedFile(files, piecePath(at), 'a payload does not match its entry');
       if (!isWritten && there.includes(undefined)) onFound(at);
       at += there.length;
     }

@@ -12,6 +12,7 @@ import { createBackup } from './backups.ts';
 import { openNodeFiles } from './node-files.ts';
 import { restore } from './restore.ts';
 import { serverOptions } from '../../testutils/servers.ts';
+import { openNodeEvents } from './node-events.ts';
 
 function start(path: string, files: MemoryFiles, logKeyPath?: string): Promise<Server> {
   return startServer(
@@ -48,7 +49,11 @@ it('brings events back, but none that was erased', () =>
     const source = openNodeFiles(node, () => node.latest().signedSnapshot.checkpoint);
     await until('the archive has it', () => archivedSize(files) > again);
     expect(holds(files, 'a secret')).toBe(true);
-    await createBackup({ files, log, hash }, createArchiver({ source, files, log, hash }), 'before');
+    await createBackup(
+      { files, log, hash },
+      createArchiver({ source, files, log, hash, kept: openNodeEvents(node) }),
+      'before',
+    );
 
     const { version: by } = await node.erase(secret, 'on request');
     const last = await add(server, 'the last one');

@@ -9,7 +9,15 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type LoggedRotation } from '../crypto/log-key.ts';
 import { type Node } from '../node/node.ts';
 import { CHECKPOINT, createArchiver, NEXT, readNote, type Archiver } from './archiver.ts';
-import { createBackup, deleteBackup, listBackups, nameOfNow, verifyBackup, type Backup } from './backups.ts';
+import {
+  createBackup,
+  deleteBackup,
+  listBackups,
+  nameOfNow,
+  verifyBackup,
+  type Backup,
+  type VerifiedBackup,
+} from './backups.ts';
 import { type WritableFiles } from './files.ts';
 import { keepUp, type KeepingUp } from './keep-up.ts';
 import { openNodeEvents } from './node-events.ts';
@@ -33,10 +41,10 @@ export { type Backup } from './backups.ts';
 
 /** What operators do with backups over the management API. */
 export interface Backups {
-  readonly create: (name: string | undefined) => Promise<Backup>;
+  readonly create: (name: string | undefined) => Promise<Backup & VerifiedBackup>;
   readonly list: () => Promise<readonly Backup[]>;
   readonly remove: (name: string) => Promise<void>;
-  readonly verify: (name: string) => Promise<{ readonly size: number }>;
+  readonly verify: (name: string) => Promise<VerifiedBackup>;
 }
 
 export interface NodeArchive {
@@ -98,7 +106,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       checkpointAt: async (version) => (await node.covering(version)).signedSnapshot.checkpoint,
       // Whether a log keeps events is decided by its first record.
       get kept() {
-        return node.keepsEvents ? events : undefined;
+        return node.keepsEvents ? events : 'digests-only';
       },
     });
   }

@@ -1,17 +1,14 @@
 // The kept events of a node in this process, for an archiver beside it.
-//
-// What was erased is asked of the node, which knows the rules. The archiver only has to find where
-// it is: an erasure names a digest, and the same event may have been logged at several versions.
-import { decodeErasure, ERASED_LABEL } from '../balloon/erasure.ts';
-import { isMark, labelDigest, LABELS_MAX, markOf } from '../balloon/labels.ts';
-import { encodeHex, equalBytes } from '../crypto/encoding.ts';
+import { isMark } from '../balloon/labels.ts';
+import { equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { QedError } from '../errors.ts';
 import { ENTRY_BYTES } from '../history/entry.ts';
 import { TILE_WIDTH } from '../history/position.ts';
 import { type Node } from '../node/node.ts';
-import { type Erasure, type Item, type KeptSource } from './events.ts';
+import { type Item, type KeptSource } from './events.ts';
+import { type KeptPage } from '../node/catch-up-format.ts';
+import { withErasures } from './payloads.ts';
 
 /** Of several large events, so many bytes are read at a time. */
 const READ_BYTES = 8 * 1024 * 1024;
@@ -20,66 +17,35 @@ const ROW_BYTES = 2 + ENTRY_BYTES;
 
 export function openNodeEvents({
   tile,
-  event,
   keptEvent,
-}: Pick<Node, 'tile' | 'event' | 'keptEvent'>): KeptSource {
-  const erasedLabel = labelDigest(hash, ERASED_LABEL);
-
-  async function* digests(from: number, to: number): AsyncGenerator<readonly [number, Uint8Array]> {
-    for (let at = from; at < to;) {
-      const index = Math.floor(at / TILE_WIDTH);
-      const width = Math.min(TILE_WIDTH, to - index * TILE_WIDTH);
-      const bundle = tile({ level: 'entries', index, width });
-      for (; at < index * TILE_WIDTH + width; at += 1) {
-        const row = (at % TILE_WIDTH) * ROW_BYTES + 2;
-        yield [at, bundle.subarray(row, row + DIGEST_BYTES)];
-      }
-      // Others get their turn.
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-  }
-
-  /** Events that this node lacks may be on others. */
-  async function itemAt(version: number, digest: Uint8Array): Promise<Item> {
-    const kept = keptEvent(version, digest) ?? (isMark(digest) ? undefined : (await event(version)).event);
-    if (kept === undefined || kept instanceof Uint8Array) return kept;
-    return kept.gone === 'erased' ? { erasedBy: kept.by } : undefined;
-  }
-
-  return {
+  peerPayloads,
+}: Pick<Node, 'tile' | 'keptEvent' | 'peerPayloads'>): KeptSource {
+  return withErasures(hash, {
     async items(from, to) {
+      // Yield to request handlers between bundles.
+      await new Promise((resolve) => setImmediate(resolve));
+      const index = Math.floor(from / TILE_WIDTH);
+      const end = Math.min(to, (index + 1) * TILE_WIDTH);
+      const bundle = tile({ level: 'entries', index, width: end - index * TILE_WIDTH });
       const items: Item[] = [];
-      let bytes = 0;
-      for await (const [version, digest] of digests(from, to)) {
-        const item = await itemAt(version, digest);
-        items.push(item);
-        bytes += item instanceof Uint8Array ? item.length : 0;
-        if (bytes >= READ_BYTES) break;
+      let remote: KeptPage = { next: from, rows: [] };
+      for (let version = from, bytes = 0; version < end && bytes < READ_BYTES; version++) {
+        const offset = (version % TILE_WIDTH) * ROW_BYTES + 2;
+        const digest = bundle.subarray(offset, offset + DIGEST_BYTES);
+        let kept = keptEvent(version, digest);
+        if (!kept && !isMark(digest)) {
+          // One request covers the range: most of these events were appended as digests.
+          if (version >= remote.next) remote = await peerPayloads(version, end);
+          kept = remote.rows.find(
+            (row) => row.version === version && equalBytes(hash.digest(row.event), digest),
+          )?.event;
+        }
+        if (kept instanceof Uint8Array) {
+          items.push(kept);
+          bytes += kept.length;
+        } else items.push(kept?.gone === 'erased' ? { erasedBy: kept.by } : undefined);
       }
       return items;
     },
-    async erasures(from, to) {
-      const wanted = new Set<string>();
-      for await (const [version, digest] of digests(from, to)) {
-        if (!isMark(digest)) continue;
-        for (let before = 1; before <= LABELS_MAX && before <= version; before += 1) {
-          if (!equalBytes(digest, markOf(erasedLabel, version - before))) continue;
-          const { event: said } = await event(version - before);
-          const erasure = said instanceof Uint8Array ? decodeErasure(said) : undefined;
-          if (!erasure)
-            throw new QedError('busy', `the erasure at version ${version - before} is not here yet`);
-          wanted.add(encodeHex(erasure.eventDigest));
-        }
-      }
-      if (wanted.size === 0) return [];
-      const found = new Map<number, number[]>();
-      for await (const [version, digest] of digests(0, to)) {
-        if (!wanted.has(encodeHex(digest))) continue;
-        const kept = keptEvent(version, digest);
-        if (!kept || kept instanceof Uint8Array || kept.gone !== 'erased') continue;
-        found.set(kept.by, [...(found.get(kept.by) ?? []), version]);
-      }
-      return Array.from(found, ([by, versions]): Erasure => ({ by, versions }));
-    },
-  };
+  });
 }

@@ -14,7 +14,7 @@ import { hyperOnDisk, type BalloonEvent } from '../storage/open-hyper.ts';
 import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { concatAll, equalBytes } from '../crypto/encoding.ts';
-import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
+import { type Hash } from '../crypto/hash.ts';
 import { keyAfter, vkeysOf, type LoggedRotation } from '../crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
@@ -29,13 +29,15 @@ import { makeDirectory } from '../storage/make-directory.ts';
 import { CHECKPOINT, NEXT, readNote, type Progress } from './archiver.ts';
 import { cutBatches } from './batches.ts';
 import { readEnd } from './end.ts';
-import { eventPath, readEvents } from './events.ts';
-import { damagedFile, missingFile, type Files } from './files.ts';
+import { missingFile, type Files } from './files.ts';
 import { readRotations } from './rotations.ts';
 import { openTree, type Tree } from './tree.ts';
+import { emptyCounts, openPayloads, verifyPayloads, type PayloadCounts, type Payloads } from './payloads.ts';
 
 export interface RestoreOptions {
   readonly files: Files;
+  /** Default: the payloads among the files. */
+  readonly kept?: Payloads | undefined;
   /** `backups/NAME`, where it is not the newest state that is wanted. */
   readonly checkpointPath?: string | undefined;
   /** The data directory: empty, or what an earlier restore has left. */
@@ -65,6 +67,8 @@ export interface Restored {
   readonly mode: RestoredMode;
   /** How the log ended, if it ended here. */
   readonly end: End | undefined;
+  /** What this run copied. */
+  readonly payloads: PayloadCounts;
 }
 
 /**
@@ -78,8 +82,10 @@ const restoringFile = z.strictObject({ format: z.literal('qed restoring v1'), vk
 export async function restore(given: RestoreOptions): Promise<Restored> {
   const { files, path, hash } = given;
   const rotations = await readRotations(files);
-  const options = { ...given, log: keyAfter(given.log, rotations), rotations };
-  const target = await readTarget(options);
+  const log = keyAfter(given.log, rotations);
+  const target = await readTarget({ ...given, log });
+  const payloads = given.kept ?? (await openPayloads(files, hash));
+  const options = { ...given, log, rotations, payloads, counts: emptyCounts(payloads) };
   await begin(path, options.log);
   const store = await openLevelStore(join(path, 'db'));
   const durable = await openDurableBalloon({
@@ -110,7 +116,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     const mode = modeOf(durable, isSuperseded, options);
     await (mode === 'closed' || mode === 'writable' ? clearMarkers(path) : setMarker(path, 'read-only'));
     await finish(path, { size, note });
-    return { size, note, before, signed: Math.max(size, further.size), end, mode };
+    return { size, note, before, signed: Math.max(size, further.size), end, mode, payloads: options.counts };
   } finally {
     await durable.close();
   }
@@ -124,6 +130,8 @@ function modeOf({ balloon }: DurableBalloon, isSuperseded: boolean, options: Res
 
 interface Restoring extends RestoreOptions {
   readonly rotations: readonly LoggedRotation[];
+  readonly payloads: Payloads;
+  readonly counts: PayloadCounts;
 }
 
 interface Target extends Checkpoint {
@@ -164,25 +172,26 @@ async function replayNext(
   }
   if (next.size <= target.size) return nothing;
   const found = { size: next.size, note };
+  let tree: Tree;
   try {
-    const tree = await openTree({ files, hash, checkpoint: next });
+    tree = await openTree({ files, hash, checkpoint: next });
     // Nothing is taken before all of it is there.
-    const bundles = tree.bundles(Math.floor(target.size / TILE_WIDTH));
-    while (!(await bundles.next()).done);
+    for await (const bundle of tree.bundles(Math.floor(target.size / TILE_WIDTH)))
+      await verifyPayloads(bundle, { payloads: options.payloads, hash });
     if (!equalBytes(await tree.rootAt(target.size), target.root)) return { ...found, isWhole: false };
-    await replay(tree, durable, options);
-    return { ...found, isWhole: true };
   } catch (error) {
     if (error instanceof QedError && error.code === 'archive-damaged') return { ...found, isWhole: false };
     throw error;
   }
+  await replay(tree, durable, options);
+  return { ...found, isWhole: true };
 }
 
 /** Takes all batches that are not there yet. */
 async function replay(
   tree: Tree,
   durable: DurableBalloon,
-  { files, hash, rotations, onProgress = () => undefined }: Restoring,
+  { path, hash, rotations, payloads, counts, onProgress = () => undefined }: Restoring,
 ): Promise<void> {
   const rotated = new Map(rotations.map(({ version, event }) => [version, event]));
   const { balloon } = durable;
@@ -191,11 +200,24 @@ async function replay(
     throw new QedError('node-mismatch', `the ${first} events that are here are not how this log begins`, {
       hint: 'Name an empty directory with --path.',
     });
-  const hasEvents = (await readEvents(files, 0, 1)).length > 0;
+  const hasEvents = counts.mode === 'stored';
+  if (durable.kept.areKept === !hasEvents)
+    throw new QedError(
+      'node-mismatch',
+      `cannot resume the restore in ${path}: it was started ${hasEvents ? 'without' : 'with'} payloads`,
+      {
+        hint: 'Name an empty directory with --path.',
+      },
+    );
+  const onPayload = (version: number, event: Uint8Array): void => durable.kept.add([{ version, event }]);
   durable.kept.decide(hasEvents);
   let waiting: Uint8Array[] = [];
   let count = 0;
-  for await (const { name, entries } of tree.bundles(Math.floor(first / TILE_WIDTH))) {
+  for await (const bundle of tree.bundles(Math.floor(first / TILE_WIDTH))) {
+    // Payloads go first, so that no entry lacks its payload after a crash.
+    await verifyPayloads(bundle, { payloads, hash, counts, from: first, onPayload });
+    if (hasEvents) await durable.flush();
+    const { name, entries } = bundle;
     const start = name.index * TILE_WIDTH;
     const fresh = entries.slice(Math.max(0, first - start));
     waiting.push(concatAll(fresh));
@@ -203,7 +225,6 @@ async function replay(
     const isLast = start + entries.length === tree.size;
     if (count < TOGETHER && !isLast) continue;
     const { batches, rest } = cutBatches(concatAll(waiting), isLast);
-    if (hasEvents) await keepEvents(files, durable, concatAll(batches), hash);
     const index = balloon.appliedIndex + 1;
     const next = batches.map((batch, at) => ({ index: index + at, entries: batch }));
     await durable.adopt(next, rotated);
@@ -216,31 +237,6 @@ async function replay(
 /** What a closed log says of itself is kept also where no other events are. */
 function keepClosing(end: End, { balloon, kept }: DurableBalloon): void {
   if (isClosed(balloon.snapshot)) kept.add([{ version: balloon.size - 2, event: encodeClosing(end) }]);
-}
-
-/** First, so that after a crash nothing is missing of the entries that are here. */
-async function keepEvents(
-  files: Files,
-  durable: DurableBalloon,
-  entries: Uint8Array,
-  hash: Hash,
-): Promise<void> {
-  const from = durable.balloon.size;
-  const to = from + entries.length / ENTRY_BYTES;
-  for (let at = from; at < to;) {
-    const items = await readEvents(files, at, Math.min(to, at - (at % TILE_WIDTH) + TILE_WIDTH));
-    if (items.length === 0) throw missingFile(files, `the piece of events/ for version ${at}`);
-    for (const [i, event] of items.entries()) {
-      if (!(event instanceof Uint8Array)) continue;
-      const version = at + i;
-      const entry = (version - from) * ENTRY_BYTES;
-      if (!equalBytes(hash.digest(event), entries.subarray(entry, entry + DIGEST_BYTES)))
-        throw damagedFile(files, eventPath(version), `the event at version ${version} has another digest`);
-      durable.kept.add([{ version, event }]);
-    }
-    await durable.flush();
-    at += items.length;
-  }
 }
 
 /**

@@ -5,10 +5,14 @@
 // of the present key, and `qed audit` and `qed restore` find each rotation among the entries.
 import { openRotations } from '../balloon/rotations.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeJson, decodeUtf8 } from '../crypto/encoding.ts';
+import { decodeJson, decodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { type Files } from './files.ts';
+import { damagedFile, type Files } from './files.ts';
+import { KEY_LABEL } from '../balloon/labels.ts';
+import { type Hash } from '../crypto/hash.ts';
+import { createLabelScanner } from './label-scanner.ts';
+import { type Bundle } from './tree.ts';
 
 export const ROTATIONS = 'rotations';
 
@@ -25,4 +29,15 @@ export async function readRotations(files: Pick<Files, 'get'>): Promise<readonly
 /** The key that the log has now, with the earlier ones, for whoever trusts one of them. */
 export async function presentKey(files: Pick<Files, 'get'>, known: Verifier): Promise<Verifier> {
   return keyAfter(known, await readRotations(files));
+}
+
+/** Checks consecutive bundles for key rotations that the files lack: a restore needs them all. */
+export async function createRotationCheck(files: Files, hash: Hash): Promise<(bundle: Bundle) => void> {
+  const rotations = await readRotations(files);
+  const scan = createLabelScanner(hash, KEY_LABEL);
+  return (bundle) => {
+    for (const { version, digest } of scan(bundle))
+      if (!rotations.some((one) => one.version === version && equalBytes(hash.digest(one.event), digest)))
+        throw damagedFile(files, ROTATIONS, `the key rotation at version ${version} is missing`);
+  };
 }

@@ -36,7 +36,7 @@ export async function buildMirror({ files, eventKeys, logger }: MirrorOptions): 
     corsOrigins: isOpen ? ['*'] : [],
   });
 
-  for (const name of ['checkpoint', 'next', 'log.vkey', 'rotations', 'successor'])
+  for (const name of ['checkpoint', 'next', 'log.vkey', 'rotations', 'successor', 'digests-only'])
     app.get(`/${name}`, { config }, async (_request, reply) => {
       const { bytes } = (await files.get(name)) ?? missing(name);
       return reply.header('content-type', TEXT).header('cache-control', 'no-cache').send(bytes);

@@ -19,6 +19,7 @@ export interface WebOptions {
   readonly urls: readonly string[];
   readonly apiKey?: string | undefined;
   readonly fetch: Fetch;
+  readonly sleep?: ((ms: number) => Promise<void>) | undefined;
   readonly close?: (() => Promise<void>) | undefined;
 }
 
@@ -26,7 +27,7 @@ const ROUNDS = 5;
 const PAUSE_MS = 200;
 const ANSWER_MS = 30_000;
 
-export function openWeb({ urls, apiKey, fetch, close }: WebOptions): Files {
+export function openWeb({ urls, apiKey, fetch, sleep = wait, close }: WebOptions): Files {
   const headers: Record<string, string> = apiKey === undefined ? {} : { 'api-key': apiKey };
   let first = 0;
 
@@ -53,7 +54,7 @@ export function openWeb({ urls, apiKey, fetch, close }: WebOptions): Files {
         last = answer;
         first += 1;
         if (answer.hint !== undefined) break;
-        if ((tries + 1) % urls.length === 0) await wait(PAUSE_MS * 2 ** (tries / urls.length));
+        if ((tries + 1) % urls.length === 0) await sleep(PAUSE_MS * 2 ** (tries / urls.length));
       }
       throw last ?? new QedError('unreachable', 'no URL of the log is known');
     },

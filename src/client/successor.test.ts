@@ -85,7 +85,7 @@ it('is found with the first key, also if a policy says who must cosign it', asyn
 it('is found in an archive, by clients that know the log and those that do not', async () => {
   const files = memoryFiles();
   const source = openNodeFiles(log.node, () => log.node.latest().signedSnapshot.checkpoint);
-  await createArchiver({ source, files, log: parseVkey(log.vkey), hash }).advance();
+  await createArchiver({ kept: 'digests-only', source, files, log: parseVkey(log.vkey), hash }).advance();
   const mirror = await buildMirror({ files, logger: silent });
   toClose.push(() => mirror.close());
   const transport = injectTransport(mirror);

@@ -32,6 +32,7 @@ import { readOnlyError } from './markers.ts';
 import { createMeetings, type MeetingsOptions } from './meetings.ts';
 import { createNeighbours } from './neighbours.ts';
 import { startReadiness, type Readiness } from './readiness.ts';
+import { createPeerPayloads } from './peer-payloads.ts';
 import { openRecords } from './records.ts';
 import { moveOldEvents } from './old-events.ts';
 import { createRotating, type Rotated, type RotationWanted } from './rotating.ts';
@@ -389,6 +390,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     orders: parts.isReadOnly ? { ...log, join: () => Promise.reject(readOnlyError('add a member')) } : log,
     linearize,
     setGossipAddr: neighbours.setGossipAddr,
+    peerPayloads: createPeerPayloads(log, () => performance.now()),
     gossipOfPeers: neighbours.gossip,
     cosigning,
     showCosigned: signed.cosigned,

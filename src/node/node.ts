@@ -35,6 +35,7 @@ import { type Metrics } from '../http/metrics.ts';
 import { type Meetings } from './meetings.ts';
 import { type Rotated, type RotationWanted } from './rotating.ts';
 import { type Signed, type SignedCache } from './signed.ts';
+import { type PeerPayloads } from './peer-payloads.ts';
 
 /** Events that a node reports to its operator. */
 export type NodeEvent =
@@ -165,6 +166,7 @@ export interface Node {
    */
   readonly keptEvent: (version: number, eventDigest: Uint8Array) => Uint8Array | Gone | undefined;
   readonly entry: (version: number) => Entry;
+  readonly peerPayloads: PeerPayloads;
   /** Which gateway has which range. */
   readonly ranges: Pick<DurableBalloon['ranges'], 'get' | 'list'>;
   readonly tile: (name: TileName) => Uint8Array;

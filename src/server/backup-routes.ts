@@ -23,7 +23,8 @@ export function backupRoutes(app: App, backups: Backups | undefined): void {
     // No body is an empty object.
     const json = request.body === undefined || request.body === null ? {} : parseJson(bytesOf(request.body));
     const { name } = checkForm(createBody, json);
-    return sendJson(reply.code(201), JSON.stringify(formatBackup(await known().create(name))));
+    const backup = await known().create(name);
+    return sendJson(reply.code(201), JSON.stringify({ ...formatBackup(backup), payloads: backup.payloads }));
   });
   app.post('/backups/:name/delete', { config }, async (request, reply) => {
     const { name } = checkForm(named, request.params);
@@ -32,12 +33,12 @@ export function backupRoutes(app: App, backups: Backups | undefined): void {
   });
   app.post('/backups/:name/verify', { config }, async (request, reply) => {
     const { name } = checkForm(named, request.params);
-    const { size } = await known().verify(name);
-    return sendJson(reply, JSON.stringify({ name, events: size, verified: true }));
+    const { size, payloads } = await known().verify(name);
+    return sendJson(reply, JSON.stringify({ name, events: size, payloads, verified: true }));
   });
 }
 
-function formatBackup({ name, size, time, note }: Backup): unknown {
+function formatBackup({ name, size, time, note }: Backup): object {
   return {
     name,
     events: size,

@@ -260,6 +260,7 @@ function nodeOf(shown: Shown): Node {
     orders: { join: none, remove: none, transferLeadership: none, setFault: none },
     linearize: () => Promise.resolve(),
     setGossipAddr: () => undefined,
+    peerPayloads: (_from, next) => Promise.resolve({ next, rows: [] }),
     gossipOfPeers: () => Promise.resolve([]),
     cosigning: {
       collect: () => Promise.resolve({ lines: '', isComplete: true }),

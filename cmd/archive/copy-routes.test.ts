@@ -1,0 +1,147 @@
+// Every command that copies a log either copies and counts its payloads, or does not succeed.
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { openDirectory } from '../../src/archive/directory.ts';
+import { buildMirror } from '../../src/archive/serve.ts';
+import { encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { createCosigner } from '../../src/crypto/signer.ts';
+import { runCommand } from '../../testutils/run-client.ts';
+import { add, withWorld, type World } from '../../testutils/servers.ts';
+import { keyOfSeed } from '../../testutils/signed-log.ts';
+import { silent } from '../../testutils/silent.ts';
+import { found } from '../../testutils/until.ts';
+import { addArchive } from '../archive.ts';
+import { addAudit } from '../audit.ts';
+import { addBackup } from '../backup.ts';
+import { addRestore } from '../restore.ts';
+
+const KEY = '-k key-of-the-operator';
+const success = (payloads: object) => ({ exitCode: 0, verified: true, payloads });
+const incomplete = (code: string) => ({ exitCode: 2, verified: false, error: { code } });
+
+async function startLog({ path, start }: World, storeEvents = true) {
+  const archive = { files: openDirectory(join(path, 'own')), everyMs: 50 };
+  const server = await start('log', { storeEvents, archive });
+  const url = `http://${server.addresses.httpAddr}`;
+  const published = () =>
+    found('the checkpoint is published', async () => {
+      const note = await (await fetch(`${url}/checkpoint`)).text();
+      return note.includes(`\n${server.node.version! + 1}\n`) ? note : undefined;
+    });
+  for (const event of ['one', 'two', 'three']) await add(server, event);
+  await published();
+  /** In the command line, `~` is the test's directory. */
+  const text = (line: string) =>
+    runCommand(
+      (main, world) =>
+        [addArchive, addAudit, addBackup, addRestore].reduce((argv, one) => one(argv, world), main),
+      [...line.split(' ').map((word) => word.replace('~', path)), '--vkey', server.node.identity.signer.vkey],
+    );
+  async function qed(line: string): Promise<object> {
+    const { out, err, exitCode } = await text(`${line} --json`);
+    return { exitCode, ...(JSON.parse(out || err) as object) };
+  }
+  return { server, url, published, text, qed };
+}
+
+it.each([true, false])('copies and counts payloads on every route (stored: %s)', (stored) =>
+  withWorld(async (world) => {
+    const { server, url, qed } = await startLog(world, stored);
+    const counts = stored ? { mode: 'stored', verified: 3, absent: 0 } : { mode: 'digests-only' };
+    const management = `--endpoint http://${server.addresses.mgmtAddr!} ${KEY}`;
+    for (const line of [
+      `backup create --name b ${management}`,
+      `backup verify b ${management}`,
+      `backup create --name b --to ~/backup --node ${url} ${KEY}`,
+      'backup verify b --from ~/backup',
+      `archive --from ${url} --to ~/archive ${KEY}`,
+      'archive --from ~/backup --to ~/copy',
+      'audit ~/copy',
+      `audit ${url} --events ${KEY}`,
+      'restore --from ~/copy -p ~/from-copy',
+      `restore --from ${url} -p ~/from-node ${KEY}`,
+    ])
+      expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...success(counts) });
+    for (const name of ['from-copy', 'from-node']) {
+      const { node } = await world.start(name);
+      expect((await node.event(2)).event).toEqual(stored ? encodeUtf8('three') : undefined);
+    }
+  }),
+);
+
+it('does not succeed if payloads are denied or withheld, unless they are excluded', () =>
+  withWorld(async (world) => {
+    const { url, qed } = await startLog(world);
+    await qed(`archive --from ${url} --to ~/full ${KEY}`);
+    await qed('archive --from ~/full --to ~/public --no-events');
+    const mirror = await buildMirror({ files: openDirectory(join(world.path, 'full')), logger: silent });
+    try {
+      let runs = 0;
+      for (const [source, code] of [
+        [url, 'unauthorized'],
+        [await mirror.listen({ host: '127.0.0.1', port: 0 }), 'payloads-unavailable'],
+        ['~/public', 'payloads-unavailable'],
+      ] as const)
+        for (const line of [
+          `archive --from ${source} --to`,
+          `backup create --node ${source} --to`,
+          `restore --from ${source} -p`,
+        ]) {
+          expect(await qed(`${line} ~/${runs++}`)).toMatchObject(incomplete(code));
+          expect(await qed(`${line} ~/${runs++} --no-events`)).toMatchObject(success({ mode: 'excluded' }));
+        }
+    } finally {
+      await mirror.close();
+    }
+    expect(await qed('archive --from ~/nowhere --to ~/empty')).toMatchObject(incomplete('log-empty'));
+  }));
+
+it('adds payloads to an earlier copy, repairs them, and propagates erasures', () =>
+  withWorld(async (world) => {
+    const { server, url, published, qed } = await startLog(world);
+    const [fromNode, copy] = [
+      `archive --from ${url} --to ~/full ${KEY}`,
+      'archive --from ~/full --to ~/copy',
+    ];
+    await qed(fromNode);
+    await qed(`${copy} --no-events`);
+    expect(await qed(copy)).toMatchObject(success({ verified: 3 }));
+
+    await qed('restore --from ~/full -p ~/data --no-events');
+    expect(await qed('restore --from ~/full -p ~/data')).toMatchObject({ error: { code: 'node-mismatch' } });
+
+    await server.node.erase(2, 'on request');
+    await published();
+    await qed(fromNode);
+    await qed(copy);
+    const piece = join(world.path, 'copy/events/000/0');
+    expect(await readFile(piece, 'latin1')).not.toContain('three');
+
+    await rm(piece);
+    expect(await qed(copy)).toMatchObject({ exitCode: 1, error: { code: 'archive-damaged' } });
+    await qed(`${copy} --repair`);
+    expect(await qed('backup verify --from ~/copy')).toMatchObject(success({ verified: 3, erased: 1 }));
+  }));
+
+it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
+  withWorld(async (world) => {
+    const { server, url, text, qed } = await startLog(world);
+    const cosigners = { met: server.node.identity.cosigner, unmet: createCosigner('witness', keyOfSeed(9)) };
+    for (const [name, { vkey }] of Object.entries(cosigners))
+      await writeFile(join(world.path, name), `witness w ${vkey}\nquorum w\n`);
+    for (const [args, exitCode, verdict, summary, detail] of [
+      [`${url} --policy ~/met`, 0, 'verified', 'OK', 'quorum cosigned'],
+      [`${url} --policy ~/unmet`, 1, 'failed', 'KO', 'cosignatures-missing'],
+      [`${url} --events`, 2, 'incomplete', 'INCOMPLETE', 'unauthorized'],
+      ['~/nowhere', 2, 'incomplete', 'INCOMPLETE', 'unreachable'],
+    ] as const) {
+      const json = await qed(`audit ${args}`);
+      const ran = await text(`audit ${args} --report ~/report.html`);
+      const html = await readFile(join(world.path, 'report.html'), 'utf8');
+      expect(json).toMatchObject({ exitCode, verdict: { status: verdict } });
+      expect(ran.exitCode).toBe(exitCode);
+      expect(ran.out).toContain(`Verify: ${summary}`);
+      expect(html).toContain(`class="verdict ${verdict}"`);
+      for (const output of [JSON.stringify(json), ran.out, html]) expect(output).toContain(detail);
+    }
+  }));

@@ -1,0 +1,51 @@
+// The verdict on a copy of a log: an archive, a backup or a restored data directory.
+import { decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
+import type { PayloadCounts } from './payloads.ts';
+
+export interface CopyResult {
+  /** The first version that this run verified. */
+  readonly from: number;
+  readonly size: number;
+  readonly payloads: PayloadCounts;
+}
+
+export interface CopyVerdict extends Verdict {
+  readonly notChecked: readonly string[];
+}
+
+export function copyVerdict(
+  { from, size, payloads }: CopyResult,
+  wantsPayloads: boolean,
+  additional: readonly CheckResult[] = [],
+): CopyVerdict {
+  const message = `${size - from} entries match the signed checkpoint of size ${size}.`;
+  const verdict = decideVerdict<CheckResult>(wantsPayloads ? ['entries', 'payloads'] : ['entries'], [
+    { name: 'entries', status: 'verified', message },
+    ...payloadChecks(payloads),
+    ...additional,
+  ]);
+  const notChecked = [
+    ...(from > 0 ? [`The first ${from} entries and their payloads, which an earlier run copied.`] : []),
+    ...payloadLimits(payloads),
+    `Whether the log has more than ${size} entries.`,
+  ];
+  return { ...verdict, notChecked };
+}
+
+export function payloadChecks({ mode, verified, erased, absent }: PayloadCounts): CheckResult<'payloads'>[] {
+  if (mode === 'excluded') return [];
+  const message =
+    mode === 'stored'
+      ? `${verified} payloads match their entries (${erased} erased, ${absent} events without a payload).`
+      : '0 payloads: the source declares that the log stores only digests.';
+  return [{ name: 'payloads', status: 'verified', message }];
+}
+
+/** Entries do not record whether an event had a payload, so its absence cannot be verified. */
+export function payloadLimits({ mode, erased, absent }: PayloadCounts): string[] {
+  return [
+    ...(mode === 'excluded' ? ['Payloads, which were left out. --events includes them.'] : []),
+    ...(erased > 0 ? [`Whether the log recorded the erasure of ${erased} payloads.`] : []),
+    ...(absent > 0 ? [`Why ${absent} events have no payload: appended as a digest, expired or lost.`] : []),
+  ];
+}
