@@ -103,7 +103,7 @@ async function enter(
 ): Promise<Entered> {
   const { path, raftPath, self, identity, durable, help, isMoved, now } = arrival;
   const node = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
-  const mayFound = isMoved || (engineOf(path) === undefined && (!arrival.join || isRestored(path)));
+  const mayFound = isMoved || (engineOf(path) === undefined && !arrival.cluster);
   for (let tries = 1; ; tries++) {
     try {
       const life = await findOpenLife(place);
