@@ -3,9 +3,11 @@ import { type Argv } from 'yargs';
 import { parseSinkName } from '../agents/publisher/sink.ts';
 import { readVkey } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
+import { confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm.ts';
 
 const options = {
   vkey: { type: 'string', demandOption: true, describe: 'The vkey of the log, or a file with it' },
+  ...confirmOptions,
 } as const;
 
 function buildCheck(command: Argv) {
@@ -28,10 +30,10 @@ export function addSink(main: Argv): Argv {
   );
 }
 
-async function check({ sink = '', vkey }: { readonly sink?: string; readonly vkey: string }): Promise<void> {
+async function check({ sink = '', vkey, ...flags }: ConfirmFlags & { readonly sink?: string; readonly vkey: string }): Promise<void> {
   const { checkSink } = await import('../agents/publisher/check.ts');
   const trust = { log: readVkey(vkey) };
-  const { snapshots, versions, first, last, late } = await checkSink(parseSinkName(sink), trust);
+  const { snapshots, versions, first, last, late } = await verifyConfirmed(flags, trust.log, (log) => checkSink(parseSinkName(sink), { log }));
   console.log(
     `${snapshots} snapshots of ${versions} versions, ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
   );

@@ -9,6 +9,7 @@ import { EXIT_FAILED } from './cli/exit.ts';
 import { readVkey, usage } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { software } from './version.ts';
+import { confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm.ts';
 
 const sharedOptions = {
   path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
@@ -49,7 +50,7 @@ export function addStore(main: Argv): Argv {
       .command(
         'verify',
         'Check all that a stopped store holds',
-        (argv: Argv) => withSettings(argv, sharedOptions),
+        (argv: Argv) => withSettings(argv, { ...sharedOptions, ...confirmOptions }),
         verify,
       )
       .command('$0', 'Run the store', build, serve),
@@ -95,7 +96,7 @@ export async function runStore(
   await store.close();
 }
 
-async function verify({ path, vkey }: InferredOptionTypes<typeof sharedOptions>): Promise<void> {
+async function verify({ path, vkey, ...flags }: ConfirmFlags & InferredOptionTypes<typeof sharedOptions>): Promise<void> {
   if (!existsSync(path)) throw usage(`--path: there is no store at ${path}`);
   keepPrivate('qed store verify');
   const { openLedger } = await import('../agents/store/ledger.ts');
@@ -104,7 +105,7 @@ async function verify({ path, vkey }: InferredOptionTypes<typeof sharedOptions>)
   const trust = { log: readVkey(vkey) };
   const ledger = await openLedger({ store: await openLevelStore(path), trust });
   try {
-    const { snapshots, first, last, gaps, conflicts } = await verifyLedger(ledger, trust);
+    const { snapshots, first, last, gaps, conflicts } = await verifyConfirmed(flags, trust.log, (log) => verifyLedger(ledger, { log }));
     console.log(
       `${snapshots} snapshots, versions ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
     );

@@ -173,6 +173,11 @@ const rows = {
     meaning: 'The signed note or checkpoint is not in the one canonical form.',
   },
   'note-unsigned': { kind: 'refused', status: 422, meaning: 'No signature of a trusted key is on the note.' },
+  'retired-key-misused': {
+    kind: 'refused',
+    status: 422,
+    meaning: 'A retired log key has signed a history that the current key contradicts. The retired key may be stolen.',
+  },
   'signature-invalid': {
     kind: 'refused',
     status: 422,
@@ -222,6 +227,11 @@ const rows = {
   },
 
   // --- client: what cannot be checked, or not even be asked
+  'key-retired': {
+    kind: 'caller',
+    status: 422,
+    meaning: 'Only a retired log key has signed the checkpoint. It counts once a node or archive proves it to be a prefix of the log.',
+  },
   'vkey-unknown': {
     kind: 'caller',
     status: 400,

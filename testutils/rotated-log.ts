@@ -1,10 +1,12 @@
 // A log in memory whose key is rotated, as it was before that and as it is now.
 import { KEY_LABEL, labelDigest, withMarks } from '../src/balloon/labels.ts';
-import { rotationsJson } from '../src/balloon/rotations.ts';
+import { openChain, rotationsJson } from '../src/balloon/rotations.ts';
 import { type Files } from '../src/archive/files.ts';
 import { encodeUtf8 } from '../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../src/crypto/hash-node.ts';
 import { signRotation } from '../src/crypto/signer.ts';
+import { keyAfter } from '../src/crypto/log-key.ts';
+import { type Trust } from '../src/balloon/verify.ts';
 import { filesOfLog } from './memory-files.ts';
 import { keyOfSeed, signedLog, type SignedLog } from './signed-log.ts';
 
@@ -15,6 +17,8 @@ export interface RotatedLog {
   readonly after: SignedLog;
   /** What the log shows after the rotation. */
   readonly files: Files;
+  /** The current key, with the retired one. */
+  readonly trust: Trust;
 }
 
 /** The rotation is a batch of its own between the others. */
@@ -32,5 +36,12 @@ export function rotatedLog(
   const rotations = encodeUtf8(JSON.stringify(rotationsJson([{ version, event }])));
   const get: Files['get'] = (path) =>
     path === 'rotations' ? Promise.resolve({ bytes: rotations, tag: '' }) : shown.get(path);
-  return { before: signedLog(first), after, files: { ...shown, get } };
+  const trust = { log: keyAfter(after.trust.log, openChain([{ version, event }])) };
+  return { before: signedLog(first), after, trust, files: { ...shown, get } };
+}
+
+/** A log that rotates after three events, and three other events signed with its retired key. */
+export function retiredKeyLogs(): RotatedLog & { readonly forged: SignedLog } {
+  const batches = (name: string) => [0, 1, 2].map((i) => [hash.digest(encodeUtf8(`${name} ${i}`))]);
+  return { ...rotatedLog(batches('event'), batches('later')), forged: signedLog(batches('forged')) };
 }

@@ -13,6 +13,8 @@ import { type Primitives } from '../../src/balloon/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { type Policy } from '../../src/crypto/policy.ts';
+import { attributed } from '../heads/accuse.ts';
 import { describeMembersEvent, registerGossipFigures } from '../../src/gossip/figures.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
 import { keepMembers, type Member, type Members } from '../../src/gossip/members.ts';
@@ -49,6 +51,8 @@ export interface AgentOptions {
   /** CA certificates in PEM. The public CAs remain trusted, because webhooks need them. */
   readonly ca?: string | undefined;
   readonly vkey?: Verifier | undefined;
+  /** The witnesses whose quorum makes a retired key's checkpoint evidence of tampering. */
+  readonly policy?: Policy | undefined;
   readonly alertsUrls: readonly string[];
   /** Without a path, state is kept in memory and lost at the end. */
   readonly statePath?: string | undefined;
@@ -209,7 +213,10 @@ async function composeAgent(
     primitives,
     metricsAddr,
     gossipAddr,
-    alert: alerts.raise,
+    alert(input) {
+      const log = knowledge.log?.verifier;
+      alerts.raise(log ? attributed(input, { log, policy: options.policy }, primitives) : input);
+    },
     conditions,
     listen(log, receive) {
       const snapshots = joinSnapshots(gossip, {

@@ -13,6 +13,7 @@ import { contradict } from '../../src/balloon/known-heads.ts';
 import { type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { checkSignedSnapshot } from '../../src/balloon/verify.ts';
 import { encodeU64, readU64 } from '../../src/crypto/encoding.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { pause } from '../agent/loops.ts';
@@ -261,7 +262,7 @@ export function startAudit(options: AuditOptions): Audit {
     for (let pages = 0; pages < PAGES_AT_ONCE && listed + 1 < copy.size; pages++) {
       const page = await attempt('list', async () => {
         const found = await ask.published(listed + 1, PAGE, timing.pollMs);
-        for (const signed of found) checkSignedSnapshot(signed, { log }, primitives);
+        for (const signed of found) checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
         return found;
       });
       if (page === undefined) return;

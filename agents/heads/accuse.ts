@@ -1,8 +1,11 @@
 // Makes the alert for two signed states that do not belong to one history. It is `tampering` if the
 // evidence convicts the log. Otherwise it is `inconsistent`, because it is not proven who is wrong.
 // All such contradictions are one alert, because a log that has forked keeps signing.
+import { verifyEvidence } from '../../src/balloon/evidence-check.ts';
 import { splitView, type Evidence } from '../../src/balloon/evidence.ts';
+import { type Primitives, type Trust } from '../../src/balloon/verify.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { QedError } from '../../src/errors.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type Contradiction } from './book.ts';
 import { isConclusive } from './prove.ts';
@@ -27,4 +30,18 @@ export function accusationOf(log: Verifier, evidence: Evidence, versions: readon
   }
   const message = `what ${log.name} has signed for ${where} is not shown to be one history: the proofs that its nodes give lead nowhere`;
   return { ...alert, kind: 'inconsistent', message };
+}
+
+/** Tampering is reported only if `verifyEvidence` does not attribute it to a retired key. */
+export function attributed(alert: AlertInput, trust: Trust, primitives: Primitives): AlertInput {
+  if (alert.kind !== 'tampering' || alert.evidence === undefined || !trust.log.earlier?.length) return alert;
+  try {
+    const { retiredKey, statement: message } = verifyEvidence(alert.evidence, trust, primitives);
+    if (retiredKey === undefined) return alert;
+    return { ...alert, kind: 'inconsistent', subject: 'retired key', code: 'retired-key-misused', message };
+  } catch (error) {
+    // An alert is never lost because its evidence is deficient.
+    if (error instanceof QedError) return alert;
+    throw error;
+  }
 }

@@ -11,6 +11,7 @@ import { type Contradiction } from './book.ts';
 import { startIntake, type Intake } from './intake.ts';
 import { type Journal } from './journal.ts';
 import { type KnownLog } from '../log/known-log.ts';
+import { createLogApi } from '../log/log-api.ts';
 
 export interface FollowOptions {
   readonly agent: Agent;
@@ -49,6 +50,7 @@ export function followLog({ agent, journal, log, figures, ...options }: FollowOp
   const intake = startIntake({
     journal,
     source,
+    covering: createLogApi(source, Date.now).covering,
     trust: { log: log.verifier },
     primitives,
     onTaken(added, from) {

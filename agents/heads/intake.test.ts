@@ -3,12 +3,15 @@
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { QedError } from '../../src/errors.ts';
 import { memoryDisk, openMemoryStore } from '../../src/storage/memory.ts';
-import { startIntake, type Intake } from './intake.ts';
+import { startIntake, type Intake, type IntakeOptions } from './intake.ts';
 import { type Contradiction } from './book.ts';
 import { openJournal, type Journal } from './journal.ts';
 import { NATIVE, type SignedLog } from '../../testutils/signed-log.ts';
 import { logOf } from '../../testutils/stub-log.ts';
 import { until } from '../../testutils/until.ts';
+import { retiredKeyLogs } from '../../testutils/rotated-log.ts';
+import { checkSignedSnapshot } from '../../src/balloon/verify.ts';
+import { parseLine } from '../../src/gossip/snapshots.ts';
 
 const log = logOf(600);
 const other = logOf(600, 2);
@@ -43,7 +46,7 @@ function world(published: readonly number[] = []): World {
   };
 }
 
-function start(at: World, journal: Journal, recheckMs = 10_000): Intake {
+function start(at: World, journal: Journal, recheckMs = 10_000, options: Partial<IntakeOptions> = {}): Intake {
   const intake = startIntake({
     journal,
     source: {
@@ -60,6 +63,8 @@ function start(at: World, journal: Journal, recheckMs = 10_000): Intake {
     onContradiction: (found) => at.conflicts.push(found),
     onFailure: (error) => at.failures.push(error),
     recheckMs,
+    covering: (version) => Promise.resolve(snapshotOf(version)),
+    ...options,
   });
   open.push(intake);
   return intake;
@@ -223,4 +228,18 @@ it('forgets the oldest when more is there than may be kept, and does not take th
   expect(kept.at(-1)).toBe(59);
   expect((await journal.add([snapshotOf(1), snapshotOf(1, other)])).added).toEqual([]);
   expect(await journal.versionBefore(kept[1]!)).toBe(kept[0]);
+});
+
+it('accepts a listed snapshot of a retired key only once the current key has signed it', async () => {
+  const { before, after, forged, trust } = retiredKeyLogs();
+  const at = { ...world([0, 1]), listed: forged };
+  const journal = await openJournal(openMemoryStore(), 10_000);
+  const covering = (version: number) => Promise.resolve(snapshotOf(version, after));
+  start(at, journal, 10, { trust, covering });
+  await until('the rejection', () => at.failures.length > 0);
+  expect(at.failures).toMatchObject([{ code: 'signature-invalid' }]);
+  expect(await inJournal(journal)).toEqual([]);
+  at.listed = before;
+  await has(journal, 2);
+  for await (const { line } of journal.from(0)) checkSignedSnapshot(parseLine(line), trust, NATIVE);
 });

@@ -6,7 +6,9 @@
 // `complete` in the journal is the version up to which nothing is missing. If the next snapshot
 // follows it directly, the log need not be asked.
 import { type SignedSnapshot } from '../../src/balloon/proof.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/balloon/verify.ts';
+import { checkSignedSnapshot, isCurrent, type Primitives, type Trust } from '../../src/balloon/verify.ts';
+import { mergeNotes } from '../../src/crypto/note.ts';
+import { type LogApi } from '../log/log-api.ts';
 import { type Contradiction } from './book.ts';
 import { type Journal } from './journal.ts';
 import { type Source } from '../log/source.ts';
@@ -15,6 +17,7 @@ import { pause } from '../agent/loops.ts';
 export interface IntakeOptions {
   readonly journal: Journal;
   readonly source: Pick<Source, 'published' | 'urls'>;
+  readonly covering: LogApi['covering'];
   readonly trust: Trust;
   readonly primitives: Primitives;
   readonly onTaken?: ((added: readonly SignedSnapshot[], from: 'gossip' | 'log') => void) | undefined;
@@ -65,11 +68,20 @@ export function startIntake(options: IntakeOptions): Intake {
     contradictions.forEach(options.onContradiction);
   }
 
+  /** Adds the current key's signature to a snapshot that was published before a rotation. */
+  async function withCurrentSignature(signed: SignedSnapshot): Promise<SignedSnapshot> {
+    const { checkpoint } = await options.covering(signed.snapshot.version);
+    const confirmed = { ...signed, checkpoint: mergeNotes(signed.checkpoint, checkpoint) };
+    checkSignedSnapshot(confirmed, { log: trust.log }, primitives);
+    return confirmed;
+  }
+
   /** Takes everything on the log's list after `complete`. */
   async function fillFromLog(): Promise<void> {
     for (;;) {
-      const page = await source.published(journal.complete + 1, PAGE, PATIENCE_MS);
-      for (const one of page) checkSignedSnapshot(one, { log: trust.log }, primitives);
+      const page: SignedSnapshot[] = [];
+      for (const one of await source.published(journal.complete + 1, PAGE, PATIENCE_MS))
+        page.push(isCurrent(one, trust.log, primitives) ? one : await withCurrentSignature(one));
       const last = page.at(-1);
       if (last !== undefined) await take(page, 'log', last.snapshot.version);
       if (page.length < PAGE || stop.signal.aborted) return;

@@ -4,6 +4,7 @@ import { type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../src/balloon/verify.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/errors.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { type Store } from '../../src/storage/store.ts';
@@ -20,7 +21,7 @@ export function readVerifiedHead(
   if (bytes === undefined) return undefined;
   try {
     const signed = parseLine(decodeUtf8(bytes) ?? '');
-    checkSignedSnapshot(signed, { log }, primitives);
+    checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
     return signed;
   } catch (cause) {
     throw new QedError('store-corrupt', 'the head in the state of this agent is damaged', { cause });

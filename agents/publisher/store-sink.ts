@@ -4,6 +4,7 @@ import { contradict } from '../../src/balloon/known-heads.ts';
 import { parseSignedSnapshot } from '../../src/balloon/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/balloon/verify.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { checkTaken, request, type Receiver } from '../delivery/request.ts';
 import { type Contradiction, type HeadLine } from '../heads/book.ts';
@@ -26,7 +27,7 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
       const { status, bytes } = await request(options, `${base}/snapshot?v=${version}`, { signal });
       if (status !== 200) continue;
       const known = parseSignedSnapshot(JSON.parse(decodeUtf8(bytes) ?? ''));
-      checkSignedSnapshot(known, { log: trust.log }, primitives);
+      checkSignedSnapshot(known, { log: includingRetired(trust.log) }, primitives);
       const other = parseLine(line);
       if (contradict(known, other)) onContradiction({ known, other });
     }

@@ -4,6 +4,7 @@ import { contradict } from '../../src/balloon/known-heads.ts';
 import { parseSignedSnapshot } from '../../src/balloon/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../src/balloon/verify.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/errors.ts';
 import { type Contradiction } from '../heads/book.ts';
 import { type Source } from '../log/source.ts';
@@ -33,7 +34,7 @@ function readConflict(json: unknown, log: Verifier, primitives: Primitives): rea
   if (typeof json !== 'object' || json === null || !('stored' in json) || !('refused' in json)) return [];
   try {
     const [known, other] = [parseSignedSnapshot(json.stored), parseSignedSnapshot(json.refused)];
-    for (const one of [known, other]) checkSignedSnapshot(one, { log }, primitives);
+    for (const one of [known, other]) checkSignedSnapshot(one, { log: includingRetired(log) }, primitives);
     return contradict(known, other) ? [{ known, other }] : [];
   } catch (error) {
     // A store that does not verify snapshots may contain anything.

@@ -8,7 +8,7 @@
 // Each delivery names the version of the snapshot before it. If that snapshot never arrives, there
 // is a gap.
 import { type SignedSnapshot } from '../../src/balloon/proof.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/balloon/verify.ts';
+import { isCurrent, type Primitives, type Trust } from '../../src/balloon/verify.ts';
 import { concat, encodeU64, encodeUtf8, equalBytes, readU64, U64_BYTES } from '../../src/crypto/encoding.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
@@ -163,8 +163,10 @@ export async function openLedger(options: LedgerOptions): Promise<Ledger> {
 
   return {
     async add(list, previous) {
-      if (trust) for (const one of list) checkSignedSnapshot(one, { log: trust.log }, primitives);
-      return inTurn(() => addAll(list, previous));
+      // Skipped, not rejected: a publisher with a backlog from before a rotation must get past it.
+      const accepted = list.filter((one) => !trust || isCurrent(one, trust.log, primitives));
+      const skipped = accepted[0] && list[list.indexOf(accepted[0]) - 1];
+      return inTurn(() => addAll(accepted, skipped?.snapshot.version ?? previous));
     },
     async covering(version) {
       for await (const { line } of book.from(version, 1)) return line;

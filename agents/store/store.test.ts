@@ -7,6 +7,7 @@ import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { keyAfter } from '../../src/crypto/log-key.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
 import { signRotation } from '../../src/crypto/signer.ts';
+import { confirmRetired } from '../../src/crypto/retired-key.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type App } from '../../src/http/http.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
@@ -221,7 +222,11 @@ it('goes on with the next key of the log, and takes new states from the old one 
   const { ledger } = await open({ trust }, store);
   await ledger.add([snapshotOf(7, impostor)], null);
   expect(await codeOfPromise(ledger.add([snapshotOf(9)], null))).toBe('note-unsigned');
-  expect(await verifyLedger(ledger, trust)).toMatchObject({ snapshots: 3, last: 7 });
+  expect(await ledger.add([snapshotOf(3), snapshotOf(5, twoFaced)], null)).toEqual({ stored: 0, known: 0, conflicts: [] });
+  expect(await codeOfPromise(verifyLedger(ledger, trust))).toBe('key-retired');
+  const rootAt = (size: number) => Promise.resolve(snapshotOf(size - 1).snapshot.historyDigest);
+  const verified = await confirmRetired(trust.log, rootAt, (key) => verifyLedger(ledger, { log: key }));
+  expect(verified).toMatchObject({ snapshots: 3, last: 7 });
   expect(await codeOfPromise(open({ trust: impostor.trust }, store))).toBe('node-mismatch');
 });
 

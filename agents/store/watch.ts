@@ -4,7 +4,7 @@
 // behind.
 import { contradict, Recent } from '../../src/balloon/known-heads.ts';
 import { type SignedSnapshot } from '../../src/balloon/proof.ts';
-import { checkSignedSnapshot } from '../../src/balloon/verify.ts';
+import { isCurrent } from '../../src/balloon/verify.ts';
 import { QedError, type ErrorCode } from '../../src/errors.ts';
 import { repeat } from '../agent/loops.ts';
 import { type Source } from '../log/source.ts';
@@ -70,7 +70,8 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     if (!shown.has(version)) shown.set(version, { snapshot });
     read += 1;
     try {
-      checkSignedSnapshot(signed, { log }, primitives);
+      // Stores legitimately hold snapshots from before a rotation, but none may become a head.
+      if (!isCurrent(signed, log, primitives)) return;
     } catch (error) {
       if (!(error instanceof QedError) || error.kind !== 'refused') throw error;
       const message = `${url} shows for version ${version} what ${log.name} has not signed: ${error.message}`;

@@ -265,7 +265,7 @@ it('goes on under the next key of the log, and cosigns nothing more once an earl
   expect((await witness.addCheckpoint(grow(0, 5))).status).toBe(200);
   expect((await witness.addCheckpoint(body(5, proof(5, 9), signAnew(9)))).status).toBe(403);
   known = after(6);
-  expect((await witness.addCheckpoint(grow(5, 9))).status).toBe(403);
+  for (const size of [5, 6, 9]) expect((await witness.addCheckpoint(grow(5, size))).status).toBe(403);
   expect((await witness.addCheckpoint(body(5, proof(5, 9), signAnew(9)))).status).toBe(200);
   expect((await witness.addCheckpoint(body(9, proof(9, 12), signAnew(12)))).status).toBe(200);
 

@@ -19,6 +19,7 @@ import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
 import { parseNote, formatNote } from '../../src/crypto/note.ts';
 import { type Cosigner } from '../../src/crypto/signer.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/errors.ts';
 import { checkConsistency } from '../../src/history/check.ts';
 import { emptyRoot } from '../../src/history/merkle.ts';
@@ -81,7 +82,7 @@ export function openWitness(options: WitnessOptions): Witness {
   function latestOf(log: Verifier): SignedCheckpoint | undefined {
     const value = store.get(keyOf(log));
     try {
-      return value && openSigned(value, log, primitives);
+      return value && openSigned(value, includingRetired(log), primitives);
     } catch (cause) {
       const isUnsigned = cause instanceof QedError && cause.code === 'note-unsigned';
       if (isUnsigned && log.earlier && log.earlier.length > 0) throw misused(log);
@@ -190,6 +191,7 @@ function formRefusal(error: unknown): WitnessAnswer {
   if (!(error instanceof QedError)) throw error;
   const isUnsigned = error.code === 'note-unsigned' || error.code === 'signature-invalid';
   if (isUnsigned) return refused(403, 'no signature on the checkpoint is by the log');
+  if (error.code === 'key-retired') return refused(403, 'the checkpoint is signed only by a retired key');
   if (error.kind === 'bug') throw error;
   return refused(400, error.message);
 }

@@ -12,6 +12,7 @@ import { createParser } from '../cli/parser.ts';
 import { readSettings } from '../cli/settings.ts';
 import { software } from '../version.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
+import { type Policy } from '../../src/crypto/policy.ts';
 
 const list = { type: 'string', array: true, nargs: 1 } as const;
 
@@ -103,6 +104,7 @@ export interface RoleOptions {
   readonly qedUrls: readonly string[];
   /** The log to go on with when this one is closed. */
   readonly next: EndOptions['next'];
+  readonly policy?: Policy | undefined;
 }
 
 export interface Role {
@@ -163,7 +165,7 @@ async function readFollowing<Table extends Record<string, Options>>(
 /** Runs an agent until it is told to stop, or goes on with another log. `start` starts its role. */
 export async function runAgent(
   flags: AgentFlags,
-  { role, port, qedUrls, next }: RoleOptions,
+  { role, port, qedUrls, next, policy }: RoleOptions,
   start: (agent: Agent) => Promise<Role>,
 ): Promise<string | undefined> {
   keepPrivate(`qed agent ${role}`);
@@ -191,6 +193,7 @@ export async function runAgent(
     storeKey: flags['store-key'],
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     vkey: flags.vkey === undefined ? undefined : readVkey(flags.vkey),
+    policy,
     alertsUrls: readUrls(flags.alertsUrls, '--alertsUrls'),
     statePath: state,
     identityPath: flags.identity ?? (state === undefined ? undefined : `${state}/agent_key.pem`),

@@ -162,7 +162,7 @@ export async function connect(
     if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), vkey: undefined, close };
     const known =
       given ?? logOf(policy) ?? pinned(pins, endpoints) ?? (await firstSeen(options, pins, endpoints, world));
-    const trust = trustOf(known, policy, pins);
+    const trust = trustOf(flags, known, policy, pins);
     const client = createClient({
       ...options,
       trust,
@@ -210,7 +210,7 @@ export function readTrust(flags: TrustFlags, world: World, remark: string | unde
   const policy = readPolicy(flags.policy, '--policy');
   const pins = pinsFor(flags, endpoints, world);
   const vkey = givenVkey(flags) ?? logOf(policy) ?? pinned(pins, endpoints);
-  if (vkey !== undefined) return trustOf(vkey, policy, pins);
+  if (vkey !== undefined) return trustOf(flags, vkey, policy, pins);
   throw new QedError('vkey-unknown', 'no vkey of the log is known, so nothing can be checked', {
     hint:
       remark === undefined
@@ -219,8 +219,10 @@ export function readTrust(flags: TrustFlags, world: World, remark: string | unde
   });
 }
 
-function trustOf(vkey: string, policy: Policy | undefined, pins: Pins | undefined): Trust {
-  const log = pins?.present(vkey) ?? parseVkey(vkey);
+function trustOf(flags: TrustFlags, vkey: string, policy: Policy | undefined, pins: Pins | undefined): Trust {
+  // A key file also carries the rotations.
+  const given = flags.vkey === undefined ? parseVkey(vkey) : readVkey(flags.vkey);
+  const log = pins?.present(given) ?? given;
   const own = vkeysOf(log);
   const logs = policy?.logs.map(({ verifier }) => formatVkey(verifier)) ?? [];
   if (logs.length > 0 && !logs.some((one) => own.includes(one)))

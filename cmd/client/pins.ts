@@ -21,7 +21,7 @@ import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { type HeadStore, type SavedHead } from '../../src/client/head.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { keyAfter, type LoggedRotation } from '../../src/crypto/log-key.ts';
-import { formatVkey, parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError, reasonOf } from '../../src/errors.ts';
 
 export interface Pins {
@@ -33,7 +33,7 @@ export interface Pins {
   readonly forget: (endpoints: readonly string[], vkey: string | undefined) => void;
   readonly headStore: (vkey: string) => HeadStore;
   /** The key that the log of this vkey had when it was met last, with the earlier ones. */
-  readonly present: (vkey: string) => Verifier;
+  readonly present: (known: Verifier) => Verifier;
 }
 
 const FORMAT = 'qed-pins/v1';
@@ -83,7 +83,7 @@ export function openPins(path: string): Pins {
         return Promise.resolve();
       },
     }),
-    present: (vkey) => keyAfter(parseVkey(vkey), rotationsOf(readPins(path).heads.get(vkey))),
+    present: (known) => keyAfter(known, rotationsOf(readPins(path).heads.get(formatVkey(known)))),
   };
 }
 

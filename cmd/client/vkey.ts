@@ -24,8 +24,11 @@ export const vkey: Command<typeof options> = {
       const { verified, verdict } = await client.snapshot();
       const { log } = client.trust;
       const [present, ...earlier] = vkeysOf(log);
+      const prefixes: string[] = [];
+      for (const { sizeMax } of log.earlier ?? [])
+        if (sizeMax > 0) prefixes.push((await client.snapshot(sizeMax - 1)).checkpoint);
       world.out(
-        flags.json ? formatJson({ vkey: present, earlier, verified, verdict }) : formatLogKey(log).trimEnd(),
+        flags.json ? formatJson({ vkey: present, earlier, verified, verdict }) : formatLogKey(log, prefixes).trimEnd(),
       );
     } finally {
       await close();

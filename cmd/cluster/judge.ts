@@ -11,6 +11,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { createClient } from '../../src/client/client.ts';
 import { QedError } from '../../src/errors.ts';
 import { formatTilePath } from '../../src/history/served.ts';
@@ -104,7 +105,7 @@ export async function checkServed(cluster: Cluster, node: ClusterNode, other: Cl
 
 function checkSigned(log: Verifier, signed: SignedSnapshot, problems: string[]): boolean {
   try {
-    checkSignedSnapshot(signed, { log }, { hash: nativeHash, verify: nativeVerify });
+    checkSignedSnapshot(signed, { log: includingRetired(log) }, { hash: nativeHash, verify: nativeVerify });
     return true;
   } catch (error) {
     problems.push(`the snapshot of version ${signed.snapshot.version} does not verify: ${String(error)}`);

@@ -7,6 +7,7 @@ import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type LoggedRotation } from '../crypto/log-key.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { type Node } from '../node/node.ts';
 import { CHECKPOINT, createArchiver, NEXT, readNote, type Archiver } from './archiver.ts';
 import {
@@ -120,7 +121,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     for (const path of [CHECKPOINT, NEXT]) {
       const note = await readNote(files, path);
       try {
-        if (note !== undefined) found.push({ size: openCheckpoint(note, key, nativeVerify).size, note });
+        if (note !== undefined) found.push({ size: openCheckpoint(note, includingRetired(key), nativeVerify).size, note });
       } catch (error) {
         // Whoever may write to the archive can put anything there. Only what the log signed counts.
         logger.warn({ err: error }, `${path} of the archive ${files.name} is not of this log`);

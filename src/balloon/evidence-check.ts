@@ -12,9 +12,11 @@ import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { portableVerify } from '../crypto/ed25519.ts';
 import { encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { portableHash } from '../crypto/hash.ts';
-import { isSameKey, type LoggedRotation } from '../crypto/log-key.ts';
+import { keyAfter } from '../crypto/log-key.ts';
 import { openSuccession } from '../crypto/succession.ts';
-import { formatVkey, type Verifier } from '../crypto/vkey.ts';
+import { formatVkey } from '../crypto/vkey.ts';
+import { checkPolicy, type Policy } from '../crypto/policy.ts';
+import { trackRetired } from '../crypto/retired-key.ts';
 import { QedError, type RefusalCode } from '../errors.ts';
 import { checkConsistency, checkInclusion, grownRoots } from '../history/check.ts';
 import { decodeEntry, encodeEntry, ENTRY_BYTES, sharedEntries, type Entry } from '../history/entry.ts';
@@ -43,6 +45,8 @@ export interface CheckedEvidence {
   readonly conclusive: boolean;
   /** What it shows, as one sentence. */
   readonly statement: string;
+  /** Set if the evidence depends on a signature of this retired key. It is then not conclusive. */
+  readonly retiredKey?: string;
 }
 
 const PORTABLE: Primitives = { hash: portableHash, verify: portableVerify };
@@ -58,40 +62,35 @@ interface Judging extends Primitives {
  */
 export function verifyEvidence(
   json: unknown,
-  { log }: Pick<Trust, 'log'>,
+  { log, policy }: Trust,
   primitives: Primitives = PORTABLE,
 ): CheckedEvidence {
-  const { rotations, ...evidence } = parseEvidence(json);
-  const judgeBy = (by: Verifier): Finding =>
-    judge(evidence, {
-      trust: { log: by },
-      open: (note) => openCheckpoint(note, by, primitives.verify),
-      ...primitives,
-    });
+  const { rotations = [], ...evidence } = parseEvidence(json);
+  const current = keyAfter(log, openRotations({ rotations }, primitives.verify));
+  // A misused key can sign any size, so the version of its rotation does not matter here.
+  const earlier = [...(current.earlier ?? []), ...(log.earlier ?? [])].map((key) => ({ ...key, sizeMax: Infinity }));
+  const { verifier, unproven } = trackRetired({ ...current, earlier });
+  const found = judge(evidence, {
+    trust: { log: verifier },
+    open: (note) => openCheckpoint(note, verifier, primitives.verify),
+    ...primitives,
+  });
   const { kind } = evidence;
-  try {
-    return { kind, ...judgeBy(log) };
-  } catch (error) {
-    if (rotations === undefined || !(error instanceof QedError) || error.code !== 'note-unsigned')
-      throw error;
-    const found = judgeBy(withOtherKeys(log, openRotations({ rotations }, primitives.verify)));
-    const whose =
-      'Not all of this is signed by the key that was given: the log had others, and one was misused';
-    return { kind, ...found, statement: `${found.statement}. ${whose}` };
-  }
+  // Witnesses reject retired keys, so a quorum shows that the key was current when it signed.
+  const misused = unproven.find(({ note }) => !policy || !hasQuorum(note, policy, primitives));
+  if (!misused) return { kind, ...found };
+  const retiredKey = formatVkey(misused.key);
+  const statement = `the retired key ${retiredKey} ${found.conclusive ? 'was' : 'may have been'} misused for a checkpoint of size ${misused.size}. That key may be stolen, so this does not prove tampering by ${log.name}`;
+  return { kind, conclusive: false, statement, retiredKey };
 }
 
-/**
- * The key with all others that rotations tie to it. It does not matter here when each of them was
- * replaced: whoever has misused it could have chosen any size.
- */
-function withOtherKeys(log: Verifier, rotations: readonly LoggedRotation[]): Verifier {
-  const isOfLog = rotations.some(({ old, next }) => isSameKey(old, log) || isSameKey(next, log));
-  if (!isOfLog) return log;
-  const others = rotations.flatMap(({ old, next, event }) =>
-    [old, next].map((verifier) => ({ verifier, event, sizeMax: Number.MAX_SAFE_INTEGER })),
-  );
-  return { ...log, earlier: others };
+function hasQuorum(note: string | Uint8Array, policy: Policy, { verify }: Primitives): boolean {
+  try {
+    return checkPolicy(note, policy, verify).quorumTime !== null;
+  } catch (error) {
+    if (error instanceof QedError && error.kind === 'refused') return false;
+    throw error;
+  }
 }
 
 type Finding = Omit<CheckedEvidence, 'kind'>;

@@ -4,7 +4,7 @@
 //   { "format": "qed-evidence/v1", "kind", "vkey", "rotations"?, … }
 //
 // `rotations` is there if the log had earlier keys (rotations.ts). Then the parts may be signed by
-// any of them.
+// any of them, but a retired key's signature shows only that this key was misused.
 //
 //   kind            other fields, and what they show
 //   split-view      "notes": [a, b]

@@ -104,7 +104,7 @@ describe('a list of rotations', () => {
   const read = (list: typeof rows) =>
     openRotations(JSON.parse(JSON.stringify(rotationsJson(list))), nativeVerify);
 
-  it('leads from any of the keys to the present one, and says what the earlier ones may have signed', () => {
+  it('leads from any of the keys to the present one, and rejects retired ones', () => {
     const chain = read(rows);
     const root = new Uint8Array(32).fill(7);
     for (const seed of [1, 2, 3]) {
@@ -112,7 +112,8 @@ describe('a list of rotations', () => {
       expect(key.id).toBe(signerOf(3).verifier.id);
       const opens = (by: number, size: number) =>
         codeOf(() => openCheckpoint(signerOf(by).signCheckpoint({ size, root }), key, nativeVerify));
-      expect([opens(3, 3), opens(3, 99), opens(1, 5), opens(2, 11)]).toEqual(Array(4).fill('accepted'));
+      expect([opens(3, 3), opens(3, 99)]).toEqual(Array(2).fill('accepted'));
+expect([opens(1, 5), opens(2, 11)]).toEqual(Array(2).fill('key-retired'));
       expect([opens(1, 6), opens(2, 12), opens(4, 3)]).toEqual(Array(3).fill('note-unsigned'));
     }
     // A key that is not in the list came later, or is of another log.

@@ -21,6 +21,7 @@ import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { isSameKey, keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
 import { openRotation, type Rotation } from '../crypto/rotation.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
+import { withPrefixes } from '../crypto/retired-key.ts';
 import { QedError } from '../errors.ts';
 import { type HistoryWrite } from '../history/layout.ts';
 import { filedIn, holdsMarkOf, KEY_LABEL, labelDigest, markAlike } from './labels.ts';
@@ -175,21 +176,32 @@ export function openRotations(json: unknown, verify: Verify = portableVerify): r
 
 /**
  * The key of a log as a file for programs that cannot ask the log: its vkey, and in a second line
- * the rotations that led to it, if there were any. So such a program also knows what earlier keys
- * signed.
+ * the rotations that led to it, if there were any. A third line holds `prefixes`: checkpoints from
+ * before the rotations, signed by the current key.
  */
-export function formatLogKey(log: Verifier): string {
+export function formatLogKey(log: Verifier, prefixes: readonly string[] = []): string {
   const rows = (log.earlier ?? []).map(({ sizeMax, event }) => ({ version: sizeMax, event })).toReversed();
-  const way = rows.length === 0 ? '' : `${JSON.stringify(rotationsJson(rows))}\n`;
-  return `${formatVkey(log)}\n${way}`;
+  const lines = [formatVkey(log)];
+  if (rows.length > 0) lines.push(JSON.stringify(rotationsJson(rows)));
+  if (prefixes.length > 0) lines.push(JSON.stringify({ prefixes }));
+  return `${lines.join('\n')}\n`;
 }
 
-/** Reads a vkey, with or without the rotations. */
+/** Reads a vkey, with or without the other lines. */
 export function parseLogKey(text: string, verify: Verify = portableVerify): Verifier {
-  const [vkey, ...way] = text.trim().split('\n');
-  const log = parseVkey(vkey!.trim());
-  if (way.length === 0) return log;
-  return guarded(() => keyAfter(log, openRotations(JSON.parse(way.join('\n')), verify)));
+  const [vkey = '', rotations, ...rest] = text.trim().split('\n');
+  const given = parseVkey(vkey.trim());
+  if (rotations === undefined) return given;
+  return guarded(() => {
+    const log = keyAfter(given, openRotations(JSON.parse(rotations), verify));
+    if (rest.length === 0) return log;
+    const { prefixes } = readObject(JSON.parse(rest.join('\n')), 'the key file', ['prefixes']);
+    const notes = readList(prefixes, 'prefixes', ROTATIONS_MAX).map((note) => {
+      if (typeof note !== 'string') throw malformed('a prefix', 'is not a string');
+      return note;
+    });
+    return withPrefixes(log, notes, verify);
+  });
 }
 
 export function openChain(

@@ -11,6 +11,7 @@ import { encodeHex, equalBytes, isSize } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash, type Hash } from '../crypto/hash.ts';
 import { checkPolicy, type Policy, type Vouched } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { trackRetired } from '../crypto/retired-key.ts';
 import { QedError, type RefusalCode } from '../errors.ts';
 import { checkConsistency, checkInclusion } from '../history/check.ts';
 import { encodeEntry } from '../history/entry.ts';
@@ -135,6 +136,13 @@ export function checkSignedSnapshot(
     );
   }
   return { snapshot, ...checkCosignatures(checkpoint, trust, verify) };
+}
+
+/** Like `checkSignedSnapshot`, but returns false if only a retired key has signed the snapshot. */
+export function isCurrent(signed: SignedSnapshot, log: Verifier, primitives: Primitives): boolean {
+  const { verifier, unproven } = trackRetired(log);
+  checkSignedSnapshot(signed, { log: verifier }, primitives);
+  return unproven.length === 0;
 }
 
 /** Checks the cosignatures that the policy requires. Without a policy, none are needed. */

@@ -16,7 +16,7 @@ import { openRotations } from '../balloon/rotations.ts';
 import { type Trust } from '../balloon/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
-import { parseNote } from '../crypto/note.ts';
+import { mergeNotes, parseNote } from '../crypto/note.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
 import { find } from './find.ts';
@@ -107,7 +107,7 @@ async function checkFiled(
   if (left > 0) throw misled();
 }
 
-/** The same state, signed by the present key. */
+/** The same state, signed by the present key. It keeps its cosignatures. */
 async function askAgain(
   session: Session,
   shown: SignedSnapshot,
@@ -119,7 +119,7 @@ async function askAgain(
   const signed = parseSignedSnapshot(json);
   const isSame =
     signed.snapshot.version === version && equalBytes(signed.snapshot.historyDigest, historyDigest);
-  if (isSame && idsOf(signed, verifier).includes(verifier.id)) return signed;
+  if (isSame && idsOf(signed, verifier).includes(verifier.id)) return { ...signed, checkpoint: mergeNotes(shown.checkpoint, signed.checkpoint) };
   throw rolledBack('a state that only an earlier key has signed', version);
 }
 

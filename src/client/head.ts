@@ -23,6 +23,7 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../errors.ts';
 import { keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { isClosed } from '../balloon/closing.ts';
 import { contradiction, type Evidence } from '../balloon/evidence.ts';
 import { Recent } from '../balloon/known-heads.ts';
@@ -111,7 +112,7 @@ export function keepHead(options: HeadOptions): Head {
     const { signed, followed } = readSaved(saved, primitives);
     rotations = followed;
     key.become(keyAfter(log, followed));
-    checkSignedSnapshot(signed, { log }, primitives);
+    checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
     head = signed;
     settled.set(signed.snapshot.version, signed);
   }

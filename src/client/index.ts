@@ -52,6 +52,7 @@ export {
 } from '../balloon/list-proof.ts';
 export { labelDigest } from '../balloon/labels.ts';
 export { canonicalJson } from '../crypto/canonical.ts';
+export { confirmRetired, type RootAt } from '../crypto/retired-key.ts';
 export { openCheckpoint, openCosignatures, type Checkpoint, type Cosignature } from '../crypto/checkpoint.ts';
 export { decodeHex, encodeHex } from '../crypto/encoding.ts';
 export { portableHash, type Hash } from '../crypto/hash.ts';

@@ -177,8 +177,8 @@ it('convicts a log that has changed its history together with its key', async ()
   const evidence: unknown = JSON.parse(JSON.stringify(found[0]));
   for (const seed of [1, 2])
     expect(verifyEvidence(evidence, { log: signerOf(seed).verifier }, NATIVE)).toMatchObject({
-      conclusive: true,
-      statement: expect.stringMatching(/the log had others, and one was misused$/) as string,
+      conclusive: false,
+ retiredKey: signerOf(1).vkey,
     });
   expect(codeOf(() => verifyEvidence(evidence, { log: signerOf(3).verifier }, NATIVE))).toBe('note-unsigned');
 });

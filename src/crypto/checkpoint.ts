@@ -16,7 +16,7 @@ import { decodeBase64, decodeDecimal, encodeBase64, encodeDecimal, isSize, readU
 import { portableVerify, type Verify } from './ed25519.ts';
 import { DIGEST_BYTES } from './hash.ts';
 import { openNote, parseNote, verifySignatures } from './note.ts';
-import { checkName, COSIGNER_KEY, isName, LOG_KEY, type Verifier } from './vkey.ts';
+import { checkName, COSIGNER_KEY, formatVkey, isName, LOG_KEY, type RetiredCheckpoint, type Verifier } from './vkey.ts';
 
 export interface Checkpoint {
   /** The name of the log, and of its key. */
@@ -35,7 +35,7 @@ export interface Cosignature {
 
 /**
  * Returns the checkpoint in a note. Throws unless the log's key has signed the note and the origin
- * is the log's name. If the log had earlier keys, each counts for the sizes up to its end.
+ * is the log's name. The signature of a retired key is not enough: see retired-key.ts.
  */
 export function openCheckpoint(
   note: string | Uint8Array,
@@ -52,7 +52,15 @@ export function openCheckpoint(
   return checkpoint;
 }
 
-/** The checkpoint if an earlier key has signed it, was allowed to, and the present one has not. */
+export function keyRetired({ size, key }: RetiredCheckpoint): QedError {
+  return new QedError(
+    'key-retired',
+    `cannot verify the checkpoint of size ${size}: it is signed only by the retired key ${formatVkey(key)}`,
+    { hint: 'A node or archive must prove it to be a prefix of the log. For saved files, use --confirm-with.' },
+  );
+}
+
+/** Undefined unless only a retired key has signed the note. Throws unless `log` accepts that. */
 function openEarlier(note: string | Uint8Array, log: Verifier, verify: Verify): Checkpoint | undefined {
   if (!log.earlier || log.earlier.length === 0) return undefined;
   const { text, signatures } = parseNote(note);
@@ -60,7 +68,10 @@ function openEarlier(note: string | Uint8Array, log: Verifier, verify: Verify): 
   for (const { verifier, sizeMax } of log.earlier) {
     if (verifySignatures(text, signatures, [verifier], verify).length === 0) continue;
     const checkpoint = parseCheckpoint(text);
-    if (checkpoint.size <= sizeMax) return checkpoint;
+    if (checkpoint.size > sizeMax) continue;
+    const retired = { ...checkpoint, key: verifier, note };
+    if (!log.acceptsRetired?.(retired)) throw keyRetired(retired);
+    return checkpoint;
   }
   return undefined;
 }

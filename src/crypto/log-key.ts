@@ -39,6 +39,9 @@ export function createLogKey(first: Verifier): LogKey {
       get earlier() {
         return key.earlier;
       },
+      get acceptsRetired() {
+ return key.acceptsRetired;
+ },
     },
     become(next) {
       // A copy, because it may be this very object.
@@ -58,7 +61,8 @@ export function keyAfter(known: Verifier, rotations: readonly LoggedRotation[]):
   const earlier: readonly EarlierKey[] = rotations
     .map(({ old, version, event }) => ({ verifier: old, sizeMax: version, event }))
     .toReversed();
-  return { ...last.next, earlier };
+  // Prefixes that `known` has confirmed count only while it is the current key.
+  return { ...(isSameKey(known, last.next) ? known : last.next), earlier };
 }
 
 /** The vkeys that the log has and had, as far as the verifier knows, the present one first. */

@@ -133,6 +133,11 @@ export function addSignatures(note: string, lines: string): string {
   return formatNote(text, [...merged.values()]);
 }
 
+/** Adds the signature lines of `other`, which must be a note with the same text. */
+export function mergeNotes(note: string, other: string): string {
+  return addSignatures(note, other.slice(parseNote(other).text.length + 1));
+}
+
 /**
  * Returns both blocks of signature lines as one. A newer line replaces one with the same name and
  * id.

@@ -29,11 +29,22 @@ export interface Verifier {
   readonly publicKey: Uint8Array;
   /** Keys that the log had before this one, the latest first. See log-key.ts. */
   readonly earlier?: readonly EarlierKey[] | undefined;
+  /** Whether a checkpoint of a retired key counts. Default: no. Set only by retired-key.ts. */
+  readonly acceptsRetired?: ((checkpoint: RetiredCheckpoint) => boolean) | undefined;
+}
+
+/** A checkpoint that a retired key has signed, and the current key has not. */
+export interface RetiredCheckpoint {
+  readonly origin: string;
+  readonly size: number;
+  readonly root: Uint8Array;
+  readonly key: Verifier;
+  readonly note: string | Uint8Array;
 }
 
 export interface EarlierKey {
   readonly verifier: Verifier;
-  /** The largest size of the log that this key may have signed. */
+  /** The log's size at the rotation. No signature covers it, so it only ever rejects. */
   readonly sizeMax: number;
   /** The note that names the key after it (rotation.ts). */
   readonly event: Uint8Array;

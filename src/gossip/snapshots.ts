@@ -17,7 +17,7 @@
 // so nobody else mistakes an old snapshot for a sign that the log is running.
 import { formatSignedSnapshot, parseSignedSnapshot, type SignedSnapshot } from '../balloon/proof.ts';
 import { contradict, Recent } from '../balloon/known-heads.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../balloon/verify.ts';
+import { isCurrent, type Primitives, type Trust } from '../balloon/verify.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../errors.ts';
@@ -100,13 +100,12 @@ export function hearHeads(
 }
 
 /**
- * False if none of the known keys has signed it: the log may have a new one that is not known here
+ * False unless the current key has signed it: either side may not have learned of a rotation
  * yet. Throws if the snapshot is false.
  */
 function isByLog(signedSnapshot: SignedSnapshot, log: Verifier, primitives: Primitives): boolean {
   try {
-    checkSignedSnapshot(signedSnapshot, { log }, primitives);
-    return true;
+    return isCurrent(signedSnapshot, log, primitives);
   } catch (error) {
     if (error instanceof QedError && error.code === 'note-unsigned') return false;
     throw error;

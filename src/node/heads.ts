@@ -10,9 +10,9 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { equalBytes } from '../crypto/encoding.ts';
-import { parseNote } from '../crypto/note.ts';
 import { keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { trackRetired } from '../crypto/retired-key.ts';
 import { inTime } from '../clock.ts';
 import { QedError } from '../errors.ts';
 import { type HealthWatch } from './health.ts';
@@ -135,13 +135,10 @@ export function createHeads({ log, held, linearize, watch, onEvent }: HeadsOptio
    * against this log, because that key may be stolen.
    */
   function open(note: string, rotations: readonly LoggedRotation[]): Checkpoint | undefined {
-    const key = keyAfter(log, rotations);
+    const { verifier, unproven } = trackRetired(keyAfter(log, rotations));
     try {
-      const head = openCheckpoint(note, key, nativeVerify);
-      const isByPresent = parseNote(note).signatures.some(
-        ({ name, id }) => name === key.name && id === key.id,
-      );
-      return isByPresent || relationOf(head, held()) === 'ours' ? head : undefined;
+      const head = openCheckpoint(note, verifier, nativeVerify);
+      return unproven.length === 0 || relationOf(head, held()) === 'ours' ? head : undefined;
     } catch (error) {
       if (error instanceof QedError && error.code === 'note-unsigned') return undefined;
       throw error;

@@ -19,6 +19,7 @@ import {
   parseVkey,
   type Verifier,
 } from '../crypto/vkey.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../errors.ts';
 import { liveSeal, type Seal } from './join-seal.ts';
 import { createLogKeys, keyFilesAt, type KeyFiles, type LogKeys } from './log-keys.ts';
@@ -174,7 +175,7 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
 /** Another key would sign the history of one log under the name of another. */
 function checkRestoredKey(path: string, restored: string, log: Verifier): void {
   try {
-    openCheckpoint(restored, log, nativeVerify);
+    openCheckpoint(restored, includingRetired(log), nativeVerify);
   } catch (cause) {
     const origin = restored.split('\n')[0]!;
     throw new QedError(

@@ -92,9 +92,9 @@ function checkpointCases(whole: RotationsJson): RotationVectors['checkpoints'] {
   const notes: [why: string, checkpoint: string, holds: boolean][] = [
     ['by the present key', signed(4, 100), true],
     ['by the present key, of an early state', signed(4, 5), true],
-    ['by the first key, up to its end', signed(1, 17), true],
+    ['by the first key, up to its end', signed(1, 17), false],
     ['by the first key, behind its end', signed(1, 18), false],
-    ['by the third key, up to its end', signed(3, 41), true],
+    ['by the third key, up to its end', signed(3, 41), false],
     ['by the third key, behind its end', signed(3, 42), false],
     ['by the present key and the one before', both(signed(4, 60), signed(3, 60)), true],
     ['by the one before, with a false line of the present key', both(signed(3, 30), signed(4, 31)), false],

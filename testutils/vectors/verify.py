@@ -307,7 +307,7 @@ def signatures_by(note, keys):
 
 
 def open_checkpoint(note, log, earlier=()):
-    """`earlier`: the keys that the log had before, each with the largest size that it counts for."""
+    """`earlier`: the retired keys, each with the size of the log at its rotation."""
     assert log[2] == 1
     text, found = signatures_by(note, [log])
     limits = [LIMIT] if found else [limit for key, limit in earlier if signatures_by(note, [key])[1]]
@@ -318,6 +318,7 @@ def open_checkpoint(note, log, earlier=()):
     require(re.fullmatch("0|[1-9][0-9]{0,15}", lines[1]) and int(lines[1]) < LIMIT, "note-malformed")
     require(root is not None and len(root) == 32, "note-malformed")
     require(int(lines[1]) <= max(limits), "note-unsigned")
+    require(found, "key-retired")
     require(lines[0] == log[0], "origin-mismatch")
     return int(lines[1]), root
 
@@ -349,7 +350,7 @@ def open_rotations(value):
 
 
 def key_after(log, rotations):
-    """The present key of the log, and the earlier ones with the sizes that they count for."""
+    """The present key of the log, and the earlier ones with the sizes at their rotations."""
     if not any(log in (old, new) for _, old, new in rotations):
         return log, []
     return rotations[-1][2], [(old, version) for version, old, _ in rotations]

@@ -1,0 +1,28 @@
+// Proves checkpoints of a retired key against the tiles of an archive or a node.
+import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
+import { nativeVerify } from '../crypto/ed25519-node.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { confirmRetired, type RootAt } from '../crypto/retired-key.ts';
+import { type Verifier } from '../crypto/vkey.ts';
+import { CHECKPOINT, readNote } from './archiver.ts';
+import { type Files } from './files.ts';
+import { openTree, type Tree } from './tree.ts';
+
+/** The roots of the tree under the newest checkpoint, which the current key must have signed. */
+export function currentRoots(files: Files, log: Verifier): RootAt {
+  async function open(): Promise<Tree | undefined> {
+    const note = await readNote(files, CHECKPOINT);
+    if (note === undefined) return undefined;
+    return openTree({ files, hash: nativeHash, checkpoint: openCheckpoint(note, log, nativeVerify) });
+  }
+  let opened: Promise<Tree | undefined> | undefined;
+  return async (size) => {
+    const tree = await (opened ??= open());
+    return tree && size <= tree.size ? tree.rootAt(size) : undefined;
+  };
+}
+
+/** Opens a checkpoint of an archive, such as a backup, that may predate a rotation. */
+export function openArchivedCheckpoint(files: Files, note: string, log: Verifier): Promise<Checkpoint> {
+  return confirmRetired(log, currentRoots(files, log), (key) => openCheckpoint(note, key, nativeVerify));
+}
