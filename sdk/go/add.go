@@ -187,6 +187,10 @@ func (c *Client) checkAdded(ctx context.Context, b *batch, first int64, signed *
 	if err := c.settle(ctx, signed, since); err != nil {
 		return err
 	}
+	// A replayed response to an earlier append of the same events would pass every other check.
+	if first <= since {
+		return fail("proof-question", "version %d was in the log before this append", first)
+	}
 	b.place(first)
 	state := signed.Snapshot
 	last := first + int64(len(b.digests)) - 1
@@ -201,6 +205,9 @@ func (c *Client) checkAdded(ctx context.Context, b *batch, first int64, signed *
 		limit := min(int(last-next)+1, entriesMax)
 		path := "/events?from=" + decimal(next) + "&limit=" + strconv.Itoa(limit) + "&at=" + decimal(state.Version)
 		proof, shown, err := c.entries(ctx, get(path), -1, listFields, (*reader).list)
+		if err == nil && shown.Snapshot != state {
+			err = fail("proof-question", "the entries are not proven in the snapshot of version %d", state.Version)
+		}
 		if err == nil {
 			err = checkList(proof, next, limit, shown.Snapshot)
 		}

@@ -170,6 +170,9 @@ func (c *Client) vouch(ctx context.Context, signed SignedSnapshot, ask askIncrem
 		if later == nil {
 			continue
 		}
+		if err := c.underPresentKey(ctx, later); err != nil {
+			return err
+		}
 		if err := c.head.settle(ctx, *later, -1, ask); err != nil {
 			return err
 		}

@@ -180,7 +180,7 @@ func (h *head) settle(ctx context.Context, signed SignedSnapshot, since int64, a
 	defer h.leave()
 	state := signed.Snapshot
 	known, isKnown := h.settled[state.Version]
-	if !isKnown || known.Checkpoint != signed.Checkpoint || known.Snapshot != state {
+	if !isKnown || known.Checkpoint != signed.Checkpoint || known.Snapshot != state || !slices.Equal(known.Audit, signed.Audit) {
 		if err := checkSnapshot(signed, h.log.Load()); err != nil {
 			return err
 		}
@@ -306,7 +306,7 @@ func (h *head) save() error {
 	draft, err := os.CreateTemp(folder, name+".*")
 	if err == nil {
 		_, err = draft.Write(append(data, '\n'))
-		err = errors.Join(err, draft.Close())
+		err = errors.Join(err, draft.Sync(), draft.Close())
 		if err == nil {
 			err = os.Rename(draft.Name(), h.file)
 		}

@@ -26,6 +26,7 @@ import (
 //	QED_SAVE       a folder for proofs, which are then checked by others
 //	QED_EVENTS     the number of events to add
 //	QED_ROTATED    a node of a log whose key was rotated, and behind a space the first vkey
+//	QED_RETIRED    a forged snapshot of version 0, signed with that first key
 
 func liveConfig(t *testing.T) Config {
 	t.Helper()

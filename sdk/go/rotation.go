@@ -127,6 +127,9 @@ func (c *Client) underPresentKey(ctx context.Context, signed *SignedSnapshot) er
 	if again.Snapshot != signed.Snapshot || !c.head.hasSigned(again) {
 		return rolledBack("a state that only an earlier key has signed", signed.Snapshot.Version)
 	}
+	// Keep the cosignatures, which only the published note has.
+	_, lines, _ := strings.Cut(signed.Checkpoint, "\n\n")
+	again.Checkpoint += lines
 	*signed = again
 	return nil
 }

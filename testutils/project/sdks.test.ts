@@ -12,6 +12,7 @@ import { verifyBundle } from '../../src/client/bundle.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
+import { retiredKeyLogs } from '../rotated-log.ts';
 import { qedProcesses } from '../processes/processes.ts';
 import { keyOfSeed } from '../signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../test-node.ts';
@@ -55,6 +56,7 @@ describe('the clients in other languages', () => {
       QED_SAVE: folder,
       QED_ROTATED: await rotatedLog(0),
       QED_BOTH_SIGN: await rotatedLog(Date.now() + 1e9),
+      QED_RETIRED: JSON.stringify(retiredKeyLogs().forged.signedSnapshot(0)),
       QED_CLOSED: await closedLog(),
     };
     for (const sdk of sdks) {

@@ -9,7 +9,7 @@ import time
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Sequence
 from copy import copy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from ssl import SSLContext
 from typing import Any, TypeVar
@@ -258,6 +258,9 @@ class Client:
     ) -> SignedSnapshot:
         """The log holds the events and their labels from version `first` on."""
         signed = self._settle(signed, since, until)
+        # A replayed response to an earlier append of the same events would pass every other check.
+        message = f"version {first} was in the log before this append"
+        require(first > since, "proof-question", message)
         state = signed.snapshot
         last = first + len(digests) - 1
         is_signed = last <= state.version
@@ -269,6 +272,8 @@ class Client:
             limit = min(last - first + 1, PAGE_ENTRIES)
             path = f"/events?from={first}&limit={limit}&at={state.version}"
             answer, shown = self._ask(get(path), LIST, -1, until)
+            message = f"the entries are not proven in the snapshot of version {state.version}"
+            require(shown.snapshot == state, "proof-question", message)
             proof = read_entries(answer)
             check_list(proof, first, limit, shown.snapshot)
             count = len(proof.entries)
@@ -476,7 +481,9 @@ class Client:
         is_same = again.snapshot == signed.snapshot
         if not is_same or not is_signed_by(again.checkpoint, [head.log]):
             raise rolled_back("a state that only an earlier key has signed", version)
-        return again
+        # Keep the cosignatures, which only the published note has.
+        lines = signed.checkpoint.partition("\n\n")[2]
+        return replace(again, checkpoint=again.checkpoint + lines)
 
     def _may_lead_on(self, checkpoint: str) -> bool:
         """Whether an unknown key has signed as well. For some time after a rotation, both do.
@@ -543,6 +550,7 @@ class Client:
                 self._caller.turn()
             for later in published:
                 if later.snapshot.version >= version and self._has_quorum(later):
+                    later = self._under_present_key(later, until)
                     self._head.settle(later, -1, ask)
                     self._vouched = max(self._vouched, later.snapshot.version)
                     break

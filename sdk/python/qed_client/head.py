@@ -137,6 +137,8 @@ class Head:
             try:
                 with os.fdopen(draft, "w") as out:
                     out.write(json.dumps(document) + "\n")
+                    out.flush()
+                    os.fsync(out.fileno())
                 os.replace(name, file)
             except OSError:
                 os.unlink(name)

@@ -8,6 +8,7 @@ QED_SAVE       a folder for proofs, which are then checked by others
 QED_EVENTS     the number of events to add
 QED_ROTATED    a node of a log whose key was rotated, and behind a space the first vkey
 QED_BOTH_SIGN  the same while the first key still signs
+QED_RETIRED    a forged snapshot of version 0, signed with that first key
 QED_CLOSED     a node of a log that went on behind its end, its vkey, and a file with that end
 """
 
@@ -46,6 +47,17 @@ def connect(change: Callable[[Send], Send] | None = None, **options: Any) -> Cli
     if change is not None:
         for node in client._caller.nodes:
             setattr(node, "send", change(node.send))  # noqa: B010
+    return client
+
+
+def intercept(client: Client, prefix: str, body: str) -> Client:
+    """Drops requests with this path prefix and responds with `body`."""
+    for node in client._caller.nodes:
+
+        def respond(*request: Any, send: Send = node.send) -> Answer:
+            return (200, {}, body.encode()) if request[1].startswith(prefix) else send(*request)
+
+        setattr(node, "send", respond)  # noqa: B010
     return client
 
 
@@ -236,6 +248,26 @@ class LiveTest(unittest.TestCase):
         stranger = re.findall(r"^example\.net\S+\+\S+\+\S+$", page, re.M)[0]
         policy = f"witness stranger {stranger}\nquorum stranger\n"
         self.assert_code("cosignatures-missing", connect(policy=policy, timeout=1).snapshot)
+
+    def test_rejects_a_dropped_append(self) -> None:
+        client = connect()
+        added = client.add_all(["first", "last"])
+        signed = added[0].signed_snapshot.to_json()
+        body = json.dumps({"versions": [one.version for one in added], "signedSnapshot": signed})
+        intercept(client, "/events/bulk", body)
+        self.assert_code("proof-question", lambda: client.add_all(["first", "last"]))
+        other = intercept(connect(), "/events/bulk", body)
+        self.assert_code("proof-question", lambda: other.add_all(["dropped", "last"]))
+
+    @unittest.skipUnless(ROTATED, "QED_ROTATED names no log")
+    def test_rejects_a_retired_key(self) -> None:
+        endpoint, first = (ROTATED or "").split(" ")
+        client = Client(endpoint, vkey=first)
+        client.snapshot(0)
+        intercept(client, "/snapshots/0", os.environ["QED_RETIRED"])
+        error = self.assert_code("head-rollback", lambda: client.snapshot(0))
+        assert isinstance(error, Refused)
+        self.assertIsNone(error.evidence)
 
     def test_false_answers(self) -> None:
         connect().add("true", labels=["python:true"])
