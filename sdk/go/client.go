@@ -56,7 +56,7 @@ type Client struct {
 	caller     *caller
 	head       *head
 	policy     *policy
-	vouched    atomic.Int64
+	cosigned   atomic.Pointer[SignedSnapshot] // the largest snapshot with a quorum
 	sendEvents bool
 	timeout    time.Duration
 }
@@ -74,7 +74,6 @@ func New(config Config) (*Client, error) {
 		return nil, fail("bad-request", "there is no endpoint")
 	}
 	client := &Client{sendEvents: config.SendEvents, timeout: config.Timeout}
-	client.vouched.Store(-1)
 	if client.timeout <= 0 {
 		client.timeout = 30 * time.Second
 	}
@@ -154,11 +153,11 @@ func (c *Client) vouch(ctx context.Context, signed SignedSnapshot, ask askIncrem
 	version := signed.Snapshot.Version
 	missing := checkPolicy(signed.Checkpoint, c.policy)
 	if missing == nil {
-		c.vouched.Store(max(c.vouched.Load(), version))
+		c.recordCosigned(signed)
 	} else if CodeOf(missing) != "cosignatures-missing" {
 		return missing
 	}
-	for version > c.vouched.Load() {
+	for !covers(c.cosigned.Load(), version) {
 		deadline, _ := ctx.Deadline()
 		if time.Until(deadline) < vouchMargin || !sleep(ctx, vouchWait) {
 			return missing
@@ -176,9 +175,22 @@ func (c *Client) vouch(ctx context.Context, signed SignedSnapshot, ask askIncrem
 		if err := c.head.settle(ctx, *later, -1, ask); err != nil {
 			return err
 		}
-		c.vouched.Store(max(c.vouched.Load(), later.Snapshot.Version))
+		c.recordCosigned(*later)
 	}
 	return nil
+}
+
+func covers(signed *SignedSnapshot, version int64) bool {
+	return signed != nil && signed.Snapshot.Version >= version
+}
+
+func (c *Client) recordCosigned(signed SignedSnapshot) {
+	for {
+		known := c.cosigned.Load()
+		if covers(known, signed.Snapshot.Version) || c.cosigned.CompareAndSwap(known, &signed) {
+			return
+		}
+	}
 }
 
 // askVouched returns a published snapshot from this version on that the quorum has cosigned, if
@@ -253,11 +265,11 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 		if proof.exists {
 			found.Version, found.Time = *proof.version, time.UnixMilli(proof.entry.time)
 		}
-		found.Proof = c.savedProof("membership", map[string]any{
+		found.Proof, err = c.savedProof(ctx, "membership", signed.Snapshot, map[string]any{
 			"question":   map[string]any{"eventDigest": digest, "version": signed.Snapshot.Version},
 			"membership": answer,
 		})
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -265,10 +277,25 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	return found, nil
 }
 
-func (c *Client) savedProof(kind string, fields map[string]any) json.RawMessage {
+// savedProof writes a proof about a verified snapshot. Under a policy it includes a cosigned snapshot
+// and the consistency proof that leads there, so that it verifies offline under the same policy.
+func (c *Client) savedProof(ctx context.Context, kind string, state Snapshot, fields map[string]any) (json.RawMessage, error) {
+	if c.policy != nil {
+		cosigned := *c.cosigned.Load()
+		if err := c.underPresentKey(ctx, &cosigned); err != nil {
+			return nil, err
+		}
+		if err := checkSnapshot(cosigned, c.head.log.Load()); err != nil {
+			return nil, err
+		}
+		proof, err := c.consistencyProof(ctx, state, cosigned.Snapshot)
+		if err != nil {
+			return nil, err
+		}
+		fields["quorum"] = map[string]any{"signedSnapshot": cosigned, "incremental": proof}
+	}
 	fields["format"], fields["kind"], fields["vkey"] = "qed-proof/v1", kind, c.head.log.Load().String()
-	written, _ := json.Marshal(fields)
-	return written
+	return json.Marshal(fields)
 }
 
 // Memberships asks about many events, and answers in their order.
@@ -404,19 +431,33 @@ func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incrementa
 	if err != nil {
 		return nil, err
 	}
-	versions := map[string]any{"start": first.Snapshot.Version, "end": last.Snapshot.Version}
-	answer, err := c.caller.call(ctx, post("/proofs/incremental", versions))
+	proof, err := c.consistencyProof(ctx, first.Snapshot, last.Snapshot)
+	if err != nil {
+		return nil, err
+	}
+	fields := map[string]any{"start": first, "end": last, "incremental": proof}
+	saved, err := c.savedProof(ctx, "incremental", last.Snapshot, fields)
+	if err != nil {
+		return nil, err
+	}
+	return &Incremental{*first, *last, saved}, nil
+}
+
+// consistencyProof fetches and verifies the proof between two verified snapshots.
+func (c *Client) consistencyProof(ctx context.Context, start, end Snapshot) (any, error) {
+	fields := map[string]any{"start": start.Version, "end": end.Version}
+	if start == end {
+		fields["hashes"] = []Digest{}
+		return fields, nil
+	}
+	response, err := c.caller.call(ctx, post("/proofs/incremental", fields))
 	if err != nil {
 		return nil, err
 	}
 	r := reader{}
-	proof := r.incremental(r.fields(answer, incrementalFields...))
-	if r.err == nil {
-		r.err = checkIncremental(proof, first.Snapshot, last.Snapshot)
-	}
+	proof := r.incremental(r.fields(response, incrementalFields...))
 	if r.err != nil {
 		return nil, r.err
 	}
-	saved := c.savedProof("incremental", map[string]any{"start": first, "end": last, "incremental": answer})
-	return &Incremental{*first, *last, saved}, nil
+	return response, checkIncremental(proof, start, end)
 }

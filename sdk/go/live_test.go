@@ -318,6 +318,10 @@ func TestPolicy(t *testing.T) {
 	if !there.Exists {
 		t.Errorf("%+v", there)
 	}
+	save(t, "policy-membership", there.Proof)
+	grown, err := client.Incremental(ctx, 0, 0)
+	must(t, err)
+	save(t, "policy-incremental", grown.Proof)
 	// This witness is that of docs/spec.md, which has never seen the log.
 	stranger := readExample(t).blocks["witness"]
 	config.Policy = "witness stranger " + stranger + "\nquorum stranger\n"

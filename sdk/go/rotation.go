@@ -162,7 +162,6 @@ func (c *Client) follow(ctx context.Context) error {
 		return r.err
 	}
 	candidate := &Client{caller: c.caller, policy: c.policy, timeout: c.timeout}
-	candidate.vouched.Store(-1)
 	candidate.head = newHead(present)
 	candidate.head.isFixed, candidate.head.rotations = true, rotations
 	if newest := c.head.newest.Load(); newest != nil {

@@ -12,6 +12,7 @@ import { verifyBundle } from '../../src/client/bundle.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
+import { parsePolicy } from '../../src/crypto/policy.ts';
 import { retiredKeyLogs } from '../rotated-log.ts';
 import { qedProcesses } from '../processes/processes.ts';
 import { keyOfSeed } from '../signed-log.ts';
@@ -88,6 +89,9 @@ describe('the clients in other languages', () => {
       const closed = { log: createLogSigner('example.org/log', keyOfSeed(1)).verifier };
       expect(verifyEvidence(saved('after-closing'), closed)).toMatchObject({ conclusive: true });
       for (const what of ['head', 'incremental']) verifyBundle(saved(what), {}, trust);
+      const policy = parsePolicy(readFileSync(join(folder, 'policy'), 'utf8'));
+      for (const kind of ['membership', 'incremental'])
+        expect(verifyBundle(saved(`policy-${kind}`), {}, { ...trust, policy })).toMatchObject({ kind });
       const { question } = saved('membership') as { question: { eventDigest: string } };
       const eventDigest = new Uint8Array(Buffer.from(question.eventDigest, 'hex'));
       expect(verifyBundle(saved('membership'), { eventDigest }, trust)).toMatchObject({ exists: true });

@@ -26,6 +26,7 @@ from .proofs import (
     EntriesProof,
     Entry,
     SignedSnapshot,
+    Snapshot,
     malformed,
     read_answer,
     read_entries,
@@ -45,6 +46,7 @@ from .verify import (
     check_list,
     check_membership,
     check_memberships,
+    check_snapshot,
 )
 
 Result = TypeVar("Result")
@@ -166,7 +168,7 @@ class Client:
         self._policy = None if policy is None else parse_policy(policy)
         self._caller = Caller(endpoints, api_key, ssl_context)
         self._head = Head(log, head_file, head)
-        self._vouched = -1
+        self._cosigned: SignedSnapshot | None = None
         self._is_fixed = False
         self._follow_from = 0.0
         self._send_events = send_events
@@ -299,7 +301,7 @@ class Client:
             check_membership(proof, digest, signed.snapshot)
             at = None if proof.entry is None else _datetime(proof.entry[1])
             asked = {**question, "version": signed.snapshot.version}
-            saved = saved_proof("membership", self.vkey, question=asked, membership=answer)
+            saved = self._saved("membership", signed, until, question=asked, membership=answer)
             return Membership(proof.exists, proof.version, at, digest, signed, saved)
 
         return self._present(ask, until)
@@ -409,13 +411,29 @@ class Client:
         if start > end:
             raise QedError("range-reversed", f"version {start} lies behind version {end}")
         first, last = self.snapshot(start), self.snapshot(end)
-        versions = first.snapshot.version, last.snapshot.version
-        answer = self._ask_incremental(*versions, self._deadline())
-        check_incremental(answer, first.snapshot, last.snapshot)
-        ends = {"start": first.to_json(), "end": last.to_json()}
-        return Incremental(
-            first, last, saved_proof("incremental", self.vkey, **ends, incremental=answer)
-        )
+        until = self._deadline()
+        proof = self._consistency_proof(first.snapshot, last.snapshot, until)
+        fields = {"start": first.to_json(), "end": last.to_json(), "incremental": proof}
+        return Incremental(first, last, self._saved("incremental", last, until, **fields))
+
+    def _consistency_proof(self, start: Snapshot, end: Snapshot, until: float) -> object:
+        """Fetches and verifies the proof between two verified snapshots."""
+        if start == end:
+            return {"start": start.version, "end": end.version, "hashes": []}
+        proof = self._ask_incremental(start.version, end.version, until)
+        check_incremental(proof, start, end)
+        return proof
+
+    def _saved(
+        self, kind: str, signed: SignedSnapshot, until: float, **fields: object
+    ) -> dict[str, Any]:
+        """A proof about a verified snapshot that verifies offline under the client's policy."""
+        if self._cosigned is not None:
+            cosigned = self._under_present_key(self._cosigned, until)
+            check_snapshot(cosigned, self._head.log)
+            proof = self._consistency_proof(signed.snapshot, cosigned.snapshot, until)
+            fields["quorum"] = {"signedSnapshot": cosigned.to_json(), "incremental": proof}
+        return saved_proof(kind, self.vkey, **fields)
 
     # --- what all questions have in common
 
@@ -515,7 +533,7 @@ class Client:
         if present is None or present == head.log:
             return
         candidate = copy(self)
-        candidate._is_fixed, candidate._vouched = True, -1
+        candidate._is_fixed, candidate._cosigned = True, None
         candidate._head = Head(present, rotations=rotations)
         candidate._head.trust(head.newest)
         found = [(event.version, event.event_digest) for event in candidate.find(KEY_LABEL).events]
@@ -533,12 +551,13 @@ class Client:
 
         self._head.settle(signed, since, ask)
         version = signed.snapshot.version
-        if self._policy is None or self._has_quorum(signed):
-            self._vouched = max(self._vouched, version)
+        if self._policy is None:
             return signed
+        if self._has_quorum(signed):
+            self._record_cosigned(signed)
         # Cosignatures come with the snapshots that the log publishes, a moment after an event. All
         # states lie on one history, so a quorum behind a later one vouches for this one, too.
-        while version > self._vouched:
+        while self._cosigned is None or version > self._cosigned.snapshot.version:
             if until - time.monotonic() < VOUCH_MARGIN:
                 self._policy.check(signed.checkpoint)
             time.sleep(VOUCH_WAIT)
@@ -552,9 +571,14 @@ class Client:
                 if later.snapshot.version >= version and self._has_quorum(later):
                     later = self._under_present_key(later, until)
                     self._head.settle(later, -1, ask)
-                    self._vouched = max(self._vouched, later.snapshot.version)
+                    self._record_cosigned(later)
                     break
         return signed
+
+    def _record_cosigned(self, signed: SignedSnapshot) -> None:
+        with self._head.lock:
+            if self._cosigned is None or signed.snapshot.version > self._cosigned.snapshot.version:
+                self._cosigned = signed
 
     def _has_quorum(self, signed: SignedSnapshot) -> bool:
         assert self._policy is not None

@@ -243,6 +243,8 @@ class LiveTest(unittest.TestCase):
         client = connect(policy=Path(POLICY or "").read_text())
         client.add("vouched for")
         self.assertTrue(client.membership("vouched for").exists)
+        save("policy-membership", client.membership("vouched for").proof)
+        save("policy-incremental", client.incremental(0, 0).proof)
         # This witness is that of docs/spec.md, which has never seen the log.
         page = (ROOT / "docs/spec.md").read_text()
         stranger = re.findall(r"^example\.net\S+\+\S+\+\S+$", page, re.M)[0]
