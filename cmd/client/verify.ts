@@ -11,6 +11,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeJson, decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError } from '../../src/errors.ts';
+import { confirmOptions, verifyConfirmed } from '../archive/confirm.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes } from '../cli/flags.ts';
 import { readTrust, trustOptions } from './connect.ts';
@@ -36,6 +37,7 @@ const options = {
     defaultDescription: 'as in the file',
   },
   ...trustOptions,
+  ...confirmOptions,
 } as const;
 
 const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
@@ -66,7 +68,7 @@ export const verify: Command<typeof options> = {
     };
     const file = readProofFile(flags.proof);
     const trust = readTrust(flags, world, file.kind === 'proof' ? vkeyRemark(file.json) : undefined);
-    const { content, verified, verdict } = await verifyFile(file, request, trust, PRIMITIVES);
+    const { content, verified, verdict } = await verifyConfirmed(flags, trust.log, (log) => verifyFile(file, request, { ...trust, log }, PRIMITIVES));
     world.exit(VERDICT_EXIT_CODES[verdict.status]);
     // The content of a file that does not cover the request could be mistaken for the result.
     const fields = verified ? fieldsOf(content) : {};

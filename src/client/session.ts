@@ -2,7 +2,7 @@
 // and asking are built on it.
 import { isClosed } from '../balloon/closing.ts';
 import { type Evidence } from '../balloon/evidence.ts';
-import { type SignedSnapshot } from '../balloon/proof.ts';
+import { type SignedSnapshot, formatSignedSnapshot, parseSignedSnapshot } from '../balloon/proof.ts';
 import { type Primitives, type Trust } from '../balloon/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
 import { encodeHex, encodeUtf8, isSize, isUnicode } from '../crypto/encoding.ts';
@@ -146,7 +146,9 @@ export async function settle(
       const list = readPublished(await caller.callJson(get(path), until));
       // A node without gossip lists only what it has published itself.
       if (list.length === 0) caller.turn();
-      return list;
+      // Snapshots published before a rotation need the signature of the current key.
+      const current = list.map((json) => session.underPresentKey(session, head, parseSignedSnapshot(json), until));
+      return (await Promise.all(current)).map(formatSignedSnapshot);
     },
     settle: (one) => place(one, -1),
     waitMs: until - now() - VOUCH_MARGIN_MS,

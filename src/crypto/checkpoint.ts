@@ -56,7 +56,7 @@ export function keyRetired({ size, key }: RetiredCheckpoint): QedError {
   return new QedError(
     'key-retired',
     `cannot verify the checkpoint of size ${size}: it is signed only by the retired key ${formatVkey(key)}`,
-    { hint: 'A node or archive must prove it to be a prefix of the log. For saved files, use --confirm-with.' },
+    { hint: 'A node or archive must prove it to be a prefix of the log. For a saved file: qed client verify --confirm-with URL.' },
   );
 }
 

@@ -10,6 +10,7 @@ import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { keyAfter } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../errors.ts';
 import { parseAddress } from '../http/listen.ts';
 import { type Head } from '../node/heads.ts';
@@ -71,7 +72,7 @@ export function mirrorCheck({ name, checkpoint, rotations }: Mirror, log: Verifi
 
 /** An empty source proves nothing: it may be a wrong path or a volume that is not mounted. */
 function openNotes(notes: readonly (string | undefined)[], key: Verifier): readonly Head[] {
-  const heads = notes.flatMap((note) => (note === undefined ? [] : openCheckpoint(note, key, nativeVerify)));
+  const heads = notes.flatMap((note) => (note === undefined ? [] : openCheckpoint(note, includingRetired(key), nativeVerify)));
   if (heads.length === 0) throw new QedError('not-found', 'has no checkpoint');
   return heads;
 }

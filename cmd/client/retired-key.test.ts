@@ -1,0 +1,56 @@
+// A file that only a retired key has signed is never verified without a proof that it is a prefix.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { formatPrivateKey } from '../../src/crypto/keys.ts';
+import { runClient, runCommand } from '../../testutils/run-client.ts';
+import { API_KEY, withServedLog, type ServedLog } from '../../testutils/served-log.ts';
+import { keyOfSeed } from '../../testutils/signed-log.ts';
+import { until } from '../../testutils/until.ts';
+import { addRotate } from '../rotate.ts';
+
+async function run({ url, vkey }: ServedLog, ...args: string[]): Promise<string> {
+  const ran = await runClient([...args, '-e', url, '--vkey', vkey, '-k', API_KEY]);
+  expect(ran).toMatchObject({ exitCode: 0 });
+  return ran.out;
+}
+
+/** Appends an event and saves each kind of file. Returns the arguments that verify them. */
+async function saveFiles(log: ServedLog, event: string): Promise<readonly string[][]> {
+  const path = (kind: string): string => join(log.directory, `${event}.${kind}`);
+  await run(log, 'add', '--event', event);
+  await run(log, 'membership', '--event', event, '--save', path('json'), '--save-tlog-proof', path('tlog'));
+  await run(log, 'export', '-o', path('export'));
+  writeFileSync(path('escaped'), readFileSync(path('json'), 'utf8').replaceAll('—', '\\u2014'));
+  return [[path('json')], [path('escaped')], [path('export')], [path('tlog'), '--event', event]];
+}
+
+it('verifies a file of a retired key only if the key file or the log confirms it', () =>
+  withServedLog((log) =>
+    withServedLog(async (attacker) => {
+      const [older, last] = [await saveFiles(log, 'older'), await saveFiles(log, 'last')];
+      const forged = [...(await saveFiles(attacker, 'one')), ...(await saveFiles(attacker, 'two'))];
+      writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+      await runCommand(addRotate, ['rotate', '--stolen', '-e', log.url, '-k', API_KEY]);
+      const keyFile = join(log.directory, 'log.vkey');
+      writeFileSync(keyFile, await run(log, 'vkey'));
+      await until('the rotation is published', async () =>
+        (await (await fetch(`${log.url}/checkpoint`)).text()).includes('\n4\n'),
+      );
+
+      const online = ['--confirm-with', log.url];
+      for (const [files, flags, exitCode, code] of [
+        [last, [], 0, undefined],
+        [older, [], 2, 'key-retired'],
+        [older, online, 0, undefined],
+        [forged, [], 2, 'key-retired'],
+        [forged, ['--confirm-with', attacker.url], 2, 'key-retired'],
+        [forged, online, 1, 'retired-key-misused'],
+      ] as const) {
+        for (const file of files) {
+          const ran = await runClient(['verify', ...file, '--vkey', keyFile, '--json', ...flags]);
+          expect(JSON.parse(ran.out)).toMatchObject(code ? { verified: false, error: { code } } : { verified: true });
+          expect(ran.exitCode).toBe(exitCode);
+        }
+      }
+    }),
+  ));
