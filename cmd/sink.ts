@@ -30,10 +30,16 @@ export function addSink(main: Argv): Argv {
   );
 }
 
-async function check({ sink = '', vkey, ...flags }: ConfirmFlags & { readonly sink?: string; readonly vkey: string }): Promise<void> {
+async function check({
+  sink = '',
+  vkey,
+  ...flags
+}: ConfirmFlags & { readonly sink?: string; readonly vkey: string }): Promise<void> {
   const { checkSink } = await import('../agents/publisher/check.ts');
   const trust = { log: readVkey(vkey) };
-  const { snapshots, versions, first, last, late } = await verifyConfirmed(flags, trust.log, (log) => checkSink(parseSinkName(sink), { log }));
+  const { snapshots, versions, first, last, late } = await verifyConfirmed(flags, trust.log, (log) =>
+    checkSink(parseSinkName(sink), { log }),
+  );
   console.log(
     `${snapshots} snapshots of ${versions} versions, ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
   );

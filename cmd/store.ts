@@ -96,7 +96,11 @@ export async function runStore(
   await store.close();
 }
 
-async function verify({ path, vkey, ...flags }: ConfirmFlags & InferredOptionTypes<typeof sharedOptions>): Promise<void> {
+async function verify({
+  path,
+  vkey,
+  ...flags
+}: ConfirmFlags & InferredOptionTypes<typeof sharedOptions>): Promise<void> {
   if (!existsSync(path)) throw usage(`--path: there is no store at ${path}`);
   keepPrivate('qed store verify');
   const { openLedger } = await import('../agents/store/ledger.ts');
@@ -105,7 +109,9 @@ async function verify({ path, vkey, ...flags }: ConfirmFlags & InferredOptionTyp
   const trust = { log: readVkey(vkey) };
   const ledger = await openLedger({ store: await openLevelStore(path), trust });
   try {
-    const { snapshots, first, last, gaps, conflicts } = await verifyConfirmed(flags, trust.log, (log) => verifyLedger(ledger, { log }));
+    const { snapshots, first, last, gaps, conflicts } = await verifyConfirmed(flags, trust.log, (log) =>
+      verifyLedger(ledger, { log }),
+    );
     console.log(
       `${snapshots} snapshots, versions ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
     );

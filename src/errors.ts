@@ -176,7 +176,8 @@ const rows = {
   'retired-key-misused': {
     kind: 'refused',
     status: 422,
-    meaning: 'A retired log key has signed a history that the current key contradicts. The retired key may be stolen.',
+    meaning:
+      'A retired log key has signed a history that the current key contradicts. The retired key may be stolen.',
   },
   'signature-invalid': {
     kind: 'refused',
@@ -230,7 +231,8 @@ const rows = {
   'key-retired': {
     kind: 'caller',
     status: 422,
-    meaning: 'Only a retired log key has signed the checkpoint. It counts once a node or archive proves it to be a prefix of the log.',
+    meaning:
+      'Only a retired log key has signed the checkpoint. It counts once a node or archive proves it to be a prefix of the log.',
   },
   'vkey-unknown': {
     kind: 'caller',

@@ -20,7 +20,11 @@ const alertFor = (note: string, by: Trust) =>
 
 it('reports a contradiction signed by a retired key as misuse of that key', () => {
   const retiredKey = formatVkey(before.trust.log);
-  for (const alert of [alertFor(signedBy(1), trust), alertFor(signedBy(1), withPolicy), alertFor(cosigned, trust)]) {
+  for (const alert of [
+    alertFor(signedBy(1), trust),
+    alertFor(signedBy(1), withPolicy),
+    alertFor(cosigned, trust),
+  ]) {
     expect(alert).toMatchObject({ kind: 'inconsistent', code: 'retired-key-misused' });
     for (const by of [before.trust, after.trust, trust])
       expect(verifyEvidence(alert.evidence, by, NATIVE)).toMatchObject({ conclusive: false, retiredKey });

@@ -46,7 +46,12 @@ function world(published: readonly number[] = []): World {
   };
 }
 
-function start(at: World, journal: Journal, recheckMs = 10_000, options: Partial<IntakeOptions> = {}): Intake {
+function start(
+  at: World,
+  journal: Journal,
+  recheckMs = 10_000,
+  options: Partial<IntakeOptions> = {},
+): Intake {
   const intake = startIntake({
     journal,
     source: {

@@ -222,7 +222,11 @@ it('goes on with the next key of the log, and takes new states from the old one 
   const { ledger } = await open({ trust }, store);
   await ledger.add([snapshotOf(7, impostor)], null);
   expect(await codeOfPromise(ledger.add([snapshotOf(9)], null))).toBe('note-unsigned');
-  expect(await ledger.add([snapshotOf(3), snapshotOf(5, twoFaced)], null)).toEqual({ stored: 0, known: 0, conflicts: [] });
+  expect(await ledger.add([snapshotOf(3), snapshotOf(5, twoFaced)], null)).toEqual({
+    stored: 0,
+    known: 0,
+    conflicts: [],
+  });
   expect(await codeOfPromise(verifyLedger(ledger, trust))).toBe('key-retired');
   const rootAt = (size: number) => Promise.resolve(snapshotOf(size - 1).snapshot.historyDigest);
   const verified = await confirmRetired(trust.log, rootAt, (key) => verifyLedger(ledger, { log: key }));

@@ -29,7 +29,9 @@ it('verifies a file of a retired key only if the key file or the log confirms it
     withServedLog(async (attacker) => {
       const [older, last] = [await saveFiles(log, 'older'), await saveFiles(log, 'last')];
       const forged = [...(await saveFiles(attacker, 'one')), ...(await saveFiles(attacker, 'two'))];
-      writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+      writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), formatPrivateKey(keyOfSeed(2)), {
+        mode: 0o600,
+      });
       await runCommand(addRotate, ['rotate', '--stolen', '-e', log.url, '-k', API_KEY]);
       const keyFile = join(log.directory, 'log.vkey');
       writeFileSync(keyFile, await run(log, 'vkey'));
@@ -48,7 +50,9 @@ it('verifies a file of a retired key only if the key file or the log confirms it
       ] as const) {
         for (const file of files) {
           const ran = await runClient(['verify', ...file, '--vkey', keyFile, '--json', ...flags]);
-          expect(JSON.parse(ran.out)).toMatchObject(code ? { verified: false, error: { code } } : { verified: true });
+          expect(JSON.parse(ran.out)).toMatchObject(
+            code ? { verified: false, error: { code } } : { verified: true },
+          );
           expect(ran.exitCode).toBe(exitCode);
         }
       }

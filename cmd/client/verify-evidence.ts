@@ -46,10 +46,11 @@ export const verifyEvidence: Command<typeof options> = {
     }
     const summary = found.conclusive
       ? 'PROVEN: anybody can check this with the vkey alone.'
-      : found.retiredKey !== undefined ? 'NOT PROVEN: a retired key counts only with the cosignatures of a witness quorum (--policy).' : 'NOT PROVEN: what the log signed is genuine, the rest is the word of whoever kept this file.';
+      : found.retiredKey !== undefined
+        ? 'NOT PROVEN: a retired key counts only with the cosignatures of a witness quorum (--policy).'
+        : 'NOT PROVEN: what the log signed is genuine, the rest is the word of whoever kept this file.';
     world.out(`\n ${found.kind}: ${found.statement}\n\n${summary}\n`);
-    if (trust.policy)
-      world.err('Not checked: witness quorum, except on checkpoints of a retired key.');
+    if (trust.policy) world.err('Not checked: witness quorum, except on checkpoints of a retired key.');
   },
 };
 

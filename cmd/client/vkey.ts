@@ -28,7 +28,9 @@ export const vkey: Command<typeof options> = {
       for (const { sizeMax } of log.earlier ?? [])
         if (sizeMax > 0) prefixes.push((await client.snapshot(sizeMax - 1)).checkpoint);
       world.out(
-        flags.json ? formatJson({ vkey: present, earlier, verified, verdict }) : formatLogKey(log, prefixes).trimEnd(),
+        flags.json
+          ? formatJson({ vkey: present, earlier, verified, verdict })
+          : formatLogKey(log, prefixes).trimEnd(),
       );
     } finally {
       await close();

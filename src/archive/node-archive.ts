@@ -121,7 +121,8 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     for (const path of [CHECKPOINT, NEXT]) {
       const note = await readNote(files, path);
       try {
-        if (note !== undefined) found.push({ size: openCheckpoint(note, includingRetired(key), nativeVerify).size, note });
+        if (note !== undefined)
+          found.push({ size: openCheckpoint(note, includingRetired(key), nativeVerify).size, note });
       } catch (error) {
         // Whoever may write to the archive can put anything there. Only what the log signed counts.
         logger.warn({ err: error }, `${path} of the archive ${files.name} is not of this log`);

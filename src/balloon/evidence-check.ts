@@ -68,7 +68,10 @@ export function verifyEvidence(
   const { rotations = [], ...evidence } = parseEvidence(json);
   const current = keyAfter(log, openRotations({ rotations }, primitives.verify));
   // A misused key can sign any size, so the version of its rotation does not matter here.
-  const earlier = [...(current.earlier ?? []), ...(log.earlier ?? [])].map((key) => ({ ...key, sizeMax: Infinity }));
+  const earlier = [...(current.earlier ?? []), ...(log.earlier ?? [])].map((key) => ({
+    ...key,
+    sizeMax: Infinity,
+  }));
   const { verifier, unproven } = trackRetired({ ...current, earlier });
   const found = judge(evidence, {
     trust: { log: verifier },

@@ -113,7 +113,7 @@ describe('a list of rotations', () => {
       const opens = (by: number, size: number) =>
         codeOf(() => openCheckpoint(signerOf(by).signCheckpoint({ size, root }), key, nativeVerify));
       expect([opens(3, 3), opens(3, 99)]).toEqual(Array(2).fill('accepted'));
-expect([opens(1, 5), opens(2, 11)]).toEqual(Array(2).fill('key-retired'));
+      expect([opens(1, 5), opens(2, 11)]).toEqual(Array(2).fill('key-retired'));
       expect([opens(1, 6), opens(2, 12), opens(4, 3)]).toEqual(Array(3).fill('note-unsigned'));
     }
     // A key that is not in the list came later, or is of another log.

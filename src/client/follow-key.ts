@@ -119,7 +119,8 @@ async function askAgain(
   const signed = parseSignedSnapshot(json);
   const isSame =
     signed.snapshot.version === version && equalBytes(signed.snapshot.historyDigest, historyDigest);
-  if (isSame && idsOf(signed, verifier).includes(verifier.id)) return { ...signed, checkpoint: mergeNotes(shown.checkpoint, signed.checkpoint) };
+  if (isSame && idsOf(signed, verifier).includes(verifier.id))
+    return { ...signed, checkpoint: mergeNotes(shown.checkpoint, signed.checkpoint) };
   throw rolledBack('a state that only an earlier key has signed', version);
 }
 

@@ -178,7 +178,7 @@ it('convicts a log that has changed its history together with its key', async ()
   for (const seed of [1, 2])
     expect(verifyEvidence(evidence, { log: signerOf(seed).verifier }, NATIVE)).toMatchObject({
       conclusive: false,
- retiredKey: signerOf(1).vkey,
+      retiredKey: signerOf(1).vkey,
     });
   expect(codeOf(() => verifyEvidence(evidence, { log: signerOf(3).verifier }, NATIVE))).toBe('note-unsigned');
 });

@@ -147,7 +147,9 @@ export async function settle(
       // A node without gossip lists only what it has published itself.
       if (list.length === 0) caller.turn();
       // Snapshots published before a rotation need the signature of the current key.
-      const current = list.map((json) => session.underPresentKey(session, head, parseSignedSnapshot(json), until));
+      const current = list.map((json) =>
+        session.underPresentKey(session, head, parseSignedSnapshot(json), until),
+      );
       return (await Promise.all(current)).map(formatSignedSnapshot);
     },
     settle: (one) => place(one, -1),

@@ -16,7 +16,15 @@ import { decodeBase64, decodeDecimal, encodeBase64, encodeDecimal, isSize, readU
 import { portableVerify, type Verify } from './ed25519.ts';
 import { DIGEST_BYTES } from './hash.ts';
 import { openNote, parseNote, verifySignatures } from './note.ts';
-import { checkName, COSIGNER_KEY, formatVkey, isName, LOG_KEY, type RetiredCheckpoint, type Verifier } from './vkey.ts';
+import {
+  checkName,
+  COSIGNER_KEY,
+  formatVkey,
+  isName,
+  LOG_KEY,
+  type RetiredCheckpoint,
+  type Verifier,
+} from './vkey.ts';
 
 export interface Checkpoint {
   /** The name of the log, and of its key. */
@@ -56,7 +64,9 @@ export function keyRetired({ size, key }: RetiredCheckpoint): QedError {
   return new QedError(
     'key-retired',
     `cannot verify the checkpoint of size ${size}: it is signed only by the retired key ${formatVkey(key)}`,
-    { hint: 'A node or archive must prove it to be a prefix of the log. For a saved file: qed client verify --confirm-with URL.' },
+    {
+      hint: 'A node or archive must prove it to be a prefix of the log. For a saved file: qed client verify --confirm-with URL.',
+    },
   );
 }
 

@@ -40,8 +40,8 @@ export function createLogKey(first: Verifier): LogKey {
         return key.earlier;
       },
       get acceptsRetired() {
- return key.acceptsRetired;
- },
+        return key.acceptsRetired;
+      },
     },
     become(next) {
       // A copy, because it may be this very object.

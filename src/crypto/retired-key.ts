@@ -49,7 +49,8 @@ export function withPrefixes(log: Verifier, notes: readonly string[], verify: Ve
   const prefixes = notes.map((note) => openCheckpoint(note, log, verify));
   return {
     ...log,
-    acceptsRetired: ({ size, root }) => prefixes.some((one) => one.size === size && equalBytes(one.root, root)),
+    acceptsRetired: ({ size, root }) =>
+      prefixes.some((one) => one.size === size && equalBytes(one.root, root)),
   };
 }
 

@@ -72,7 +72,9 @@ export function mirrorCheck({ name, checkpoint, rotations }: Mirror, log: Verifi
 
 /** An empty source proves nothing: it may be a wrong path or a volume that is not mounted. */
 function openNotes(notes: readonly (string | undefined)[], key: Verifier): readonly Head[] {
-  const heads = notes.flatMap((note) => (note === undefined ? [] : openCheckpoint(note, includingRetired(key), nativeVerify)));
+  const heads = notes.flatMap((note) =>
+    note === undefined ? [] : openCheckpoint(note, includingRetired(key), nativeVerify),
+  );
   if (heads.length === 0) throw new QedError('not-found', 'has no checkpoint');
   return heads;
 }
