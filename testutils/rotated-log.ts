@@ -41,7 +41,11 @@ export function rotatedLog(
 }
 
 /** A log that rotates after three events, and three other events signed with its retired key. */
-export function retiredKeyLogs(): RotatedLog & { readonly forged: SignedLog } {
+export function retiredKeyLogs(): RotatedLog & { readonly forged: SignedLog; readonly forgedFiles: Files } {
   const batches = (name: string) => [0, 1, 2].map((i) => [hash.digest(encodeUtf8(`${name} ${i}`))]);
-  return { ...rotatedLog(batches('event'), batches('later')), forged: signedLog(batches('forged')) };
+  const rotated = rotatedLog(batches('event'), batches('later'));
+  const forged = signedLog(batches('forged'));
+  const shown = filesOfLog(forged);
+  const get: Files['get'] = (path) => (path === 'rotations' ? rotated.files : shown).get(path);
+  return { ...rotated, forged, forgedFiles: { ...shown, get } };
 }

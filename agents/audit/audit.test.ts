@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { LyingTree, lies } from '../../testutils/attacks/lying-tree.ts';
 import { withTime, writtenLog } from '../../testutils/attacks/written-log.ts';
 import { filesOfLog, memoryFiles } from '../../testutils/memory-files.ts';
-import { rotatedLog } from '../../testutils/rotated-log.ts';
+import { rotatedLog, retiredKeyLogs } from '../../testutils/rotated-log.ts';
 import { seededRandom } from '../../testutils/random.ts';
 import { keyOfSeed, NATIVE, signedLog, type SignedLog } from '../../testutils/signed-log.ts';
 import { withTempDir } from '../../testutils/temp.ts';
@@ -292,3 +292,17 @@ describe('an audit', () => {
 function signText(text: string): string {
   return formatNote(text, [{ ...trust.log, signature: sign(keyOfSeed(1), encodeUtf8(text)) }]);
 }
+
+it('neither verifies nor convicts a log on the signature of a retired key', async () => {
+  const { before, after, files, forgedFiles } = retiredKeyLogs();
+  const forged = await auditFiles(forgedFiles, { log: after.trust.log });
+  expect(forged.status).toBe('incomplete');
+  expect(forged.checks).toContainEqual(expect.objectContaining({ code: 'key-retired' }));
+
+  const compare = (other: Files) =>
+    auditFiles(files, { others: [{ files: other, paths: ['checkpoint'], publishes: false }] });
+  expect((await compare(filesOfLog(before))).status).toBe('verified');
+  const compared = await compare(forgedFiles);
+  expect(compared.status).toBe('incomplete');
+  expect(compared.checks).toContainEqual(expect.objectContaining({ code: 'retired-key-misused' }));
+});

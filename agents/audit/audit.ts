@@ -33,7 +33,7 @@ import {
   checkEnd,
   checkOwner,
   checkQuorum,
-  openTarget,
+  openCompared,
   readTarget,
   signed,
   type LogIdentity,
@@ -187,7 +187,14 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
   if (!foreign) await attempt('end', () => checkEnd(files, log, target));
   if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
-  const context = { log, foreign, hash, target, tree: await openTree({ files, hash, checkpoint: target }) };
+  const context = {
+    log,
+    foreign,
+    policy: options.policy,
+    hash,
+    target,
+    tree: await openTree({ files, hash, checkpoint: target }),
+  };
   const compared = await compareHeads(observations, context);
   found.heads = compared.heads;
   checks.push(...compared.checks);
@@ -257,7 +264,7 @@ async function checkSince(before: Audited | undefined, context: HeadsOptions): P
       status: 'verified',
       message: 'No earlier audit is recorded, so this one starts at version 0.',
     };
-  const known = openTarget(before.note, context);
+  const known = openCompared(before.note, context);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
   if (known.size > context.tree.size) {
     const message = `Events are missing: on ${date} the log had ${entries}.`;

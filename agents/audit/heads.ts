@@ -1,6 +1,7 @@
 // Holds what others have seen the log sign against what was replayed: the newest checkpoints of
 // nodes, stores and archives, backups, and everything that was published. One signature over
 // another history is enough to convict a log.
+import { verifyEvidence } from '../../src/balloon/evidence-check.ts';
 import { inconsistent, splitView } from '../../src/balloon/evidence.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/balloon/proof.ts';
 import { checkSignedSnapshot } from '../../src/balloon/verify.ts';
@@ -10,10 +11,12 @@ import { openTree, type Tree } from '../../src/archive/tree.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeJson, equalBytes } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
+import { type Policy } from '../../src/crypto/policy.ts';
 import { QedError } from '../../src/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check.ts';
 import { count } from './words.ts';
-import { openTarget, type LogIdentity, type Target } from './target.ts';
+import { openCompared, type LogIdentity, type Target } from './target.ts';
 
 export interface Other {
   readonly files: Files;
@@ -39,6 +42,7 @@ export interface HeadsOptions extends LogIdentity {
   readonly tree: Tree;
   readonly target: Target;
   readonly hash: Hash;
+  readonly policy?: Policy | undefined;
 }
 
 const SNAPSHOTS = 256;
@@ -54,7 +58,7 @@ export async function observe(
       const from = path === CHECKPOINT ? files.name : `${files.name}/${path}`;
       try {
         const note = await readNote(files, path);
-        if (note !== undefined) observations.push({ files, from, checkpoint: openTarget(note, identity) });
+        if (note !== undefined) observations.push({ files, from, checkpoint: openCompared(note, identity) });
         else if (path !== NEXT) throw new QedError('unreachable', 'not found');
       } catch (error) {
         const check = errorCheck('compare', error, `${path} of ${files.name}`);
@@ -80,7 +84,7 @@ export async function compareHeads(
       continue;
     }
     const check = await compareOne(files, from, observation.checkpoint, options);
-    const relation = !check ? 'same' : check.status === 'failed' ? 'other' : 'ahead';
+    const relation = !check ? 'same' : check.code === 'head-rollback' ? 'ahead' : 'other';
     heads.push({ from, size: observation.checkpoint.size, relation });
     if (check) checks.push(check);
   }
@@ -117,7 +121,7 @@ export async function findFork(
   name: CheckName,
   from: string,
   older: Omit<Target, 'origin'>,
-  { tree, target, log, foreign }: HeadsOptions,
+  { tree, target, log, foreign, policy, hash }: HeadsOptions,
 ): Promise<Check | undefined> {
   if (older.size === 0) return undefined;
   const startRoot = await tree.rootAt(older.size);
@@ -126,9 +130,21 @@ export async function findFork(
   const check: Check = { name, status: 'failed', code: 'consistency-mismatch', message };
   // The evidence format covers only qed checkpoints.
   if (foreign) return check;
-  if (older.size === tree.size) return { ...check, evidence: splitView(log, older.note, target.note) };
-  const hashes = await tree.consistency(older.size);
-  return { ...check, evidence: inconsistent(log, older.note, target.note, { startRoot, hashes }) };
+  const evidence =
+    older.size === tree.size
+      ? splitView(log, older.note, target.note)
+      : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
+  const { retiredKey, statement } = verifyEvidence(evidence, { log, policy }, { hash, verify: nativeVerify });
+  if (retiredKey === undefined) return { ...check, evidence };
+  // Another source may be forged. The record of an earlier audit is the caller's own.
+  const status = name === 'since' ? 'failed' : 'incomplete';
+  return {
+    name,
+    status,
+    code: 'retired-key-misused',
+    message: `The audited history differs from that of ${from}: ${statement}.`,
+    evidence,
+  };
 }
 
 /** `rootAt` returns the replayed root at a size, without fetching tiles. */
@@ -146,7 +162,7 @@ export async function comparePublished(
       for (const signed of page) {
         const [size, root] = [signed.snapshot.version + 1, signed.snapshot.historyDigest];
         if (size > tree.size) continue;
-        checkSignedSnapshot(signed, { log }, primitives);
+        checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
         compared += 1;
         if (equalBytes(rootAt(size), root)) continue;
         const fork = await findFork(

@@ -14,6 +14,7 @@ import { QedError } from '../../src/errors.ts';
 import { errorCheck, type Check } from './check.ts';
 import { count, dateOf } from './words.ts';
 import { checkPolicy, type Policy } from '../../src/crypto/policy.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 
 export interface Target {
   readonly origin: string;
@@ -52,6 +53,11 @@ export function openTarget(note: string, { log, foreign }: LogIdentity): Target 
   const [size, root] = [decodeDecimal(decimal), decodeBase64(base64)];
   if (size !== undefined && root?.length === DIGEST_BYTES) return { origin, size, root, note };
   throw new QedError('note-malformed', 'it has no size and root in its second and third line');
+}
+
+/** Opens a checkpoint that is only compared with the audited tree, so its key may be retired. */
+export function openCompared(note: string, identity: LogIdentity): Target {
+  return openTarget(note, { ...identity, log: includingRetired(identity.log) });
 }
 
 /** Checks the key file, which no checkpoint covers. */

@@ -1,6 +1,7 @@
 // --confirm-with: lets a command that verifies offline prove checkpoints of a retired key.
 import { confirmRetired } from '../../src/crypto/retired-key.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { type World } from '../cli/world.ts';
 import { openFiles, placeOptions, type PlaceFlags } from './places.ts';
 
 export const confirmOptions = {
@@ -19,12 +20,13 @@ export async function verifyConfirmed<Result>(
   flags: ConfirmFlags,
   log: Verifier,
   verify: (log: Verifier) => Result | Promise<Result>,
+  network?: World['network'],
 ): Promise<Result> {
   const source = flags['confirm-with'];
   if (source === undefined) return confirmRetired(log, undefined, verify);
   const { currentRoots } = await import('../../src/archive/retired-key.ts');
   const { presentKey } = await import('../../src/archive/rotations.ts');
-  const files = await openFiles(source, '--confirm-with', flags);
+  const files = await openFiles(source, '--confirm-with', flags, network);
   try {
     const current = await presentKey(files, log);
     return await confirmRetired(current, currentRoots(files, current), verify);

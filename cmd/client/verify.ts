@@ -68,8 +68,11 @@ export const verify: Command<typeof options> = {
     };
     const file = readProofFile(flags.proof);
     const trust = readTrust(flags, world, file.kind === 'proof' ? vkeyRemark(file.json) : undefined);
-    const { content, verified, verdict } = await verifyConfirmed(flags, trust.log, (log) =>
-      verifyFile(file, request, { ...trust, log }, PRIMITIVES),
+    const { content, verified, verdict } = await verifyConfirmed(
+      flags,
+      trust.log,
+      (log) => verifyFile(file, request, { ...trust, log }, PRIMITIVES),
+      world.network,
     );
     world.exit(VERDICT_EXIT_CODES[verdict.status]);
     // The content of a file that does not cover the request could be mistaken for the result.

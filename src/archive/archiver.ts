@@ -9,6 +9,7 @@ import { type Hash } from '../crypto/hash.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../crypto/note.ts';
 import { vkeysOf } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../errors.ts';
 import { edgeTile, levelsAt, TILE_WIDTH } from '../history/position.ts';
 import { formatTilePath } from '../history/served.ts';
@@ -166,6 +167,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       const present = await look();
       from ??= present.size;
       if (present.size >= target.size) {
+        // The archive's checkpoint may have a retired key only if it is a prefix of the target.
+        if (present.size > target.size) await open(present.note, files);
         await compare(present, target);
         await backfill(present, target, counts);
         if (!isFresher(target, present)) return { from, size: present.size, note: present.note };
@@ -242,7 +245,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const file = await files.get(CHECKPOINT);
     const note = file && textOf(file, CHECKPOINT);
     const { size, root } =
-      note === undefined ? { size: 0, root: new Uint8Array(0) } : await open(note, files);
+      note === undefined ? { size: 0, root: new Uint8Array(0) } : await open(note, files, includingRetired);
     const origin = log.name;
     if (size < sizeSeen)
       throw new QedError(
@@ -326,15 +329,15 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     });
   }
 
-  async function open(note: string, where: Files): Promise<Checkpoint> {
+  async function open(note: string, where: Files, keyOf = (key: Verifier) => key): Promise<Checkpoint> {
     try {
-      return openCheckpoint(note, log, nativeVerify);
+      return openCheckpoint(note, keyOf(log), nativeVerify);
     } catch (cause) {
       if (!(cause instanceof QedError)) throw cause;
       const present = cause.code === 'note-unsigned' ? await presentKey(where, log) : log;
       if (present.id !== log.id) {
         log = present;
-        return open(note, where);
+        return open(note, where, keyOf);
       }
       throw new QedError(cause.code, `the checkpoint of ${where.name}: ${cause.message}`, { cause });
     }

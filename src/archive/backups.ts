@@ -9,6 +9,7 @@ import { decodeEntry } from '../history/entry.ts';
 import { edgeTile, TILE_WIDTH } from '../history/position.ts';
 import { parseTilePath } from '../history/served.ts';
 import { CHECKPOINT, readNote, type Archiver } from './archiver.ts';
+import { openArchivedCheckpoint } from './retired-key.ts';
 import { checkAll } from './check.ts';
 import { missingFile, type Files, type WritableFiles } from './files.ts';
 import { openTree, widthAt } from './tree.ts';
@@ -95,7 +96,7 @@ export async function listBackups(options: BackupsOptions): Promise<readonly Bac
 }
 
 async function describe({ files, log, hash }: BackupsOptions, name: string, note: string): Promise<Backup> {
-  const checkpoint = openCheckpoint(note, log, nativeVerify);
+  const checkpoint = await openArchivedCheckpoint(files, note, log);
   const { size } = checkpoint;
   const tree = await openTree({ files, hash, checkpoint, laterSize: await presentSize(files, log) });
   const { entries } = await tree.bundle(edgeTile(size - 1, 0));
@@ -127,7 +128,7 @@ async function verifyCopy(
   note: string,
   onProgress?: (events: number, of: number) => void,
 ): Promise<VerifiedBackup> {
-  const checkpoint = openCheckpoint(note, log, nativeVerify);
+  const checkpoint = await openArchivedCheckpoint(files, note, log);
   const tree = await openTree({ files, hash, checkpoint, laterSize: await presentSize(files, log) });
   const payloads = excludePayloads ? 'excluded' : await openPayloads(files, hash);
   const counts = emptyCounts(payloads);

@@ -3,7 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf as codeOfCall } from '../../testutils/code-of.ts';
 import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/memory-files.ts';
-import { rotatedLog } from '../../testutils/rotated-log.ts';
+import { rotatedLog, retiredKeyLogs } from '../../testutils/rotated-log.ts';
 import { seededRandom } from '../../testutils/random.ts';
 import { signedLog, type SignedLog } from '../../testutils/signed-log.ts';
 import { withTempDir } from '../../testutils/temp.ts';
@@ -193,3 +193,19 @@ describe('backups', () => {
     expect(nameOfNow(Date.UTC(2026, 11, 17, 9, 5, 7))).toBe('2026-12-17T09-05-07');
   });
 });
+
+it('restores a checkpoint of a retired key only if it is a prefix of the archive', () =>
+  inDirectory(async (given) => {
+    const { before, after, forged, forgedFiles, files: source } = retiredKeyLogs();
+    const options = { ...given, log: after.trust.log };
+    expect(await codeOf(restore({ ...options, files: forgedFiles }))).toBe('key-retired');
+
+    const files = memoryFiles();
+    await createArchiver({ source, files, log: trust.log, hash }).advance();
+    const restoreBackup = (of: SignedLog) => {
+      files.content.set('backups/old', encodeUtf8(of.signedSnapshot(1).checkpoint));
+      return restore({ ...options, files, checkpointPath: 'backups/old' });
+    };
+    expect(await codeOf(restoreBackup(forged))).toBe('retired-key-misused');
+    expect(await restoreBackup(before)).toMatchObject({ size: 2 });
+  }));

@@ -17,6 +17,7 @@ import { concatAll, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { keyAfter, vkeysOf, type LoggedRotation } from '../crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../errors.ts';
 import { ENTRY_BYTES } from '../history/entry.ts';
 import { TILE_WIDTH } from '../history/position.ts';
@@ -30,6 +31,7 @@ import { CHECKPOINT, NEXT, readNote, type Progress } from './archiver.ts';
 import { cutBatches } from './batches.ts';
 import { readEnd } from './end.ts';
 import { missingFile, type Files } from './files.ts';
+import { openArchivedCheckpoint } from './retired-key.ts';
 import { readRotations } from './rotations.ts';
 import { openTree, type Tree } from './tree.ts';
 import { emptyCounts, openPayloads, verifyPayloads, type PayloadCounts, type Payloads } from './payloads.ts';
@@ -144,7 +146,7 @@ async function readTarget({ files, log, checkpointPath = CHECKPOINT }: RestoreOp
   const note = await readNote(files, checkpointPath);
   if (note === undefined) throw missingFile(files, checkpointPath);
   const newest = checkpointPath === CHECKPOINT ? note : await readNote(files, CHECKPOINT);
-  const checkpoint = openCheckpoint(note, log, nativeVerify);
+  const checkpoint = await openArchivedCheckpoint(files, note, log);
   const laterSize = newest === undefined ? 0 : openCheckpoint(newest, log, nativeVerify).size;
   if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
   return { ...checkpoint, path: checkpointPath, note, laterSize };
@@ -254,7 +256,7 @@ async function begin(path: string, log: Verifier): Promise<void> {
     });
   }
   const checkpoint = await readRestored(path);
-  if (checkpoint !== undefined) openCheckpoint(checkpoint, log, nativeVerify);
+  if (checkpoint !== undefined) openCheckpoint(checkpoint, includingRetired(log), nativeVerify);
   if (
     (checkpoint !== undefined ? ['raft', 'node.json'] : ['db', 'raft', 'node.json']).some((name) =>
       existsSync(join(path, name)),

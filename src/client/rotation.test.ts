@@ -11,6 +11,7 @@ import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { addSignatures, formatNote, parseNote } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { createLogSigner, signRotation } from '../crypto/signer.ts';
+import { formatSignedSnapshot } from '../balloon/proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type HeadStore, type SavedHead } from './head.ts';
 import { type Transport } from './transport.ts';
@@ -226,4 +227,19 @@ describe('whoever has an old key', () => {
     };
     expect(await codeOfPromise(clientOf(log, {}, signShort).snapshot())).toBe('proof-question');
   });
+});
+
+it('accepts the quorum of a snapshot that was published before a rotation', async () => {
+  const log = await openLog();
+  const { signedSnapshot: old } = await clientOf(log).add('before');
+  const cosigner = witness(7);
+  const lines = cosigner.cosign({ origin: ORIGIN, size: 1, root: old.snapshot.historyDigest }, 1);
+  const snapshots = [formatSignedSnapshot({ ...old, checkpoint: addSignatures(old.checkpoint, lines) })];
+  await log.rotate(2);
+  const trust = {
+    log: log.api.node.identity.signer.verifier,
+    policy: thresholdPolicy([cosigner.verifier], 1),
+  };
+  const client = clientOf(log, { trust }, (path) => (path === '/snapshots' ? { snapshots } : undefined));
+  expect(await client.snapshot(0)).toMatchObject({ verified: true });
 });
