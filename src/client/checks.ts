@@ -1,5 +1,5 @@
-// The checks that clients perform, and their descriptions. Responses and saved files are reported in
-// the same words, whether by the SDK, a command or the console.
+// The checks that clients perform, and their descriptions. Responses and saved files are reported
+// in the same words, whether by the SDK, a command or the console.
 import { type CheckedEvidence } from '../balloon/evidence-check.ts';
 import { decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
 import { encodeHex } from '../crypto/encoding.ts';

@@ -74,7 +74,7 @@ export function tlogProofOf({
   return { version, ...entry, hashes, checkpoint: (quorum?.signedSnapshot ?? signedSnapshot).checkpoint };
 }
 
-/** Combines verified inclusion and consistency proofs into an inclusion proof in the larger tree. */
+/** Combines verified inclusion and consistency proofs into an inclusion proof at `end`. */
 function extendInclusion(
   version: number,
   inclusion: readonly Uint8Array[],

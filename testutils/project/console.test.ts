@@ -156,7 +156,14 @@ function inBrowser(browserPath: string): void {
       await shown(page, /^Logged at version 1 /);
       await page.getByLabel('Your event as text').fill('one');
       await page.keyboard.press('Enter');
-      await shown(page, 'No, it is another event');
+      await shown(page, 'The proof is about event');
+      expect(await page.getByText('Logged at version').count()).toBe(0);
+      await page.getByLabel('Your label').fill('user:alice');
+      await page.keyboard.press('Enter');
+      await shown(page, 'Verification is incomplete');
+      await page.getByLabel('Your event as text').fill('two');
+      await page.keyboard.press('Enter');
+      await shown(page, /^Logged at version 1 /);
       const altered = join(directory, 'altered.json');
       await writeFile(altered, (await readFile(saved, 'utf8')).replaceAll('"version": 1', '"version": 0'));
       await file.setInputFiles(altered);
