@@ -216,6 +216,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   readiness = startReadiness({
     status: log.status,
     linearize,
+    isCatchingUp: () => following.lateness() !== undefined,
     clock: nodeClock,
     onChange: (error) => onEvent({ kind: 'stall', error }),
   });

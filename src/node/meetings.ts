@@ -105,7 +105,8 @@ export interface Meetings {
 const EVERY_MS = 10_000;
 const RETRY_MS = 200;
 const COMPARE_MS = 500;
-const LIMITS = { bytesMax: 2_048, timeoutMs: 2_000, isFrequent: true } as const;
+/** The timeout covers a slow link, the peer's fsyncs and COMPARE_MS. */
+const LIMITS = { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true } as const;
 
 export function createMeetings(options: MeetingsOptions): Meetings {
   const { log, book = blankBook(), isNew = true, everyMs = EVERY_MS } = options;

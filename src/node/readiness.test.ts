@@ -2,7 +2,7 @@ import { virtualClock } from '../../testutils/virtual-clock.ts';
 import { QedError } from '../errors.ts';
 import { startReadiness } from './readiness.ts';
 
-function setUp() {
+function setUp(isCatchingUp = false) {
   const clock = virtualClock();
   const engine: { way: string | undefined; alarm: QedError | undefined; latencyMs: number } = {
     way: '1/1',
@@ -12,6 +12,7 @@ function setUp() {
   const changes: (string | undefined)[] = [];
   const readiness = startReadiness({
     clock,
+    isCatchingUp: () => isCatchingUp,
     status: () => engine,
     linearize: () => new Promise((resolve) => clock.after(engine.latencyMs, resolve)),
     onChange: (error) => changes.push(error?.code),
@@ -45,6 +46,13 @@ it('is not ready without a leader, and does not count that time as a stall', asy
   expect(await after(60)).toEqual({ code: 'no-leader', isStalled: false });
   engine.way = '2/1';
   expect(await after(0)).toEqual(ready);
+});
+
+it('does not report catch-up as a stall', async () => {
+  const { engine, changes, after } = setUp(true);
+  engine.latencyMs = Infinity;
+  await after(60);
+  expect(changes).toEqual([]);
 });
 
 it.each([

@@ -11,6 +11,8 @@ import { QedError } from '../errors.ts';
 export interface ReadinessOptions {
   readonly status: () => Pick<ClusterStatus, 'way' | 'alarm'>;
   readonly linearize: (signal: AbortSignal) => Promise<void>;
+  /** Reads are expected to block during catch-up, so that is not a stall. */
+  readonly isCatchingUp: () => boolean;
   readonly clock: Clock;
   /** Called when a stall or an alarm begins, and with undefined when it ends. */
   readonly onChange: (error: QedError | undefined) => void;
@@ -27,7 +29,8 @@ const TICK_MS = 1_000;
 /** Counted in ticks, so that a pause of the whole process is not mistaken for a stall. */
 const TIMEOUT_TICKS = 5;
 
-export function startReadiness({ status, linearize, clock, onChange }: ReadinessOptions): Readiness {
+export function startReadiness(options: ReadinessOptions): Readiness {
+  const { status, linearize, isCatchingUp, clock, onChange } = options;
   let probe: { readonly controller: AbortController; ticks: number } | undefined;
   let ticksWithoutProgress = 0;
   let reported: QedError | undefined;
@@ -40,7 +43,7 @@ export function startReadiness({ status, linearize, clock, onChange }: Readiness
     cancelTick = clock.after(TICK_MS, tick);
     if (probe && ++probe.ticks >= TIMEOUT_TICKS) cancelProbe();
     // Time without a leader does not count, or a newly elected leader would step down at once.
-    if (status().way === undefined) ticksWithoutProgress = 0;
+    if (status().way === undefined || isCatchingUp()) ticksWithoutProgress = 0;
     else {
       ticksWithoutProgress += 1;
       if (!probe) void runProbe();
