@@ -5,6 +5,7 @@ import type { RecoveryReport } from '../src/server/recover.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { keepPrivate } from './cli/daemon.ts';
 import { readMemory, splitList, usage } from './cli/flags.ts';
+import { readPassphrase } from './cli/passphrase.ts';
 import { type World } from './cli/world.ts';
 import { readArchive, readEtcd, readMirrors, readWitnesses, startOptions } from './start/flags.ts';
 
@@ -48,7 +49,7 @@ const recoverCommand: Command<typeof options> = {
         path: flags.path,
         raftPath: flags.raftpath,
         logKeyPath: flags['private-key'],
-        passphrase: process.env['QED_KEY_PASSPHRASE'],
+        passphrase: readPassphrase(),
         origin: flags.origin,
         nodeId: flags['node-id'],
         memory: readMemory(flags.memory),

@@ -83,7 +83,9 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
     const codes: string[] = [];
     const alone = await world.start('b', {
       ...on,
-      onEvent: (event) => void (event.kind === 'etcd-trouble' && codes.push(event.error.code)),
+      onEvent(event) {
+        if (event.kind === 'etcd-trouble') codes.push(event.error.code);
+      },
     });
     await until('b waits for a majority', () => codes.includes('no-leader'));
     expect(alone.node.status().way).toBeUndefined();
