@@ -40,7 +40,7 @@ const { values } = parseArgs({
     faults: { type: 'string', default: '30' },
     seed: { type: 'string', default: String(Date.now() % 100_000) },
     only: { type: 'string' },
-    rate: { type: 'string', default: '20' },
+    rate: { type: 'string', default: '10' },
     plain: { type: 'boolean', default: false },
     etcd: { type: 'boolean', default: false },
     'stale-reads': { type: 'boolean', default: false },
