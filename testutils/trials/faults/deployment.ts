@@ -24,7 +24,7 @@ import { freePort } from '../../temp.ts';
 const ROOT = join(import.meta.dirname, '../../..');
 const MEMORY_MINIMUM = 'bytes >= 64 * UNITS.M';
 /** Enough to exceed the memory limit of the nodes. */
-export const PRELOADED_EVENTS = 20_000;
+export const PRELOADED_EVENTS = 14_000;
 
 /**
  * Copies the build and lowers the minimum of --memory in the copy. With the regular minimum, the

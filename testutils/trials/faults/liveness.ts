@@ -49,11 +49,15 @@ export async function waitForCatchUp(cluster: Cluster, gateway: Gateway): Promis
   );
   const { version } = await signedOf(cluster, leader, 'latest');
   await untilAgree(cluster, version, RECOVERY);
-  await until({ what: `the archive reaches version ${version}`, ...RECOVERY }, async () => {
+  await waitForArchive(cluster, version, RECOVERY.limitMs);
+  return version;
+}
+
+export async function waitForArchive(cluster: Cluster, version: number, limitMs: number): Promise<void> {
+  await until({ what: `the archive reaches version ${version}`, ...RECOVERY, limitMs }, async () => {
     const checkpoint = await readFile(join(archivePath(cluster.directory), 'checkpoint'), 'utf8').catch(
       () => '',
     );
     return Number(checkpoint.split('\n')[1]) > version ? true : undefined;
   });
-  return version;
 }

@@ -26,7 +26,7 @@ import {
 } from './deployment.ts';
 import { openFullDisk } from './disk.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
-import { APPEND_LIMIT_MS, RECOVERY, waitForCatchUp } from './liveness.ts';
+import { APPEND_LIMIT_MS, RECOVERY, waitForArchive, waitForCatchUp } from './liveness.ts';
 import { openNetwork } from './network.ts';
 import { clientOf } from './requests.ts';
 import { type Scene } from './scene.ts';
@@ -34,6 +34,7 @@ import { Workload } from './workload.ts';
 
 const NODES = 3;
 const PRELOAD_BATCH = 2_000;
+const PRELOAD_LIMIT_MS = 300_000;
 
 const { values } = parseArgs({
   options: {
@@ -86,6 +87,7 @@ async function run(directory: string): Promise<string[]> {
     const client = clientOf(cluster, cluster.nodes);
     for (let count = 0; count < PRELOADED_EVENTS; count += PRELOAD_BATCH)
       await client.addBulk(Array.from({ length: PRELOAD_BATCH }, () => randomBytes(8).toString('hex')));
+    await waitForArchive(cluster, PRELOADED_EVENTS - 1, PRELOAD_LIMIT_MS);
     const load = new Workload(cluster, gateway, { rate, staleReads: values['stale-reads'] });
     cleanups.push(() => load.stop());
     const scene = { cluster, gateway, network, disk, load, random: seededRandom(seed), tell };
