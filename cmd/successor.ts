@@ -60,7 +60,7 @@ const successor: Command<typeof options> = {
     world.hideArguments('qed successor');
     const old = readVkey(flags.vkey);
     const { beginSuccessor } = await import('../src/archive/successor.ts');
-    const end = await (flags['lost-key'] === undefined ? findEnd(flags, old) : nameLost(flags, old));
+    const end = await (flags['lost-key'] === undefined ? findEnd(flags, old, world) : nameLost(flags, old));
     const keyPath = flags['private-key'];
     const path = resolve(flags.path);
     await beginSuccessor({
@@ -84,13 +84,13 @@ const successor: Command<typeof options> = {
   },
 };
 
-async function findEnd(flags: Flags, old: Verifier): Promise<End> {
+async function findEnd(flags: Flags, old: Verifier, { network }: World): Promise<End> {
   const { agreedEnd } = await import('../src/archive/end.ts');
   const targets = splitList(flags.from);
   if (targets.length === 0) throw usage('--from names no place');
   const places: Files[] = [];
   try {
-    for (const target of targets) places.push(await openFiles(target, '--from', flags));
+    for (const target of targets) places.push(await openFiles(target, '--from', flags, network));
     const end = await agreedEnd(places, old);
     if (end) return end;
     throw new QedError('not-found', `${old.name} is not closed, as far as ${flags.from} knows`, {

@@ -1,0 +1,122 @@
+// Scenarios for the commands that audit or copy a log from a URL. The claim of a copy is what it
+// left on disk.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { openDirectory } from '../../src/archive/directory.ts';
+import { readEnd } from '../../src/archive/end.ts';
+import { readEvents } from '../../src/archive/events.ts';
+import { presentKey } from '../../src/archive/rotations.ts';
+import { openTree } from '../../src/archive/tree.ts';
+import { isMark } from '../../src/balloon/labels.ts';
+import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
+import { decodeJson } from '../../src/crypto/encoding.ts';
+import { formatPrivateKey } from '../../src/crypto/keys.ts';
+import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
+import { decodeEntry, type Entry } from '../../src/history/entry.ts';
+import { openLevelStore } from '../../src/storage/level.ts';
+import { openDurableBalloon } from '../../src/storage/open-durable-balloon.ts';
+import { qed } from './command-scenarios.ts';
+import { firstKeyOf, type State } from './logs.ts';
+import { eventsOf, type Context, type Scenario } from './scenario.ts';
+import { eventClaim, primitives } from './sdk-scenarios.ts';
+
+const { hash, verify } = primitives;
+const urlOf = ({ logs }: Context): string => logs[0]!.url;
+const sizeOf = (out: string): number => z.object({ size: z.int() }).parse(decodeJson(out)).size;
+
+function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
+  return entries.flatMap((entry, version) => {
+    const payload = payloads[version];
+    return isMark(entry.eventDigest) ? [] : eventClaim({ ...entry, version, event: payload instanceof Uint8Array ? payload : undefined });
+  });
+}
+
+/** The command has reported success by now, so an unreadable copy is a false claim. */
+const unreadable = (error: unknown) => ({ unreadable: String(error) });
+
+async function readArchive({ directory, logs }: Context, checkpointPath: string) {
+  const files = openDirectory(directory);
+  const log = await presentKey(files, parseVkey(logs[0]!.vkey));
+  const checkpoint = openCheckpoint((await files.get(checkpointPath))!.bytes, log, verify);
+  const entries: Entry[] = [];
+  for await (const bundle of (await openTree({ files, hash, checkpoint })).bundles(0))
+    entries.push(...bundle.entries.map((bytes) => decodeEntry(bytes)!));
+  return {
+    vkey: formatVkey(log),
+    isClosed: (await readEnd(files, log)) !== undefined,
+    events: storedEvents(entries, await readEvents(files, 0, checkpoint.size)),
+  };
+}
+
+const archiveOf = (state: State) => ({ vkey: state.vkey, isClosed: state.isClosed, events: eventsOf(state) });
+
+async function readDataDirectory({ directory }: Context) {
+  const store = await openLevelStore(join(directory, 'db'));
+  const durable = await openDurableBalloon({ store, hash, durable: false });
+  try {
+    const { balloon, kept, rotations } = durable;
+    const entries = Array.from({ length: balloon.size }, (_, version) => balloon.entry(version));
+    const payloads = entries.map(({ eventDigest }, version) => kept.read(version, eventDigest));
+    return { isRotated: rotations.rows.length > 0, events: storedEvents(entries, payloads) };
+  } finally {
+    await durable.close();
+  }
+}
+
+export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
+  {
+    operation: 'qed audit',
+    logs: ['rotated'],
+    profiles: ['key'],
+    async run(c) {
+      mkdirSync(join(c.directory, 'qed'), { recursive: true });
+      const evidence = join(c.directory, 'qed', 'evidence.json');
+      const out = await qed(c, ['audit', urlOf(c), '--policy', c.policyPath, '--wait=0', '--evidence', evidence]);
+      return z.object({ size: z.int(), vkey: z.string(), lastTime: z.int().default(0) }).parse(decodeJson(out));
+    },
+    truth: ({ size, vkey, events }) => ({ size, vkey, lastTime: events.at(-1)?.time ?? 0 }),
+  },
+  {
+    operation: 'qed archive',
+    logs: ['rotated'],
+    profiles: ['key'],
+    async run(c) {
+      const size = sizeOf(await qed(c, ['archive', '--from', urlOf(c), '--to', c.directory]));
+      return { size, ...(await readArchive(c, 'checkpoint').catch(unreadable)) };
+    },
+    truth: (state) => ({ size: state.size, ...archiveOf(state) }),
+  },
+  {
+    operation: 'qed backup create',
+    logs: ['closed'],
+    profiles: ['key'],
+    async run(c) {
+      await qed(c, ['backup', 'create', '--name=daily', '--node', urlOf(c), '--to', c.directory]);
+      return readArchive(c, 'backups/daily').catch(unreadable);
+    },
+    truth: archiveOf,
+  },
+  {
+    operation: 'qed restore',
+    logs: ['rotated'],
+    profiles: ['key'],
+    async run(c) {
+      const size = sizeOf(await qed(c, ['restore', '--from', urlOf(c), '--path', c.directory]));
+      return { size, ...(await readDataDirectory(c).catch(unreadable)) };
+    },
+    truth: (state, { logs }) => ({ size: state.size, isRotated: state.vkey !== logs[0]!.vkey, events: eventsOf(state) }),
+  },
+  {
+    operation: 'qed successor',
+    logs: ['closed', 'successor'],
+    profiles: ['key'],
+    async run(c) {
+      const key = `${c.directory}.pem`;
+      writeFileSync(key, formatPrivateKey(firstKeyOf('successor')), { mode: 0o600 });
+      const out = await qed(c, ['successor', '--from', urlOf(c), '--private-key', key, '--path', c.directory]);
+      return z.object({ vkey: z.string(), oldSize: z.int() }).parse(decodeJson(out));
+    },
+    truth: ({ vkey, predecessor }) => ({ vkey, oldSize: predecessor?.size }),
+  },
+];

@@ -1,0 +1,99 @@
+// Scenarios for commands. Exit code 0 is a success, whatever the output says.
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { modules } from '../../cmd/main.ts';
+import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { QedError } from '../../src/errors.ts';
+import { runCommand } from '../run-client.ts';
+import { eventJson, exportedEvents } from './exported.ts';
+import { LABEL } from './logs.ts';
+import { appended, covers, eventsOf, findEvent, headOf, labelledOf, MAX_AGE_MS, membershipOf, snapshotClaim, TIMEOUT_MS, type Context, type Scenario } from './scenario.ts';
+
+/** Returns standard output. Throws a QedError unless the exit code is 0. */
+export async function qed(context: Context, args: readonly string[]): Promise<string> {
+  const { network, directory, logs, profile, policyPath, payloads, evidence } = context;
+  const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
+  const trust = ['--vkey', logs[0]!.vkey, ...(profile === 'fresh' ? ['--policy', policyPath] : [])];
+  const { out, err, exitCode } = await runCommand(add, [...args, ...trust, '--json'], {
+    network,
+    now: network.now,
+    configHome: directory,
+    stdin: encodeUtf8(payloads.join('\n')),
+  });
+  const saved = join(directory, 'qed');
+  for (const name of existsSync(saved) ? readdirSync(saved) : []) evidence.push(decodeJson(readFileSync(join(saved, name))));
+  if (exitCode === 0) return out;
+  throw new QedError(out.includes('"bug"') ? 'bug' : 'unreachable', out + err);
+}
+
+export function qedClient(context: Context, args: readonly string[]): Promise<string> {
+  const connection = ['-e', context.logs.map(({ url }) => url).join(), '--no-discover', `--timeout=${TIMEOUT_MS / 1000}`];
+  const maxAge = context.profile === 'fresh' ? [`--max-age=${MAX_AGE_MS / 1000}`] : [];
+  return qed(context, ['client', ...args, ...connection, ...maxAge]);
+}
+
+/** A client command whose claim is the part of its JSON output that the schema selects. */
+function client(line: string, claim: z.ZodType<object>, truth: Scenario['truth']): Scenario {
+  const args = line.split(' ');
+  return {
+    operation: `qed client ${args[0]!}`,
+    profiles: ['key'],
+    run: async (c) => claim.parse(decodeJson(await qedClient(c, args))),
+    truth,
+  };
+}
+
+const events = z.array(eventJson);
+const head = z.object({ snapshot: z.object({ version: z.int(), historyDigest: z.string() }) }).transform(({ snapshot }) => snapshotClaim(snapshot));
+
+export const COMMAND_SCENARIOS: readonly Scenario[] = [
+  {
+    operation: 'qed client add',
+    logs: ['writable'],
+    profiles: ['key'],
+    async run(c) {
+      const out = await qedClient(c, ['add', '--event', c.payloads[0]!]);
+      return [z.object({ version: z.int() }).parse(decodeJson(out)).version];
+    },
+    truth: appended(1),
+  },
+  {
+    ...client('add-bulk', z.object({ versionFirst: z.int(), versionLast: z.int() }).transform(({ versionFirst, versionLast }) => [versionFirst, versionFirst + 1, versionLast]), appended(3)),
+    logs: ['writable'],
+  },
+  {
+    ...client('membership --event theft', z.object({ exists: z.boolean(), version: z.int().nullable(), versionAsked: z.int() }), (state) => membershipOf(state, 'theft')),
+    profiles: ['fresh'],
+  },
+  client(`find --label ${LABEL}`, z.object({ events, from: z.int(), to: z.int() }), (state) => ({ events: labelledOf(state), from: 0, to: state.size - 1 })),
+  client('list', z.object({ events }), (state) => ({ events: eventsOf(state) })),
+  client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
+  { ...client('vkey', z.object({ vkey: z.string() }), ({ vkey }) => ({ vkey })), logs: ['rotated'] },
+  {
+    ...client('series --event theft', z.object({ version: z.int().nullable().default(null) }), (state) => ({ version: findEvent(state, 'theft')?.version ?? null })),
+    logs: ['closed', 'successor'],
+  },
+  {
+    operation: 'qed client incremental',
+    profiles: ['key'],
+    async run(c) {
+      const out = await qedClient(c, ['incremental', '--start=1', '--end=6']);
+      const { start, end } = z.object({ signedSnapshots: z.object({ start: head, end: head }) }).parse(decodeJson(out)).signedSnapshots;
+      return [covers(c, start, 1), covers(c, end, 6)];
+    },
+    truth: () => [true, true],
+  },
+  {
+    operation: 'qed client tail',
+    profiles: ['fresh'],
+    run: async (c) => events.parse((await qedClient(c, ['tail'])).split('\n').slice(0, -1).map(decodeJson)),
+    truth: (state) => eventsOf(state),
+  },
+  {
+    operation: 'qed client export',
+    profiles: ['key'],
+    run: async (c) => exportedEvents(await qedClient(c, ['export', '--format=csv'])),
+    truth: (state) => eventsOf(state),
+  },
+];

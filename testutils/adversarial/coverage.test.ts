@@ -1,0 +1,47 @@
+// Every SDK method, verifier and command needs an adversarial scenario, or a reason to have none.
+import { modules, run } from '../../cmd/main.ts';
+import * as sdk from '../../src/client/index.ts';
+import { printedBy } from '../printed.ts';
+import { ARCHIVE_SCENARIOS } from './archive-scenarios.ts';
+import { COMMAND_SCENARIOS } from './command-scenarios.ts';
+import { FILE_SCENARIOS } from './file-scenarios.ts';
+import { SDK_SCENARIOS } from './sdk-scenarios.ts';
+
+const commands = (...names: string[]): string[] => names.map((name) => `qed ${name}`);
+
+/** They trust the management connection. Once one accepts a log key, it needs a scenario. */
+const MANAGEMENT = ['close', 'erase', 'rotate', 'members', 'leave', 'transfer-leadership'];
+
+const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
+  'claims no verification': ['client.info', 'client.health', ...commands('client info', 'generate', 'version', ...MANAGEMENT)],
+  'runs in the file and evidence tests': ['verifyEvidence', ...commands('client verify', 'client verify-evidence')],
+  'checks one response, and is fuzzed': ['verifyIncremental', 'verifyLabel', 'verifyList', 'verifyMembership', 'verifyMemberships', 'verifySignedSnapshot'],
+  'works on local data or through the management connection': commands('backup list', 'backup delete', 'backup verify', 'backup clean', 'rebuild', 'recover'),
+  'is a server or a test tool': commands('start', 'gateway', 'console', 'cluster', 'serve-archive', 'agent', 'notifierstore', 'store', 'sink', 'lab', 'workload'),
+};
+
+const helpOf = (name: string): Promise<string> => printedBy(() => run([name, '--help']));
+
+const methodsOf = (prefix: string, api: object): string[] =>
+  Object.entries(api).flatMap(([name, value]) => (typeof value === 'function' ? prefix + name : []));
+
+it('has a scenario or an exemption for every operation', async () => {
+  const options = { endpoints: ['http://127.0.0.1:1'], trust: 'none' };
+  const operations = [
+    ...methodsOf('client.', sdk.createClient(options)),
+    ...methodsOf('series.', sdk.openSeries(options)),
+    ...methodsOf('', sdk).filter((name) => name.startsWith('verify')),
+  ];
+  for (const name of modules.flatMap(({ names }) => names)) {
+    const help = name === 'client' || name === 'backup' ? await helpOf(name) : '';
+    operations.push(...(help.match(/(?<=^ {2})qed \w+ [\w-]+/gm) ?? commands(name)));
+  }
+  const covered = [...SDK_SCENARIOS, ...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS, ...FILE_SCENARIOS].map(({ operation }) => operation);
+  expect([...new Set(covered), ...Object.values(WITHOUT_SCENARIO).flat()].sort()).toEqual(operations.sort());
+});
+
+it.each(MANAGEMENT)('qed %s has no log key to verify with', async (name) => {
+  const help = await helpOf(name);
+  expect(help).toContain('--endpoint');
+  expect(help).not.toContain('--vkey');
+});

@@ -1,0 +1,115 @@
+// Edits each field of exports and saved proofs, and verifies the result offline. An edit can turn
+// a file into a proof of another statement, so the truth is computed for the reported statement.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { labelDigest, parseVkey, verifyBundle, verifyExport, verifyTlogProof, type BundleQuestion, type Trust } from '../../src/client/index.ts';
+import { asLogged } from '../../src/client/list.ts';
+import { decodeJson, decodeUtf8 } from '../../src/crypto/encoding.ts';
+import { qed, qedClient } from './command-scenarios.ts';
+import { documentEdits } from './edits.ts';
+import { exportedEvents } from './exported.ts';
+import { LABEL, type Log } from './logs.ts';
+import { covers, digestOf, eventsOf, findEvent, judgeClaim, labelledOf, membershipOf, snapshotClaim, type Finding } from './scenario.ts';
+import { eventClaim, policy, primitives } from './sdk-scenarios.ts';
+import { createSelection } from './selection.ts';
+import { createRun, isRejection, type Environment, type Violation } from './sweep.ts';
+
+type Comparison = readonly [claim: unknown, truth: unknown];
+
+export interface FileScenario {
+  /** The SDK function. `qed client verify` is run on the same files. */
+  readonly operation: string;
+  readonly variant: string;
+  /** The client command that writes the file, up to its path. */
+  readonly save: string;
+  readonly verifyFlags: readonly string[];
+  readonly verify: (text: string, trust: Trust, log: Log) => Comparison | Promise<Comparison>;
+}
+
+function bundle(variant: string, command: string, { event, label }: { event?: string; label?: string } = {}): FileScenario {
+  const question: BundleQuestion = {
+    eventDigest: event === undefined ? undefined : digestOf(event),
+    labelDigest: label === undefined ? undefined : labelDigest(primitives.hash, label),
+  };
+  const verifyFlags = [...(event ? ['--event', event] : []), ...(label ? ['--label', label] : [])];
+  return {
+    operation: 'verifyBundle',
+    variant,
+    save: [command, ...verifyFlags, '--save'].join(' '),
+    verifyFlags,
+    verify(text, trust, log) {
+      const proven = verifyBundle(decodeJson(text), question, trust, primitives);
+      const state = log.states.at(-1)!;
+      if (proven.kind === 'membership') {
+        const { exists, version, versionAsked } = proven;
+        return [{ exists, version, versionAsked }, membershipOf(state, event!, Math.min(versionAsked, state.size - 1))];
+      }
+      if (proven.kind === 'label') {
+        const { events, from, to } = proven;
+        return [
+          [events.map((one) => eventClaim(asLogged(one, true))), to < state.size],
+          [labelledOf(state).filter(({ version }) => version >= from && version <= to), true],
+        ];
+      }
+      const heads = proven.kind === 'snapshot' ? [proven] : [proven.start, proven.end];
+      return [heads.every(({ snapshot }) => covers({ logs: [log] }, snapshotClaim(snapshot), 0)), true];
+    },
+  };
+}
+
+export const FILE_SCENARIOS: readonly FileScenario[] = [
+  bundle('present', 'membership', { event: 'theft' }),
+  bundle('absent', 'membership', { event: 'unknown' }),
+  bundle('label', 'find', { label: LABEL }),
+  bundle('snapshot', 'get'),
+  bundle('incremental', 'incremental --start=1 --end=6'),
+  {
+    operation: 'verifyTlogProof',
+    variant: 'present',
+    save: 'membership --event theft --save-tlog-proof',
+    verifyFlags: ['--event', 'theft'],
+    verify(text, trust, { states }) {
+      const { version, time, size } = verifyTlogProof(text, digestOf('theft'), trust, primitives);
+      const event = findEvent(states.at(-1)!, 'theft')!;
+      return [[version, time, size], [event.version, event.time, states.at(-1)!.size]];
+    },
+  },
+  ...['ndjson', 'csv'].map((format): FileScenario => ({
+    operation: 'verifyExport',
+    variant: format,
+    save: `export --format=${format} --from=2 --to=6 -o`,
+    verifyFlags: [],
+    async verify(text, trust, { states }) {
+      const { from, to, events } = await verifyExport([text], trust, primitives);
+      const truth = eventsOf(states.at(-1)!, ({ version }) => version >= from && version <= to);
+      return [[events, exportedEvents(text)], [truth.length, truth]];
+    },
+  })),
+];
+
+export async function sweepFile(environment: Environment, scenario: FileScenario): Promise<Violation[]> {
+  const { context } = createRun(environment, {}, 'fresh');
+  const [log, path] = [context.logs[0]!, context.directory];
+  const trust = { log: parseVkey(log.vkey), policy };
+  await qedClient(context, [...scenario.save.split(' '), path]);
+  const original = readFileSync(path);
+
+  async function verify(bytes: Uint8Array): Promise<Finding | 'accepted' | 'rejected'> {
+    writeFileSync(path, bytes);
+    const [sdk, command] = await Promise.allSettled([
+      Promise.resolve().then(() => scenario.verify(decodeUtf8(bytes)!, trust, log)),
+      qed(context, ['client', 'verify', path, ...scenario.verifyFlags]),
+    ]);
+    if ([sdk, command].some((one) => one.status === 'rejected' && !isRejection(one.reason))) return 'crash';
+    if (sdk.status === 'rejected') return command.status === 'rejected' ? 'rejected' : 'false success';
+    return judgeClaim(sdk.value[0], [sdk.value[1]]) ?? (command.status === 'rejected' ? 'rejected' : 'accepted');
+  }
+
+  const honest = await verify(original);
+  if (honest !== 'accepted') throw new Error(`the unedited file is not accepted: ${honest}`);
+  const violations: Violation[] = [];
+  for (const { name, apply } of documentEdits(original).filter(createSelection('file'))) {
+    const finding = await verify(apply(original));
+    if (finding !== 'accepted' && finding !== 'rejected') violations.push({ finding, detail: name });
+  }
+  return violations;
+}

@@ -1,0 +1,232 @@
+// Scenarios for the methods of Client and Series.
+import { createClient, openSeries, parsePolicy, parseVkey, verifyExport, type Client, type ClientOptions, type LoggedEvent, type Primitives, type Series } from '../../src/client/index.ts';
+import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
+import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
+import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { exportedEvents } from './exported.ts';
+import { HOUR_MS, LABEL, NOW, POLICY } from './logs.ts';
+import { appended, covers, digestOf, eventsOf, findEvent, headOf, labelledOf, MAX_AGE_MS, membershipOf, seriesOf, snapshotClaim, TIMEOUT_MS, type Context, type Scenario } from './scenario.ts';
+
+/** Thousands of runs check the same few signatures. */
+const signatures = new Map<string, boolean>();
+
+export const primitives: Primitives = {
+  hash: nativeHash,
+  verify(...args) {
+    const key = args.map((bytes) => Buffer.from(bytes).toString('base64')).join();
+    const isValid = signatures.get(key) ?? nativeVerify(...args);
+    signatures.set(key, isValid);
+    return isValid;
+  },
+};
+export const policy = parsePolicy(POLICY);
+
+function optionsOf({ logs, profile, network, evidence }: Context) {
+  return {
+    ...network,
+    primitives,
+    endpoints: logs.map(({ url }) => url),
+    discover: false,
+    deadlineMs: TIMEOUT_MS,
+    maxAgeMs: profile === 'fresh' ? MAX_AGE_MS : undefined,
+    onEvidence: (one: unknown) => void evidence.push(one),
+  };
+}
+
+export function clientOf(context: Context, options: Partial<ClientOptions> = {}): Client {
+  const { vkey, firstHead } = context.logs[0]!;
+  const headStore = { load: () => Promise.resolve(firstHead()), save: () => Promise.resolve() };
+  return createClient({
+    ...optionsOf(context),
+    trust: { log: parseVkey(vkey), policy: context.profile === 'fresh' ? policy : undefined },
+    headStore: context.profile === 'pinned' ? headStore : undefined,
+    ...options,
+  });
+}
+
+export function seriesClientOf(context: Context): Series {
+  const policies = context.profile === 'fresh' ? [policy] : [];
+  return openSeries({ ...optionsOf(context), trust: context.logs[0]!.vkey, policies });
+}
+
+export function eventClaim({ version, time, eventDigest, event }: Pick<LoggedEvent, 'version' | 'time' | 'eventDigest'> & { readonly event?: Uint8Array | undefined }) {
+  return { version, time, digest: encodeHex(eventDigest), payload: event ? decodeUtf8(event) : null };
+}
+
+async function ifVerified<Result extends { readonly verified: boolean }>(pending: Promise<Result>, claim: (result: Result) => object): Promise<object | undefined> {
+  const result = await pending;
+  return result.verified ? claim(result) : undefined;
+}
+
+async function stream({ streamed }: Context, events: AsyncIterable<LoggedEvent>) {
+  for await (const event of events) streamed.push(eventClaim(event));
+  return { events: streamed };
+}
+
+const ALL = ['key', 'pinned', 'fresh'] as const;
+const SERIES = { logs: ['closed', 'successor'] } as const;
+const SINCE = NOW - HOUR_MS;
+
+const membership = (payload: string, at?: number): Omit<Scenario, 'profiles'> => ({
+  operation: 'client.membership',
+  run: (c) => ifVerified(clientOf(c).membership({ event: payload, version: at }), ({ exists, version, versionAsked }) => ({ exists, version, versionAsked })),
+  truth: (state) => membershipOf(state, payload, at),
+});
+
+const add = (labels: readonly string[], sendEvents: boolean): Omit<Scenario, 'profiles'> => ({
+  operation: 'client.add',
+  logs: ['writable'],
+  run: (c) => ifVerified(clientOf(c, { sendEvents }).add(c.payloads[0]!, { labels }), ({ version }) => [version]),
+  truth: appended(1, labels.length > 0),
+});
+
+export const SDK_SCENARIOS: readonly Scenario[] = [
+  { ...add([], false), variant: 'digest', profiles: ['fresh'] },
+  { ...add([], true), variant: 'payload', profiles: ['pinned'] },
+  { ...add([LABEL], false), variant: 'label', profiles: ['key'] },
+  {
+    operation: 'client.addBulk',
+    logs: ['writable'],
+    profiles: ['key'],
+    run: (c) => ifVerified(clientOf(c, { sendEvents: true }).addBulk(c.payloads), ({ versions }) => versions),
+    truth: appended(3),
+  },
+  {
+    operation: 'client.addDigests',
+    logs: ['writable'],
+    profiles: ['key'],
+    run: (c) => ifVerified(clientOf(c).addDigests(c.payloads.map(digestOf)), ({ versions }) => versions),
+    truth: appended(3),
+  },
+  { ...membership('theft'), variant: 'present', profiles: ALL },
+  { ...membership('never logged'), variant: 'absent', profiles: ['key'] },
+  { ...membership('theft', 4), variant: 'at a version', profiles: ['key'] },
+  { ...membership('theft'), variant: 'rotated key', logs: ['rotated'], profiles: ['pinned', 'fresh'] },
+  {
+    operation: 'client.memberships',
+    profiles: ['fresh'],
+    run: (c) => ifVerified(clientOf(c).memberships(['theft', 'never logged', 'login']), ({ events }) => events.map((event) => event?.version)),
+    truth: (state) => ['theft', 'never logged', 'login'].map((payload) => findEvent(state, payload)?.version),
+  },
+  {
+    operation: 'client.find',
+    profiles: ['key', 'fresh'],
+    async run(c) {
+      const found = clientOf(c).find(LABEL);
+      return { ...(await stream(c, found)), from: found.proven?.from, to: found.proven?.to };
+    },
+    truth: (state) => ({ events: labelledOf(state), from: 0, to: state.size - 1 }),
+  },
+  {
+    operation: 'client.find',
+    variant: 'since a time',
+    profiles: ['key'],
+    run: (c) => stream(c, clientOf(c).find(LABEL, { since: new Date(SINCE) })),
+    truth: (state) => ({ events: labelledOf(state, SINCE) }),
+  },
+  {
+    operation: 'client.list',
+    profiles: ['fresh'],
+    run: (c) => stream(c, clientOf(c).list({ from: 2, to: 6 })),
+    truth: (state) => ({ events: eventsOf(state, ({ version }) => version >= 2 && version <= 6) }),
+  },
+  {
+    operation: 'client.follow',
+    logs: ['closed'],
+    profiles: ['key'],
+    // The first version is found by a request, and the end of the stream claims a closed log.
+    run: async (c) => ({ ...(await stream(c, clientOf(c).follow({ from: new Date(SINCE) }))), isClosed: true }),
+    truth: (state) => ({ events: eventsOf(state, ({ time }) => time >= SINCE), isClosed: state.isClosed }),
+  },
+  {
+    operation: 'client.export',
+    profiles: ['key'],
+    async run(c) {
+      let text = '';
+      for await (const piece of clientOf(c).export()) text += piece;
+      const verifying = verifyExport([text], { log: parseVkey(c.logs[0]!.vkey) }, primitives);
+      return { events: exportedEvents(text), isValid: await verifying.then(() => true, () => false) };
+    },
+    truth: (state) => ({ events: eventsOf(state), isValid: true }),
+  },
+  {
+    operation: 'client.incremental',
+    profiles: ['key'],
+    run: (c) => ifVerified(clientOf(c).incremental(1, 6), ({ signedSnapshots }) => [
+      covers(c, snapshotClaim(signedSnapshots!.start.snapshot), 1),
+      covers(c, snapshotClaim(signedSnapshots!.end.snapshot), 6),
+    ]),
+    truth: () => [true, true],
+  },
+  {
+    operation: 'client.snapshot',
+    profiles: ALL,
+    run: (c) => ifVerified(clientOf(c).snapshot(), ({ snapshot }) => snapshotClaim(snapshot)),
+    truth: headOf,
+  },
+  {
+    operation: 'client.snapshot',
+    variant: 'at a version',
+    profiles: ['fresh'],
+    run: (c) => ifVerified(clientOf(c).snapshot(3), ({ snapshot }) => [covers(c, snapshotClaim(snapshot), 3)]),
+    truth: () => [true],
+  },
+  {
+    operation: 'client.checkpoint',
+    profiles: ['fresh'],
+    run: (c) => ifVerified(clientOf(c).checkpoint(), ({ size, root }) => ({ size, root: encodeHex(root) })),
+    truth: headOf,
+  },
+  {
+    operation: 'client.head',
+    profiles: ['pinned'],
+    async run(c) {
+      const client = clientOf(c);
+      // A rejected response must not become the head either.
+      await Promise.allSettled([client.snapshot()]);
+      return [covers(c, snapshotClaim((await client.head())!.snapshot), 0)];
+    },
+    truth: () => [true],
+  },
+  {
+    operation: 'client.event',
+    profiles: ['key'],
+    run: (c) => ifVerified(clientOf(c).event(3), (event) => [eventClaim(event)]),
+    truth: (state) => eventsOf(state, ({ version }) => version === 3),
+  },
+  ...(['open', 'closed'] as const).map((name): Scenario => ({
+    operation: 'client.end',
+    variant: name,
+    logs: [name],
+    profiles: name === 'open' ? ['key'] : ALL,
+    async run(c) {
+      const end = await clientOf(c).end();
+      return end ? { size: end.size, root: encodeHex(end.root), successor: end.successor?.name } : {};
+    },
+    truth: (state) => (state.isClosed ? { ...headOf(state), successor: 'example.org/successor' } : {}),
+  })),
+  {
+    ...SERIES,
+    operation: 'series.logs',
+    profiles: ['key'],
+    run: async (c) => (await seriesClientOf(c).logs()).map(({ vkey, end }) => [vkey, end !== undefined]),
+    truth: (state) => seriesOf(state).map(({ vkey, isClosed }) => [vkey, isClosed]),
+  },
+  {
+    ...SERIES,
+    operation: 'series.membership',
+    profiles: ['fresh'],
+    async run(c) {
+      const found = await seriesClientOf(c).membership({ event: 'theft' });
+      return [found.exists ? found.membership.version : undefined];
+    },
+    truth: (state) => [findEvent(state, 'theft')?.version],
+  },
+  {
+    ...SERIES,
+    operation: 'series.find',
+    profiles: ['key'],
+    run: (c) => stream(c, seriesClientOf(c).find(LABEL)),
+    truth: (state) => ({ events: seriesOf(state).toReversed().flatMap((one) => labelledOf(one)) }),
+  },
+];
