@@ -71,7 +71,7 @@ export async function add(session: Session, event: Content, options: AddOptions 
   const versionMin = await minimumVersion(session, options);
   return notRolledBack(session, async (asked, since) => {
     const json = await asked.caller.callJson(request, until);
-    const answer = sendEvents ? readAddAnswer(json) : oneOf(readBulkAnswer(json));
+    const answer = sendEvents ? readAddAnswer(json) : oneOf(readBulkAnswer(json), eventDigest);
     checkDigests([answer.eventDigest], [eventDigest]);
     const appended = { ...answer, versionFirst: answer.version, digests: eventDigest, versionMin };
     return { ...answer, ...(await checkAppended(asked, appended, since, until)) };
@@ -225,8 +225,9 @@ async function minimumVersion(
   return head && idempotencyKey === undefined ? (await head.version()) + 1 : 0;
 }
 
-function oneOf({ eventDigests, versionLast, signedSnapshot }: BulkAnswer): AddAnswer {
-  return { eventDigest: eventDigests[0]!, version: versionLast, signedSnapshot };
+function oneOf({ eventDigests, versionLast, signedSnapshot }: BulkAnswer, eventDigest: Uint8Array): AddAnswer {
+  checkDigests(eventDigests, [eventDigest]);
+  return { eventDigest, version: versionLast, signedSnapshot };
 }
 
 function checkDigests(got: readonly Uint8Array[], want: readonly Uint8Array[]): void {

@@ -113,7 +113,9 @@ export async function* follow(
       next ??= await beginning(session, from);
       const page = await askNext(session, next, signal);
       for (const entry of page.proof.entries) {
-        const event = isMark(entry.eventDigest)
+        // The search ends too early if it saw an older state, or if the time is in the future.
+        const isEarly = from instanceof Date && entry.time < from.getTime();
+        const event = isEarly || isMark(entry.eventDigest)
           ? undefined
           : await loggedEvent(session, entry, page.verified);
         next = entry.version + 1;

@@ -243,6 +243,34 @@ describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
   });
 });
 
+it('follows from a time in the future without returning earlier events', async () => {
+  await open();
+  await fill(clientOf(), 1);
+  const honest = injectTransport(api.app);
+  const follower = clientOf({
+    async transport(method, url, ...rest) {
+      if (url.includes('wait=')) await fill(clientOf(), 3, 1);
+      return honest(method, url, ...rest);
+    },
+  });
+  const { value } = await follower.follow({ from: new Date(START + 2000) }).next();
+  expect(value).toMatchObject({ text: 'bob 2' });
+});
+
+it('rejects an append response without event digests', async () => {
+  await open();
+  const honest = injectTransport(api.app);
+  const client = clientOf({
+    sendEvents: false,
+    async transport(...request) {
+      const response = await honest(...request);
+      return { ...response, bytes: encodeUtf8(decodeUtf8(response.bytes)!.replace('eventDigests', 'other')) };
+    },
+  });
+  expect(await codeOfPromise(client.add('a'))).toBe('proof-question');
+  expect(await codeOfPromise(clientOf({ sendEvents: false }).add('b'))).toBe('accepted');
+});
+
 it('exports rectangular CSV with one row per entry and the proof in the last row', async () => {
   await open();
   const client = clientOf();
