@@ -93,7 +93,11 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
   {
     operation: 'qed client export',
     profiles: ['key'],
-    run: async (c) => exportedEvents(await qedClient(c, ['export', '--format=csv'])),
+    async run(c) {
+ const path = `${c.directory}.csv`;
+ await qedClient(c, ['export', '--format=csv', '--output', path]);
+ return exportedEvents(readFileSync(path, 'utf8'));
+},
     truth: (state) => eventsOf(state),
   },
 ];

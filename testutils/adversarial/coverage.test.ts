@@ -14,7 +14,7 @@ const MANAGEMENT = ['close', 'erase', 'rotate', 'members', 'leave', 'transfer-le
 
 const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   'claims no verification': ['client.info', 'client.health', ...commands('client info', 'generate', 'version', ...MANAGEMENT)],
-  'runs in the file and evidence tests': ['verifyEvidence', ...commands('client verify', 'client verify-evidence')],
+  'runs in the file and evidence tests': ['verifyEvidence', 'verifyFile', ...commands('client verify', 'client verify-evidence')],
   'checks one response, and is fuzzed': ['verifyIncremental', 'verifyLabel', 'verifyList', 'verifyMembership', 'verifyMemberships', 'verifySignedSnapshot'],
   'works on local data or through the management connection': commands('backup list', 'backup delete', 'backup verify', 'backup clean', 'rebuild', 'recover'),
   'is a server or a test tool': commands('start', 'gateway', 'console', 'cluster', 'serve-archive', 'agent', 'notifierstore', 'store', 'sink', 'lab', 'workload'),
