@@ -15,7 +15,7 @@ import { edgeTile, levelsAt, TILE_WIDTH } from '../history/position.ts';
 import { formatTilePath } from '../history/served.ts';
 import { createEventWriter, type EventWriter } from './event-writer.ts';
 import { keepsEvents } from './events.ts';
-import { copyEnd, SUCCESSOR } from './end.ts';
+import { copyEnd, requireOpen, SUCCESSOR } from './end.ts';
 import { type File, type Files, type WritableFiles } from './files.ts';
 import { createLanes } from './lanes.ts';
 import { createRotationCheck, presentKey, readRotations, ROTATIONS } from './rotations.ts';
@@ -126,8 +126,9 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     }
     isOurs = true;
     done = { ...(await reach({ ...target, note }, counts)), payloads: counts };
-    noteDone = note;
     hasEnded ||= await copyEnd(source, files, log, done.size);
+    if (!hasEnded) await requireOpen(source, await openTree({ files: source, hash, checkpoint: target }));
+    noteDone = note;
     await events?.retry(() => openTree({ files: source, hash, checkpoint: target }));
     return done;
   }
@@ -287,6 +288,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const laterSize = note === undefined ? undefined : (await open(note, source)).size;
     const tree = await openTree({ files: source, hash, checkpoint: present, laterSize });
     const repaired: string[] = [];
+    await copyRotations();
     await writeTiles(tree, 0, tree.size, async (path, bytes) => {
       const found = await files.get(path);
       if (found && equalBytes(found.bytes, bytes)) return;
@@ -301,7 +303,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   async function writeTiles(tree: Tree, from: number, of: number, put = create): Promise<void> {
     const lanes = createLanes(LANES);
     const write = (path: string, bytes: Uint8Array): Promise<void> => lanes.run(() => put(path, bytes));
-    const checkRotations = await createRotationCheck(source, hash);
+    // The copy is checked, because the source can return another list for each request.
+    const checkRotations = await createRotationCheck(files, hash);
     for await (const bundle of tree.bundles(edgeTile(from, 0))) {
       const { name, bytes, leafHashes, entries } = bundle;
       checkRotations(bundle);

@@ -84,6 +84,18 @@ it('is copied with the whole log, restored with it, and does not keep cosignatur
     });
   }));
 
+it('fails until the source of a closed log returns the file, and copies the verified bytes', () =>
+  closedLog(async (honest) => {
+    const responses = [undefined, undefined, await honest.get('successor'), { bytes: encodeUtf8('{}'), tag: '' }];
+    const source: Files = { ...honest, get: (path) => (path === 'successor' ? Promise.resolve(responses.shift()) : honest.get(path)) };
+    const files = memoryFiles();
+    const archiver = createArchiver({ kept: 'digests-only', source, files, log, hash });
+    expect(await codeOf(archiver.advance())).toBe('busy');
+    expect(await codeOf(archiver.advance())).toBe('busy');
+    expect(await archiver.advance()).toMatchObject({ size: 3 });
+    expect(await readEnd(files, log)).toMatchObject({ size: 3, successor: next.verifier });
+  }));
+
 it('is believed when most places show the same', () =>
   closedLog(async (source) => {
     const silent = memoryFiles();

@@ -1,13 +1,17 @@
 // How an archive says that its log has ended: the file `successor` (balloon/succession.ts). Nodes
 // show the same under the same name.
+import { isClosed } from '../balloon/closing.ts';
 import { isSameEnd, openEnd, type End } from '../balloon/succession.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeJson } from '../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError, reasonOf } from '../errors.ts';
+import { TILE_WIDTH } from '../history/position.ts';
 import { damagedFile, type Files, type WritableFiles } from './files.ts';
 import { presentKey } from './rotations.ts';
+import { type Tree } from './tree.ts';
 
 export const SUCCESSOR = 'successor';
 
@@ -16,7 +20,10 @@ const BYTES_MAX = 1024 * 1024;
 /** How the log ended, as these files say and prove it. Undefined if they say nothing. */
 export async function readEnd(files: Files, log: Verifier): Promise<End | undefined> {
   const bytes = (await files.get(SUCCESSOR))?.bytes;
-  if (!bytes) return undefined;
+  return bytes && openEndFile(files, bytes, log);
+}
+
+async function openEndFile(files: Files, bytes: Uint8Array, log: Verifier): Promise<End> {
   try {
     if (bytes.length > BYTES_MAX) throw new QedError('proof-malformed', 'it is too long');
     return openEnd(decodeJson(bytes), await presentKey(files, log), { hash, verify: nativeVerify });
@@ -53,6 +60,16 @@ function isRefused(answer: PromiseSettledResult<unknown>): answer is PromiseReje
   );
 }
 
+/** A missing `successor` file is unsigned. Only the last entry shows that the log is open. */
+export async function requireOpen(source: Files, tree: Tree): Promise<void> {
+  const version = tree.size - 1;
+  const { entries } = await tree.bundle(Math.floor(version / TILE_WIDTH));
+  if (!isClosed({ version, eventDigest: entries.at(-1)!.subarray(0, DIGEST_BYTES) })) return;
+  throw new QedError('busy', `cannot copy ${SUCCESSOR} from ${source.name}: the log is closed, but the file is missing`, {
+    hint: 'Retry, or use another source.',
+  });
+}
+
 /** Writes into an archive how its log ended, once the archive holds all of it. */
 export async function copyEnd(
   source: Files,
@@ -60,9 +77,11 @@ export async function copyEnd(
   log: Verifier,
   size: number,
 ): Promise<boolean> {
-  const end = await readEnd(source, log);
-  if (!end || end.size !== size) return false;
-  const { bytes } = (await source.get(SUCCESSOR))!;
+  // Fetched once, so the bytes that are written are those that were verified.
+  const bytes = (await source.get(SUCCESSOR))?.bytes;
+  if (!bytes) return false;
+  const end = await openEndFile(source, bytes, log);
+  if (end.size !== size) return false;
   if (await files.put(SUCCESSOR, bytes, 'new')) return true;
   const known = await readEnd(files, log);
   if (known && isSameEnd(known, end)) return true;
