@@ -1,5 +1,6 @@
 // An attacker without any key controls the network and all saved files. Whatever it does, a result
 // is true of the real log or it is not a success, and no evidence convicts the honest log.
+import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { sweepEvidence } from './evidence.ts';
 import { FILE_SCENARIOS, sweepFile } from './file-scenarios.ts';
 import { openLogs, POLICY } from './logs.ts';
 import { SDK_SCENARIOS } from './sdk-scenarios.ts';
+import { IS_EXHAUSTIVE } from './selection.ts';
 import { sweep, type Environment, type Violation } from './sweep.ts';
 
 /**
@@ -27,7 +29,8 @@ const SCENARIOS = [...SDK_SCENARIOS, ...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS]
 let environment: Environment;
 
 beforeAll(async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'qed-test-'));
+  // Hundreds of copies are written with fsync, which is free in memory.
+  const directory = await mkdtemp(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'qed-test-'));
   environment = { logs: await openLogs(), directory, policyPath: join(directory, 'policy') };
   await writeFile(environment.policyPath, POLICY);
 });
@@ -51,7 +54,7 @@ describe('behind an adversarial proxy', () => {
   for (const scenario of SCENARIOS)
     it.each(scenario.profiles)(`${nameOf(scenario)}, trust: %s`, async (profile) => {
       expectInvariant(nameOf(scenario), await sweep(environment, scenario, profile));
-    });
+    }, IS_EXHAUSTIVE ? 1_800_000 : undefined);
 });
 
 it('no evidence made of genuine responses convicts the log', async () => {

@@ -1,5 +1,6 @@
 // Runs a scenario once for each mutation of each of its exchanges, and checks the invariant: the
 // result is true of the real log or it is not a success, and no evidence convicts the honest log.
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { verifyEvidence } from '../../src/balloon/evidence-check.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
@@ -57,6 +58,7 @@ async function attempt(environment: Environment, scenario: Scenario, profile: Pr
   const { context, exchanges } = createRun(environment, scenario, profile, attack);
   let error: unknown;
   const claim = await scenario.run(context).catch((thrown: unknown) => void (error = thrown));
+  if (existsSync(context.directory)) rmSync(context.directory, { recursive: true });
   const { logs, evidence, streamed } = context;
 
   function judge(): Finding | undefined {
