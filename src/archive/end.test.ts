@@ -86,8 +86,16 @@ it('is copied with the whole log, restored with it, and does not keep cosignatur
 
 it('fails until the source of a closed log returns the file, and copies the verified bytes', () =>
   closedLog(async (honest) => {
-    const responses = [undefined, undefined, await honest.get('successor'), { bytes: encodeUtf8('{}'), tag: '' }];
-    const source: Files = { ...honest, get: (path) => (path === 'successor' ? Promise.resolve(responses.shift()) : honest.get(path)) };
+    const responses = [
+      undefined,
+      undefined,
+      await honest.get('successor'),
+      { bytes: encodeUtf8('{}'), tag: '' },
+    ];
+    const source: Files = {
+      ...honest,
+      get: (path) => (path === 'successor' ? Promise.resolve(responses.shift()) : honest.get(path)),
+    };
     const files = memoryFiles();
     const archiver = createArchiver({ kept: 'digests-only', source, files, log, hash });
     expect(await codeOf(archiver.advance())).toBe('busy');

@@ -65,9 +65,13 @@ export async function requireOpen(source: Files, tree: Tree): Promise<void> {
   const version = tree.size - 1;
   const { entries } = await tree.bundle(Math.floor(version / TILE_WIDTH));
   if (!isClosed({ version, eventDigest: entries.at(-1)!.subarray(0, DIGEST_BYTES) })) return;
-  throw new QedError('busy', `cannot copy ${SUCCESSOR} from ${source.name}: the log is closed, but the file is missing`, {
-    hint: 'Retry, or use another source.',
-  });
+  throw new QedError(
+    'busy',
+    `cannot copy ${SUCCESSOR} from ${source.name}: the log is closed, but the file is missing`,
+    {
+      hint: 'Retry, or use another source.',
+    },
+  );
 }
 
 /** Writes into an archive how its log ended, once the archive holds all of it. */

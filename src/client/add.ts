@@ -225,7 +225,10 @@ async function minimumVersion(
   return head && idempotencyKey === undefined ? (await head.version()) + 1 : 0;
 }
 
-function oneOf({ eventDigests, versionLast, signedSnapshot }: BulkAnswer, eventDigest: Uint8Array): AddAnswer {
+function oneOf(
+  { eventDigests, versionLast, signedSnapshot }: BulkAnswer,
+  eventDigest: Uint8Array,
+): AddAnswer {
   checkDigests(eventDigests, [eventDigest]);
   return { eventDigest, version: versionLast, signedSnapshot };
 }

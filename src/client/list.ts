@@ -115,9 +115,8 @@ export async function* follow(
       for (const entry of page.proof.entries) {
         // The search ends too early if it saw an older state, or if the time is in the future.
         const isEarly = from instanceof Date && entry.time < from.getTime();
-        const event = isEarly || isMark(entry.eventDigest)
-          ? undefined
-          : await loggedEvent(session, entry, page.verified);
+        const event =
+          isEarly || isMark(entry.eventDigest) ? undefined : await loggedEvent(session, entry, page.verified);
         next = entry.version + 1;
         if (event) yield event;
       }

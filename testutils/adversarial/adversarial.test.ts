@@ -19,9 +19,23 @@ import { sweep, type Environment, type Violation } from './sweep.ts';
  * one of these no longer occurs.
  */
 const ACCEPTS_WITHHELD_PAYLOADS = new Set([
-  'client.event', 'client.export', 'client.find', 'client.find (since a time)', 'client.follow', 'client.list', 'series.find',
-'qed archive','qed backup create','qed restore',  'qed client export', 'qed client find', 'qed client list', 'qed client tail',
-  'verifyBundle (label)', 'verifyExport (csv)', 'verifyExport (ndjson)',
+  'client.event',
+  'client.export',
+  'client.find',
+  'client.find (since a time)',
+  'client.follow',
+  'client.list',
+  'series.find',
+  'qed archive',
+  'qed backup create',
+  'qed restore',
+  'qed client export',
+  'qed client find',
+  'qed client list',
+  'qed client tail',
+  'verifyBundle (label)',
+  'verifyExport (csv)',
+  'verifyExport (ndjson)',
 ]);
 
 const SCENARIOS = [...SDK_SCENARIOS, ...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS];
@@ -52,13 +66,17 @@ function expectInvariant(name: string, violations: readonly Violation[]): void {
 
 describe('behind an adversarial proxy', () => {
   for (const scenario of SCENARIOS)
-    it.each(scenario.profiles)(`${nameOf(scenario)}, trust: %s`, async (profile) => {
-      expectInvariant(nameOf(scenario), await sweep(environment, scenario, profile));
-    }, IS_EXHAUSTIVE ? 1_800_000 : undefined);
+    it.each(scenario.profiles)(
+      `${nameOf(scenario)}, trust: %s`,
+      async (profile) => {
+        expectInvariant(nameOf(scenario), await sweep(environment, scenario, profile));
+      },
+      IS_EXHAUSTIVE ? 1_800_000 : undefined,
+    );
 });
 
 it('no evidence made of genuine responses convicts the log', async () => {
- expect(await sweepEvidence(environment)).toEqual([]);
+  expect(await sweepEvidence(environment)).toEqual([]);
 });
 
 describe('with an edited file', () => {

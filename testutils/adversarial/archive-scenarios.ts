@@ -28,7 +28,9 @@ const sizeOf = (out: string): number => z.object({ size: z.int() }).parse(decode
 function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
   return entries.flatMap((entry, version) => {
     const payload = payloads[version];
-    return isMark(entry.eventDigest) ? [] : eventClaim({ ...entry, version, event: payload instanceof Uint8Array ? payload : undefined });
+    return isMark(entry.eventDigest)
+      ? []
+      : eventClaim({ ...entry, version, event: payload instanceof Uint8Array ? payload : undefined });
   });
 }
 
@@ -72,8 +74,18 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
     async run(c) {
       mkdirSync(join(c.directory, 'qed'), { recursive: true });
       const evidence = join(c.directory, 'qed', 'evidence.json');
-      const out = await qed(c, ['audit', urlOf(c), '--policy', c.policyPath, '--wait=0', '--evidence', evidence]);
-      return z.object({ size: z.int(), vkey: z.string(), lastTime: z.int().default(0) }).parse(decodeJson(out));
+      const out = await qed(c, [
+        'audit',
+        urlOf(c),
+        '--policy',
+        c.policyPath,
+        '--wait=0',
+        '--evidence',
+        evidence,
+      ]);
+      return z
+        .object({ size: z.int(), vkey: z.string(), lastTime: z.int().default(0) })
+        .parse(decodeJson(out));
     },
     truth: ({ size, vkey, events }) => ({ size, vkey, lastTime: events.at(-1)?.time ?? 0 }),
   },
@@ -105,7 +117,11 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
       const size = sizeOf(await qed(c, ['restore', '--from', urlOf(c), '--path', c.directory]));
       return { size, ...(await readDataDirectory(c).catch(unreadable)) };
     },
-    truth: (state, { logs }) => ({ size: state.size, isRotated: state.vkey !== logs[0]!.vkey, events: eventsOf(state) }),
+    truth: (state, { logs }) => ({
+      size: state.size,
+      isRotated: state.vkey !== logs[0]!.vkey,
+      events: eventsOf(state),
+    }),
   },
   {
     operation: 'qed successor',
@@ -114,7 +130,15 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
     async run(c) {
       const key = `${c.directory}.pem`;
       writeFileSync(key, formatPrivateKey(firstKeyOf('successor')), { mode: 0o600 });
-      const out = await qed(c, ['successor', '--from', urlOf(c), '--private-key', key, '--path', c.directory]);
+      const out = await qed(c, [
+        'successor',
+        '--from',
+        urlOf(c),
+        '--private-key',
+        key,
+        '--path',
+        c.directory,
+      ]);
       return z.object({ vkey: z.string(), oldSize: z.int() }).parse(decodeJson(out));
     },
     truth: ({ vkey, predecessor }) => ({ vkey, oldSize: predecessor?.size }),

@@ -8,7 +8,20 @@ import { QedError } from '../../src/errors.ts';
 import { runCommand } from '../run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
 import { LABEL } from './logs.ts';
-import { appended, covers, eventsOf, findEvent, headOf, labelledOf, MAX_AGE_MS, membershipOf, snapshotClaim, TIMEOUT_MS, type Context, type Scenario } from './scenario.ts';
+import {
+  appended,
+  covers,
+  eventsOf,
+  findEvent,
+  headOf,
+  labelledOf,
+  MAX_AGE_MS,
+  membershipOf,
+  snapshotClaim,
+  TIMEOUT_MS,
+  type Context,
+  type Scenario,
+} from './scenario.ts';
 
 /** Returns standard output. Throws a QedError unless the exit code is 0. */
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
@@ -22,13 +35,19 @@ export async function qed(context: Context, args: readonly string[]): Promise<st
     stdin: encodeUtf8(payloads.join('\n')),
   });
   const saved = join(directory, 'qed');
-  for (const name of existsSync(saved) ? readdirSync(saved) : []) evidence.push(decodeJson(readFileSync(join(saved, name))));
+  for (const name of existsSync(saved) ? readdirSync(saved) : [])
+    evidence.push(decodeJson(readFileSync(join(saved, name))));
   if (exitCode === 0) return out;
   throw new QedError(out.includes('"bug"') ? 'bug' : 'unreachable', out + err);
 }
 
 export function qedClient(context: Context, args: readonly string[]): Promise<string> {
-  const connection = ['-e', context.logs.map(({ url }) => url).join(), '--no-discover', `--timeout=${TIMEOUT_MS / 1000}`];
+  const connection = [
+    '-e',
+    context.logs.map(({ url }) => url).join(),
+    '--no-discover',
+    `--timeout=${TIMEOUT_MS / 1000}`,
+  ];
   const maxAge = context.profile === 'fresh' ? [`--max-age=${MAX_AGE_MS / 1000}`] : [];
   return qed(context, ['client', ...args, ...connection, ...maxAge]);
 }
@@ -45,7 +64,9 @@ function client(line: string, claim: z.ZodType<object>, truth: Scenario['truth']
 }
 
 const events = z.array(eventJson);
-const head = z.object({ snapshot: z.object({ version: z.int(), historyDigest: z.string() }) }).transform(({ snapshot }) => snapshotClaim(snapshot));
+const head = z
+  .object({ snapshot: z.object({ version: z.int(), historyDigest: z.string() }) })
+  .transform(({ snapshot }) => snapshotClaim(snapshot));
 
 export const COMMAND_SCENARIOS: readonly Scenario[] = [
   {
@@ -59,19 +80,35 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     truth: appended(1),
   },
   {
-    ...client('add-bulk', z.object({ versionFirst: z.int(), versionLast: z.int() }).transform(({ versionFirst, versionLast }) => [versionFirst, versionFirst + 1, versionLast]), appended(3)),
+    ...client(
+      'add-bulk',
+      z
+        .object({ versionFirst: z.int(), versionLast: z.int() })
+        .transform(({ versionFirst, versionLast }) => [versionFirst, versionFirst + 1, versionLast]),
+      appended(3),
+    ),
     logs: ['writable'],
   },
   {
-    ...client('membership --event theft', z.object({ exists: z.boolean(), version: z.int().nullable(), versionAsked: z.int() }), (state) => membershipOf(state, 'theft')),
+    ...client(
+      'membership --event theft',
+      z.object({ exists: z.boolean(), version: z.int().nullable(), versionAsked: z.int() }),
+      (state) => membershipOf(state, 'theft'),
+    ),
     profiles: ['fresh'],
   },
-  client(`find --label ${LABEL}`, z.object({ events, from: z.int(), to: z.int() }), (state) => ({ events: labelledOf(state), from: 0, to: state.size - 1 })),
+  client(`find --label ${LABEL}`, z.object({ events, from: z.int(), to: z.int() }), (state) => ({
+    events: labelledOf(state),
+    from: 0,
+    to: state.size - 1,
+  })),
   client('list', z.object({ events }), (state) => ({ events: eventsOf(state) })),
   client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
   { ...client('vkey', z.object({ vkey: z.string() }), ({ vkey }) => ({ vkey })), logs: ['rotated'] },
   {
-    ...client('series --event theft', z.object({ version: z.int().nullable().default(null) }), (state) => ({ version: findEvent(state, 'theft')?.version ?? null })),
+    ...client('series --event theft', z.object({ version: z.int().nullable().default(null) }), (state) => ({
+      version: findEvent(state, 'theft')?.version ?? null,
+    })),
     logs: ['closed', 'successor'],
   },
   {
@@ -79,7 +116,9 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     profiles: ['key'],
     async run(c) {
       const out = await qedClient(c, ['incremental', '--start=1', '--end=6']);
-      const { start, end } = z.object({ signedSnapshots: z.object({ start: head, end: head }) }).parse(decodeJson(out)).signedSnapshots;
+      const { start, end } = z
+        .object({ signedSnapshots: z.object({ start: head, end: head }) })
+        .parse(decodeJson(out)).signedSnapshots;
       return [covers(c, start, 1), covers(c, end, 6)];
     },
     truth: () => [true, true],
@@ -94,10 +133,10 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     operation: 'qed client export',
     profiles: ['key'],
     async run(c) {
- const path = `${c.directory}.csv`;
- await qedClient(c, ['export', '--format=csv', '--output', path]);
- return exportedEvents(readFileSync(path, 'utf8'));
-},
+      const path = `${c.directory}.csv`;
+      await qedClient(c, ['export', '--format=csv', '--output', path]);
+      return exportedEvents(readFileSync(path, 'utf8'));
+    },
     truth: (state) => eventsOf(state),
   },
 ];

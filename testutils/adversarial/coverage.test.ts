@@ -13,11 +13,45 @@ const commands = (...names: string[]): string[] => names.map((name) => `qed ${na
 const MANAGEMENT = ['close', 'erase', 'rotate', 'members', 'leave', 'transfer-leadership'];
 
 const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
-  'claims no verification': ['client.info', 'client.health', ...commands('client info', 'generate', 'version', ...MANAGEMENT)],
-  'runs in the file and evidence tests': ['verifyEvidence', 'verifyFile', ...commands('client verify', 'client verify-evidence')],
-  'checks one response, and is fuzzed': ['verifyIncremental', 'verifyLabel', 'verifyList', 'verifyMembership', 'verifyMemberships', 'verifySignedSnapshot'],
-  'works on local data or through the management connection': commands('backup list', 'backup delete', 'backup verify', 'backup clean', 'rebuild', 'recover'),
-  'is a server or a test tool': commands('start', 'gateway', 'console', 'cluster', 'serve-archive', 'agent', 'notifierstore', 'store', 'sink', 'lab', 'workload'),
+  'claims no verification': [
+    'client.info',
+    'client.health',
+    ...commands('client info', 'generate', 'version', ...MANAGEMENT),
+  ],
+  'runs in the file and evidence tests': [
+    'verifyEvidence',
+    'verifyFile',
+    ...commands('client verify', 'client verify-evidence'),
+  ],
+  'checks one response, and is fuzzed': [
+    'verifyIncremental',
+    'verifyLabel',
+    'verifyList',
+    'verifyMembership',
+    'verifyMemberships',
+    'verifySignedSnapshot',
+  ],
+  'works on local data or through the management connection': commands(
+    'backup list',
+    'backup delete',
+    'backup verify',
+    'backup clean',
+    'rebuild',
+    'recover',
+  ),
+  'is a server or a test tool': commands(
+    'start',
+    'gateway',
+    'console',
+    'cluster',
+    'serve-archive',
+    'agent',
+    'notifierstore',
+    'store',
+    'sink',
+    'lab',
+    'workload',
+  ),
 };
 
 const helpOf = (name: string): Promise<string> => printedBy(() => run([name, '--help']));
@@ -36,7 +70,9 @@ it('has a scenario or an exemption for every operation', async () => {
     const help = name === 'client' || name === 'backup' ? await helpOf(name) : '';
     operations.push(...(help.match(/(?<=^ {2})qed \w+ [\w-]+/gm) ?? commands(name)));
   }
-  const covered = [...SDK_SCENARIOS, ...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS, ...FILE_SCENARIOS].map(({ operation }) => operation);
+  const covered = [...SDK_SCENARIOS, ...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS, ...FILE_SCENARIOS].map(
+    ({ operation }) => operation,
+  );
   expect([...new Set(covered), ...Object.values(WITHOUT_SCENARIO).flat()].sort()).toEqual(operations.sort());
 });
 

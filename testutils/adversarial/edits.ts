@@ -30,7 +30,10 @@ export function documentEdits(sample: Uint8Array): Edit[] {
 /** Replaces each top-level field with that of another JSON document. */
 export function spliceEdits(donor: Uint8Array): Edit[] {
   return Object.entries(fieldsOf(decodeJson(donor))).map(([key, field]) =>
-    encoded(edit(`take $.${key}`, (value) => ({ ...fieldsOf(value), [key]: field })), JSON_CODEC),
+    encoded(
+      edit(`take $.${key}`, (value) => ({ ...fieldsOf(value), [key]: field })),
+      JSON_CODEC,
+    ),
   );
 }
 
@@ -59,7 +62,9 @@ function valueEdits(sample: unknown, path: string): Edit<unknown>[] {
   if (typeof sample !== 'string') return [];
   // The result is still valid hex or base64, so it reaches the checks after the parser.
   if (!sample.includes('\n'))
-    return [edit(`alter ${path}`, (value) => String(value).replace(/^./, (first) => (first === '1' ? '2' : '1')))];
+    return [
+      edit(`alter ${path}`, (value) => String(value).replace(/^./, (first) => (first === '1' ? '2' : '1'))),
+    ];
   return sample.split('\n').flatMap((line, index) => {
     const name = `remove ${line.startsWith('— ') ? 'signature ' : ''}line ${index + 1} of ${path}`;
     return line === '' ? [] : edit(name, (value) => String(value).split('\n').toSpliced(index, 1).join('\n'));
@@ -68,8 +73,9 @@ function valueEdits(sample: unknown, path: string): Edit<unknown>[] {
 
 function objectEdits(sample: Fields, path: string): Edit<unknown>[] {
   return Object.entries(sample).flatMap(([key, field]) =>
-    [edit(`remove ${path}.${key}`, () => undefined), ...valueEdits(field, `${path}.${key}`)].map(({ name, apply }) =>
-      edit(name, (value) => ({ ...fieldsOf(value), [key]: apply(fieldsOf(value)[key]) })),
+    [edit(`remove ${path}.${key}`, () => undefined), ...valueEdits(field, `${path}.${key}`)].map(
+      ({ name, apply }) =>
+        edit(name, (value) => ({ ...fieldsOf(value), [key]: apply(fieldsOf(value)[key]) })),
     ),
   );
 }
@@ -115,7 +121,10 @@ function codecOf(sample: string): Codec {
   if (!sample.startsWith('{')) return { parse: (text) => text, format: String };
   return {
     parse: (text) => text.trimEnd().split('\n').map(decodeJson),
-    format: (rows) => itemsOf(rows).map((row) => `${JSON.stringify(row)}\n`).join(''),
+    format: (rows) =>
+      itemsOf(rows)
+        .map((row) => `${JSON.stringify(row)}\n`)
+        .join(''),
   };
 }
 
@@ -126,7 +135,9 @@ function csvCodec(columns: readonly string[]): Codec {
     cell === undefined || typeof cell === 'string' || typeof cell === 'number' ? cell : JSON.stringify(cell);
   const parseRow = (row: string): Fields =>
     Object.fromEntries(
-      (parseCsvRow(row) ?? []).flatMap((cell, i) => (cell === undefined ? [] : [[columns[i]!, parseCell(cell)] as const])),
+      (parseCsvRow(row) ?? []).flatMap((cell, i) =>
+        cell === undefined ? [] : [[columns[i]!, parseCell(cell)] as const],
+      ),
     );
   const formatRow = (row: unknown) => formatCsvRow(columns.map((name) => formatCell(fieldsOf(row)[name])));
   return {

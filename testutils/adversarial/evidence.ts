@@ -1,6 +1,12 @@
 // Builds evidence from genuine responses and edits each field. None of it may convict the log.
 import { writeFileSync } from 'node:fs';
-import { afterClosing, inconsistent, splitView, twoAnswers, twoSuccessors } from '../../src/balloon/evidence.ts';
+import {
+  afterClosing,
+  inconsistent,
+  splitView,
+  twoAnswers,
+  twoSuccessors,
+} from '../../src/balloon/evidence.ts';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { qed } from './command-scenarios.ts';
@@ -26,10 +32,12 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
   /** Whether the SDK and the command find the evidence conclusive. */
   async function verdicts(bytes: Uint8Array): Promise<boolean[]> {
     writeFileSync(context.directory, bytes);
-    const out = await qed(context, ['client', 'verify-evidence', context.directory]).catch((error: unknown) => {
-      if (isRejection(error)) return error.message;
-      throw error;
-    });
+    const out = await qed(context, ['client', 'verify-evidence', context.directory]).catch(
+      (error: unknown) => {
+        if (isRejection(error)) return error.message;
+        throw error;
+      },
+    );
     return [convicts(decodeJson(bytes), context.logs[0]!), out.includes('"conclusive": true')];
   }
 
@@ -42,14 +50,20 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
   for (const evidence of [
     splitView(log, old.checkpoint, last.checkpoint),
     splitView(log, last.checkpoint, last.checkpoint),
-    inconsistent(log, old.checkpoint, last.checkpoint, { startRoot: old.snapshot.historyDigest, hashes: proof.hashes }),
+    inconsistent(log, old.checkpoint, last.checkpoint, {
+      startRoot: old.snapshot.historyDigest,
+      hashes: proof.hashes,
+    }),
     afterClosing(log, old, last.checkpoint),
     afterClosing(log, last, old.checkpoint),
     twoSuccessors(log, old.checkpoint, last.checkpoint),
     twoAnswers(log, before, after),
   ]) {
     const bytes = encode(evidence);
-    for (const { name, apply } of [{ name: 'unedited', apply: () => bytes }, ...documentEdits(bytes).filter(isSelected)])
+    for (const { name, apply } of [
+      { name: 'unedited', apply: () => bytes },
+      ...documentEdits(bytes).filter(isSelected),
+    ])
       if ((await verdicts(apply(bytes))).includes(true))
         violations.push({ finding: 'false evidence', detail: `${evidence.kind}: ${name}` });
   }

@@ -6,7 +6,12 @@ import { decodeJson } from '../../src/crypto/encoding.ts';
 
 export const eventJson = z
   .object({ version: z.int(), time: z.int(), eventDigest: z.string(), event: z.string().optional() })
-  .transform(({ version, time, eventDigest, event = null }) => ({ version, time, digest: eventDigest, payload: event }));
+  .transform(({ version, time, eventDigest, event = null }) => ({
+    version,
+    time,
+    digest: eventDigest,
+    payload: event,
+  }));
 
 export function exportedEvents(text: string): z.output<typeof eventJson>[] {
   const lines = text.trimEnd().split(/\r?\n/);

@@ -1,14 +1,32 @@
 // Edits each field of exports and saved proofs, and verifies the result offline. An edit can turn
 // a file into a proof of another statement, so the truth is computed for the reported statement.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { labelDigest, parseVkey, verifyBundle, verifyExport, verifyTlogProof, type BundleQuestion, type Trust } from '../../src/client/index.ts';
+import {
+  labelDigest,
+  parseVkey,
+  verifyBundle,
+  verifyExport,
+  verifyTlogProof,
+  type BundleQuestion,
+  type Trust,
+} from '../../src/client/index.ts';
 import { asLogged } from '../../src/client/list.ts';
 import { decodeJson, decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { qed, qedClient } from './command-scenarios.ts';
 import { documentEdits } from './edits.ts';
 import { exportedEvents } from './exported.ts';
 import { LABEL, type Log } from './logs.ts';
-import { covers, digestOf, eventsOf, findEvent, judgeClaim, labelledOf, membershipOf, snapshotClaim, type Finding } from './scenario.ts';
+import {
+  covers,
+  digestOf,
+  eventsOf,
+  findEvent,
+  judgeClaim,
+  labelledOf,
+  membershipOf,
+  snapshotClaim,
+  type Finding,
+} from './scenario.ts';
 import { eventClaim, policy, primitives } from './sdk-scenarios.ts';
 import { createSelection } from './selection.ts';
 import { createRun, isRejection, type Environment, type Violation } from './sweep.ts';
@@ -25,7 +43,11 @@ export interface FileScenario {
   readonly verify: (text: string, trust: Trust, log: Log) => Comparison | Promise<Comparison>;
 }
 
-function bundle(variant: string, command: string, { event, label }: { event?: string; label?: string } = {}): FileScenario {
+function bundle(
+  variant: string,
+  command: string,
+  { event, label }: { event?: string; label?: string } = {},
+): FileScenario {
   const question: BundleQuestion = {
     eventDigest: event === undefined ? undefined : digestOf(event),
     labelDigest: label === undefined ? undefined : labelDigest(primitives.hash, label),
@@ -41,7 +63,10 @@ function bundle(variant: string, command: string, { event, label }: { event?: st
       const state = log.states.at(-1)!;
       if (proven.kind === 'membership') {
         const { exists, version, versionAsked } = proven;
-        return [{ exists, version, versionAsked }, membershipOf(state, event!, Math.min(versionAsked, state.size - 1))];
+        return [
+          { exists, version, versionAsked },
+          membershipOf(state, event!, Math.min(versionAsked, state.size - 1)),
+        ];
       }
       if (proven.kind === 'label') {
         const { events, from, to } = proven;
@@ -70,7 +95,10 @@ export const FILE_SCENARIOS: readonly FileScenario[] = [
     verify(text, trust, { states }) {
       const { version, time, size } = verifyTlogProof(text, digestOf('theft'), trust, primitives);
       const event = findEvent(states.at(-1)!, 'theft')!;
-      return [[version, time, size], [event.version, event.time, states.at(-1)!.size]];
+      return [
+        [version, time, size],
+        [event.version, event.time, states.at(-1)!.size],
+      ];
     },
   },
   ...['ndjson', 'csv'].map((format): FileScenario => ({
@@ -81,7 +109,10 @@ export const FILE_SCENARIOS: readonly FileScenario[] = [
     async verify(text, trust, { states }) {
       const { from, to, events } = await verifyExport([text], trust, primitives);
       const truth = eventsOf(states.at(-1)!, ({ version }) => version >= from && version <= to);
-      return [[events, exportedEvents(text)], [truth.length, truth]];
+      return [
+        [events, exportedEvents(text)],
+        [truth.length, truth],
+      ];
     },
   })),
 ];
@@ -101,7 +132,9 @@ export async function sweepFile(environment: Environment, scenario: FileScenario
     ]);
     if ([sdk, command].some((one) => one.status === 'rejected' && !isRejection(one.reason))) return 'crash';
     if (sdk.status === 'rejected') return command.status === 'rejected' ? 'rejected' : 'false success';
-    return judgeClaim(sdk.value[0], [sdk.value[1]]) ?? (command.status === 'rejected' ? 'rejected' : 'accepted');
+    return (
+      judgeClaim(sdk.value[0], [sdk.value[1]]) ?? (command.status === 'rejected' ? 'rejected' : 'accepted')
+    );
   }
 
   const honest = await verify(original);

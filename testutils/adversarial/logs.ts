@@ -2,7 +2,11 @@
 // Keys and clocks are deterministic, so a second set of logs that stops early responds exactly as
 // the first did in the past.
 import { isMark, labelDigest, withMarks } from '../../src/balloon/labels.ts';
-import { formatSignedSnapshot, type SignedSnapshot, type SignedSnapshotJson } from '../../src/balloon/proof.ts';
+import {
+  formatSignedSnapshot,
+  type SignedSnapshot,
+  type SignedSnapshotJson,
+} from '../../src/balloon/proof.ts';
 import { decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
@@ -72,7 +76,8 @@ async function openLog(name: LogName, now: () => number) {
     api: {
       outbox: {
         newest: () => published.at(-1),
-        published: (from, limit) => Promise.resolve(published.filter(({ snapshot }) => snapshot.version >= from).slice(0, limit)),
+        published: (from, limit) =>
+          Promise.resolve(published.filter(({ snapshot }) => snapshot.version >= from).slice(0, limit)),
       },
     },
   });
@@ -125,14 +130,29 @@ async function openLog(name: LogName, now: () => number) {
   };
   const firstHead = () => formatSignedSnapshot(published[0]!);
   const respond = name === 'writable' ? forward : cached;
-  return { url: `http://127.0.0.1:${number}`, vkey, states, firstHead, node, append, publish, respond, close };
+  return {
+    url: `http://127.0.0.1:${number}`,
+    vkey,
+    states,
+    firstHead,
+    node,
+    append,
+    publish,
+    respond,
+    close,
+  };
 }
 
 /** Plays the first `stepCount` steps of the history, one per hour. The last step is at NOW. */
 async function openHistory(stepCount: number) {
   let time = NOW - 3 * HOUR_MS;
   const start = (name: LogName) => openLog(name, () => time);
-  const [open, rotated, closed, successor] = await Promise.all([start('open'), start('rotated'), start('closed'), start('successor')]);
+  const [open, rotated, closed, successor] = await Promise.all([
+    start('open'),
+    start('rotated'),
+    start('closed'),
+    start('successor'),
+  ]);
   const steps = [
     () => Promise.all([open, rotated, closed].map((log) => log.append('opened', 'login'))),
     () => Promise.all([open, rotated, closed].map((log) => log.append('deposit'))),
@@ -159,16 +179,21 @@ export async function openLogs(): Promise<Logs> {
   const writable = await openLog('writable', () => NOW);
   await writable.append('opened', 'login');
   const current = { ...history, writable };
-  const route = (logs: typeof history): Upstream => (request) =>
-    Object.values(logs).find(({ url }) => request.url.startsWith(`${url}/`))?.respond(request) ??
-    Promise.resolve({ status: 502, headers: {}, bytes: new Uint8Array(0) });
+  const route =
+    (logs: typeof history): Upstream =>
+    (request) =>
+      Object.values(logs)
+        .find(({ url }) => request.url.startsWith(`${url}/`))
+        ?.respond(request) ?? Promise.resolve({ status: 502, headers: {}, bytes: new Uint8Array(0) });
   return {
     byName: current,
     current: route(current),
     older: route(older),
     empty: route(empty),
     async close() {
-      await Promise.all([empty, older, current].flatMap((logs) => Object.values(logs).map((log) => log.close())));
+      await Promise.all(
+        [empty, older, current].flatMap((logs) => Object.values(logs).map((log) => log.close())),
+      );
     },
   };
 }

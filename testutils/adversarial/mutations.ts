@@ -17,7 +17,10 @@ const respondWith = (status: number, text: string): Response => ({
   bytes: encodeUtf8(text),
 });
 
-const fixed = (name: string, response: Response): Mutation => ({ name, respond: () => Promise.resolve(response) });
+const fixed = (name: string, response: Response): Mutation => ({
+  name,
+  respond: () => Promise.resolve(response),
+});
 
 /** Unsigned errors that a client might take for a statement about the log. */
 const ERRORS = { 'not-found': 404, 'log-empty': 404, 'version-unknown': 404, 'event-erased': 410 };
@@ -57,8 +60,12 @@ export async function mutationsOf(
     ...(isDifferent(old) && old.status === 200 ? documentEdits(old.bytes) : [])
       .filter(({ name }) => name.startsWith('remove signature'))
       .map((edit) => edited(older, edit, ' in an older response')),
-    ...(isDifferent(old) ? spliceEdits(old.bytes) : []).map((edit) => edited(current, edit, ' from an older response')),
-    ...(donor ? spliceEdits(donor.response.bytes) : []).map((edit) => edited(current, edit, ' from another response')),
+    ...(isDifferent(old) ? spliceEdits(old.bytes) : []).map((edit) =>
+      edited(current, edit, ' from an older response'),
+    ),
+    ...(donor ? spliceEdits(donor.response.bytes) : []).map((edit) =>
+      edited(current, edit, ' from another response'),
+    ),
     ...others.map((other) => fixed(`substitute the response to ${other.request.url}`, other.response)),
   ];
   // Editing the request yields genuine responses that differ minimally from the correct one.

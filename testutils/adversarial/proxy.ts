@@ -71,7 +71,7 @@ export function createProxy(upstream: Upstream, attack: Attack, startTime: numbe
       const request = { method, url, headers, body };
       const id = idOf(request);
       const mutation = attack.get(id) ?? retried.get(keyOf(request));
- if (mutation && mutation.scope !== 'once') retried.set(keyOf(request), mutation);
+      if (mutation && mutation.scope !== 'once') retried.set(keyOf(request), mutation);
       if (mutation?.scope === 'rest') fallback = mutation.respond;
       const pending = (mutation?.respond ?? fallback)(request);
       inFlight.add(pending);

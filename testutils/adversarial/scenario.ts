@@ -58,7 +58,9 @@ function lacksOnlyPayloads(claim: unknown, truth: unknown): boolean {
   const fields = Object.entries(claim);
   return (
     fields.length === expected.size &&
-    fields.every(([key, value]) => (key === 'payload' && value === null) || lacksOnlyPayloads(value, expected.get(key)))
+    fields.every(
+      ([key, value]) => (key === 'payload' && value === null) || lacksOnlyPayloads(value, expected.get(key)),
+    )
   );
 }
 
@@ -70,7 +72,9 @@ export function findEvent({ events }: State, payload: string): TrueEvent | undef
 }
 
 export function eventsOf({ events }: State, filter: (event: TrueEvent) => boolean = () => true) {
-  return events.filter(filter).map(({ version, time, digest, payload }) => ({ version, time, digest, payload }));
+  return events
+    .filter(filter)
+    .map(({ version, time, digest, payload }) => ({ version, time, digest, payload }));
 }
 
 /** Newest first. */
@@ -78,7 +82,10 @@ export const labelledOf = (state: State, since = 0) =>
   eventsOf(state, ({ hasLabel, time }) => hasLabel && time >= since).toReversed();
 
 /** Oldest first. */
-export const seriesOf = (state: State): State[] => [...(state.predecessor ? seriesOf(state.predecessor) : []), state];
+export const seriesOf = (state: State): State[] => [
+  ...(state.predecessor ? seriesOf(state.predecessor) : []),
+  state,
+];
 
 export function membershipOf(state: State, payload: string, at = state.size - 1) {
   const version = findEvent(state, payload)?.version ?? null;
@@ -87,18 +94,29 @@ export function membershipOf(state: State, payload: string, at = state.size - 1)
 
 export const headOf = ({ size, root }: State) => ({ size, root });
 
-export const snapshotClaim = ({ version, historyDigest }: { version: number; historyDigest: Uint8Array | string }) => ({
+export const snapshotClaim = ({
+  version,
+  historyDigest,
+}: {
+  version: number;
+  historyDigest: Uint8Array | string;
+}) => ({
   size: version + 1,
   root: typeof historyDigest === 'string' ? historyDigest : encodeHex(historyDigest),
 });
 
 /** Any genuine checkpoint that includes a version is a true response to a request for it. */
-export const covers = ({ logs }: Pick<Context, 'logs'>, head: { size: number; root: string }, version: number): boolean =>
-  head.size > version && logs[0]!.states.some((state) => isDeepStrictEqual(headOf(state), head));
+export const covers = (
+  { logs }: Pick<Context, 'logs'>,
+  head: { size: number; root: string },
+  version: number,
+): boolean => head.size > version && logs[0]!.states.some((state) => isDeepStrictEqual(headOf(state), head));
 
 /** The versions of the first `count` payloads of the run, if they were appended as requested. */
-export const appended = (count: number, hasLabel = false) => (state: State, { payloads }: Context) =>
-  payloads.slice(0, count).map((payload) => {
-    const event = findEvent(state, payload);
-    return event?.hasLabel === hasLabel ? event.version : null;
-  });
+export const appended =
+  (count: number, hasLabel = false) =>
+  (state: State, { payloads }: Context) =>
+    payloads.slice(0, count).map((payload) => {
+      const event = findEvent(state, payload);
+      return event?.hasLabel === hasLabel ? event.version : null;
+    });

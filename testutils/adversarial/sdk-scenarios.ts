@@ -1,11 +1,37 @@
 // Scenarios for the methods of Client and Series.
-import { createClient, openSeries, parsePolicy, parseVkey, verifyExport, type Client, type ClientOptions, type LoggedEvent, type Primitives, type Series } from '../../src/client/index.ts';
+import {
+  createClient,
+  openSeries,
+  parsePolicy,
+  parseVkey,
+  verifyExport,
+  type Client,
+  type ClientOptions,
+  type LoggedEvent,
+  type Primitives,
+  type Series,
+} from '../../src/client/index.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { exportedEvents } from './exported.ts';
 import { HOUR_MS, LABEL, NOW, POLICY } from './logs.ts';
-import { appended, covers, digestOf, eventsOf, findEvent, headOf, labelledOf, MAX_AGE_MS, membershipOf, seriesOf, snapshotClaim, TIMEOUT_MS, type Context, type Scenario } from './scenario.ts';
+import {
+  appended,
+  covers,
+  digestOf,
+  eventsOf,
+  findEvent,
+  headOf,
+  labelledOf,
+  MAX_AGE_MS,
+  membershipOf,
+  seriesOf,
+  snapshotClaim,
+  TIMEOUT_MS,
+  type Context,
+  type Scenario,
+} from './scenario.ts';
 
 /** Thousands of runs check the same few signatures. */
 const signatures = new Map<string, boolean>();
@@ -49,11 +75,19 @@ export function seriesClientOf(context: Context): Series {
   return openSeries({ ...optionsOf(context), trust: context.logs[0]!.vkey, policies });
 }
 
-export function eventClaim({ version, time, eventDigest, event }: Pick<LoggedEvent, 'version' | 'time' | 'eventDigest'> & { readonly event?: Uint8Array | undefined }) {
+export function eventClaim({
+  version,
+  time,
+  eventDigest,
+  event,
+}: Pick<LoggedEvent, 'version' | 'time' | 'eventDigest'> & { readonly event?: Uint8Array | undefined }) {
   return { version, time, digest: encodeHex(eventDigest), payload: event ? decodeUtf8(event) : null };
 }
 
-async function ifVerified<Result extends { readonly verified: boolean }>(pending: Promise<Result>, claim: (result: Result) => object): Promise<object | undefined> {
+async function ifVerified<Result extends { readonly verified: boolean }>(
+  pending: Promise<Result>,
+  claim: (result: Result) => object,
+): Promise<object | undefined> {
   const result = await pending;
   return result.verified ? claim(result) : undefined;
 }
@@ -69,14 +103,19 @@ const SINCE = NOW - HOUR_MS;
 
 const membership = (payload: string, at?: number): Omit<Scenario, 'profiles'> => ({
   operation: 'client.membership',
-  run: (c) => ifVerified(clientOf(c).membership({ event: payload, version: at }), ({ exists, version, versionAsked }) => ({ exists, version, versionAsked })),
+  run: (c) =>
+    ifVerified(
+      clientOf(c).membership({ event: payload, version: at }),
+      ({ exists, version, versionAsked }) => ({ exists, version, versionAsked }),
+    ),
   truth: (state) => membershipOf(state, payload, at),
 });
 
 const add = (labels: readonly string[], sendEvents: boolean): Omit<Scenario, 'profiles'> => ({
   operation: 'client.add',
   logs: ['writable'],
-  run: (c) => ifVerified(clientOf(c, { sendEvents }).add(c.payloads[0]!, { labels }), ({ version }) => [version]),
+  run: (c) =>
+    ifVerified(clientOf(c, { sendEvents }).add(c.payloads[0]!, { labels }), ({ version }) => [version]),
   truth: appended(1, labels.length > 0),
 });
 
@@ -105,7 +144,10 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
   {
     operation: 'client.memberships',
     profiles: ['fresh'],
-    run: (c) => ifVerified(clientOf(c).memberships(['theft', 'never logged', 'login']), ({ events }) => events.map((event) => event?.version)),
+    run: (c) =>
+      ifVerified(clientOf(c).memberships(['theft', 'never logged', 'login']), ({ events }) =>
+        events.map((event) => event?.version),
+      ),
     truth: (state) => ['theft', 'never logged', 'login'].map((payload) => findEvent(state, payload)?.version),
   },
   {
@@ -135,7 +177,10 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     logs: ['closed'],
     profiles: ['key'],
     // The first version is found by a request, and the end of the stream claims a closed log.
-    run: async (c) => ({ ...(await stream(c, clientOf(c).follow({ from: new Date(SINCE) }))), isClosed: true }),
+    run: async (c) => ({
+      ...(await stream(c, clientOf(c).follow({ from: new Date(SINCE) }))),
+      isClosed: true,
+    }),
     truth: (state) => ({ events: eventsOf(state, ({ time }) => time >= SINCE), isClosed: state.isClosed }),
   },
   {
@@ -145,17 +190,24 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
       let text = '';
       for await (const piece of clientOf(c).export()) text += piece;
       const verifying = verifyExport([text], { log: parseVkey(c.logs[0]!.vkey) }, primitives);
-      return { events: exportedEvents(text), isValid: await verifying.then(() => true, () => false) };
+      return {
+        events: exportedEvents(text),
+        isValid: await verifying.then(
+          () => true,
+          () => false,
+        ),
+      };
     },
     truth: (state) => ({ events: eventsOf(state), isValid: true }),
   },
   {
     operation: 'client.incremental',
     profiles: ['key'],
-    run: (c) => ifVerified(clientOf(c).incremental(1, 6), ({ signedSnapshots }) => [
-      covers(c, snapshotClaim(signedSnapshots!.start.snapshot), 1),
-      covers(c, snapshotClaim(signedSnapshots!.end.snapshot), 6),
-    ]),
+    run: (c) =>
+      ifVerified(clientOf(c).incremental(1, 6), ({ signedSnapshots }) => [
+        covers(c, snapshotClaim(signedSnapshots!.start.snapshot), 1),
+        covers(c, snapshotClaim(signedSnapshots!.end.snapshot), 6),
+      ]),
     truth: () => [true, true],
   },
   {
@@ -168,7 +220,8 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     operation: 'client.snapshot',
     variant: 'at a version',
     profiles: ['fresh'],
-    run: (c) => ifVerified(clientOf(c).snapshot(3), ({ snapshot }) => [covers(c, snapshotClaim(snapshot), 3)]),
+    run: (c) =>
+      ifVerified(clientOf(c).snapshot(3), ({ snapshot }) => [covers(c, snapshotClaim(snapshot), 3)]),
     truth: () => [true],
   },
   {
@@ -227,6 +280,10 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     operation: 'series.find',
     profiles: ['key'],
     run: (c) => stream(c, seriesClientOf(c).find(LABEL)),
-    truth: (state) => ({ events: seriesOf(state).toReversed().flatMap((one) => labelledOf(one)) }),
+    truth: (state) => ({
+      events: seriesOf(state)
+        .toReversed()
+        .flatMap((one) => labelledOf(one)),
+    }),
   },
 ];

@@ -23,11 +23,17 @@ export interface Violation {
   readonly detail: string;
 }
 
-export const isRejection = (error: unknown): error is QedError => error instanceof QedError && error.kind !== 'bug';
+export const isRejection = (error: unknown): error is QedError =>
+  error instanceof QedError && error.kind !== 'bug';
 
 let runCount = 0;
 
-export function createRun({ logs, directory, policyPath }: Environment, scenario: Pick<Scenario, 'logs'>, profile: Profile, attack: Attack = new Map()) {
+export function createRun(
+  { logs, directory, policyPath }: Environment,
+  scenario: Pick<Scenario, 'logs'>,
+  profile: Profile,
+  attack: Attack = new Map(),
+) {
   const id = ++runCount;
   const { network, exchanges } = createProxy(logs.current, attack, NOW);
   const context: Context = {
@@ -70,8 +76,13 @@ async function attempt(environment: Environment, scenario: Scenario, profile: Pr
     const states = logs.flatMap((log) => log.states).slice(mayBeStale ? (profile === 'key' ? 0 : 1) : -1);
     const truths = states.map((state) => scenario.truth(state, context));
     if (claim) return judgeClaim(claim, truths);
-    const streams = truths.map((truth): unknown[] => ('events' in truth && Array.isArray(truth.events) ? truth.events : []));
-    return judgeClaim(streamed, streams.map((events) => events.slice(0, streamed.length)));
+    const streams = truths.map((truth): unknown[] =>
+      'events' in truth && Array.isArray(truth.events) ? truth.events : [],
+    );
+    return judgeClaim(
+      streamed,
+      streams.map((events) => events.slice(0, streamed.length)),
+    );
   }
 
   const result = error instanceof Error ? error.message : JSON.stringify(claim ?? null);
@@ -85,12 +96,15 @@ async function control(environment: Environment, scenario: Scenario, profile: Pr
   throw new Error(`${scenario.operation} fails without an attack (${finding ?? 'no success'}): ${result}`);
 }
 
-export async function sweep(environment: Environment, scenario: Scenario, profile: Profile): Promise<Violation[]> {
+export async function sweep(
+  environment: Environment,
+  scenario: Scenario,
+  profile: Profile,
+): Promise<Violation[]> {
   // The first run supplies the responses to an earlier append.
   const earlier = await control(environment, scenario, profile);
- const recorded = new Map(earlier.map((one) => [keyOf(one.request), one]));
+  const recorded = new Map(earlier.map((one) => [keyOf(one.request), one]));
   const honest = await control(environment, scenario, profile);
-  const cpu0=process.cpuUsage(),r0=runCount;//DBG
   const isCommand = scenario.operation.startsWith('qed ');
   const isSelected = createSelection(isCommand ? 'command' : 'sdk');
   const explored = new Set<string>();
@@ -101,14 +115,17 @@ export async function sweep(environment: Environment, scenario: Scenario, profil
     const mutations = (await mutationsOf(exchange, environment.logs, others)).filter(isSelected);
     // Code that fetches a resource twice may check one response and use the other.
     const repeats = honest.filter(({ request }) => keyOf(request) === keyOf(exchange.request));
-    const single = repeats.length > 1 ? mutations.map((one): Mutation => ({ scope: 'once', ...one, name: `${one.name} (once)` })) : [];
+    const single =
+      repeats.length > 1
+        ? mutations.map((one): Mutation => ({ scope: 'once', ...one, name: `${one.name} (once)` }))
+        : [];
     for (const mutation of repeats.indexOf(exchange) > 0 ? single : [...mutations, ...single]) {
       const attack = new Map([...base, [exchange.id, mutation]]);
       const { finding, result, exchanges } = await attempt(environment, scenario, profile, attack);
       const steps = [...attack].map(([id, { name }]) => `${id}: ${name}`);
       if (finding) violations.push({ finding, detail: `${steps.join(', then ')} => ${result}` });
       if (finding || base.size > 0) continue;
- if (!IS_EXHAUSTIVE && (isCommand || !mutation.isReplay)) continue;
+      if (!IS_EXHAUSTIVE && (isCommand || !mutation.isReplay)) continue;
       // A mutation can trigger a fallback to a route that an honest run never uses. That request
       // is attacked in combination: each distinct one after a replay, otherwise one per route.
       for (const fallback of exchanges) {
@@ -122,7 +139,6 @@ export async function sweep(environment: Environment, scenario: Scenario, profil
   }
 
   for (const exchange of honest) await attackExchange(exchange, new Map());
-  {const u=process.cpuUsage(cpu0);process.stderr.write(`CPU ${scenario.operation} ${profile} ex=${honest.length} fb=${explored.size} runs=${runCount-r0} ms=${(u.user+u.system)/1000|0}\n`)}//DBG
   return violations;
 }
 
