@@ -164,6 +164,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     let from: number | undefined;
     let tree: Tree | undefined;
     await copyRotations();
+    // Readers follow the copied rotations, and reject a checkpoint of a key that these retire.
+    log = await presentKey(files, log);
+    await open(target.note, source).catch((cause: unknown) => {
+      if (!(cause instanceof QedError) || cause.code !== 'key-retired') throw cause;
+      // An honest log can rotate its key between the two requests, so this is retryable.
+      throw new QedError('busy', cause.message, { cause, hint: 'Retry, or use another source.' });
+    });
     for (;;) {
       const present = await look();
       from ??= present.size;
