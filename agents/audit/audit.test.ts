@@ -283,7 +283,7 @@ describe('an audit', () => {
     expect(page).not.toMatch(/<script|<c>/);
     expect(page).toContain('&lt;script&gt;');
     expect(page).toContain('1,532 entries');
-    expect(page).toContain('--compare checks that');
+    expect(page).toContain('see --compare');
     expect(page).not.toMatch(/https?:|url\(|undefined|NaN/);
   });
 });

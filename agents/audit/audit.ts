@@ -280,21 +280,21 @@ async function checkSince(before: Audited | undefined, context: HeadsOptions): P
 function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly string[] {
   const required = requiredChecks(options);
   const limits: string[] = [];
-  if (options.foreign) limits.push('The meaning of the entries, because of --foreign.');
+  if (options.foreign) limits.push('the meaning of the entries, because of --foreign');
   else {
     if (options.historyOnly)
-      limits.push('The map, key rotations and published snapshots, because of --history-only.');
+      limits.push('the map, key rotations and published snapshots, because of --history-only');
     if (!required.includes('payloads')) limits.push(...payloadLimits(emptyCounts('excluded')));
     else if (walked?.payloads?.mode === 'stored') limits.push(...payloadLimits(walked.payloads));
   }
   if (first > 0)
-    limits.push(`The files and payloads of the first ${count(first, 'entry')}, because of --since.`);
-  if (!options.policy) limits.push('Cosignatures. --policy checks them.');
+    limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --since`);
+  if (!options.policy) limits.push('cosignatures (see --policy)');
   limits.push(
     required.includes('compare')
-      ? 'Whether sources that were not compared have a longer or different history.'
-      : 'Whether others have a longer or different history. --compare checks that.',
-    'Whether every event was logged, and whether payloads and timestamps are truthful.',
+      ? 'whether sources that were not compared have a longer or different history'
+      : 'whether others have a longer or different history (see --compare)',
+    'whether every event was logged, and whether payloads and timestamps are truthful',
   );
   return limits;
 }

@@ -2,6 +2,7 @@
 import { formatSnapshot, type Snapshot } from '../../src/balloon/proof.ts';
 import { describeVerdict, type Checked, type ClientVerdict } from '../../src/client/checks.ts';
 import { type World } from '../cli/world.ts';
+import { type ScopedVerdict } from '../../src/base/verdict.ts';
 
 export function printFields(title: string, lines: readonly string[], world: World): void {
   world.out(`${title}\n\n${lines.map((line) => ` ${line}`).join('\n')}\n`);
@@ -20,7 +21,7 @@ export function printSnapshot(title: string, snapshot: Snapshot, world: World): 
 
 const STATUS_WORDS = { verified: 'OK', failed: 'KO', incomplete: 'INCOMPLETE' } as const;
 
-export function formatVerdict(verdict: ClientVerdict): string {
+export function formatVerdict(verdict: ScopedVerdict): string {
   return [
     ...describeVerdict(verdict).map(({ text }) => text),
     `Verify: ${STATUS_WORDS[verdict.status]}`,

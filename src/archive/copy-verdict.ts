@@ -1,5 +1,5 @@
 // The verdict on a copy of a log: an archive, a backup or a restored data directory.
-import { decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
+import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import type { PayloadCounts } from './payloads.ts';
 
 export interface CopyResult {
@@ -9,15 +9,11 @@ export interface CopyResult {
   readonly payloads: PayloadCounts;
 }
 
-export interface CopyVerdict extends Verdict {
-  readonly notChecked: readonly string[];
-}
-
 export function copyVerdict(
   { from, size, payloads }: CopyResult,
   wantsPayloads: boolean,
   additional: readonly CheckResult[] = [],
-): CopyVerdict {
+): ScopedVerdict {
   const message = `${size - from} entries match the signed checkpoint of size ${size}.`;
   const verdict = decideVerdict<CheckResult>(wantsPayloads ? ['entries', 'payloads'] : ['entries'], [
     { name: 'entries', status: 'verified', message },
@@ -25,9 +21,9 @@ export function copyVerdict(
     ...additional,
   ]);
   const notChecked = [
-    ...(from > 0 ? [`The first ${from} entries and their payloads, which an earlier run copied.`] : []),
+    ...(from > 0 ? [`the first ${from} entries and their payloads, which an earlier run copied`] : []),
     ...payloadLimits(payloads),
-    `Whether the log has more than ${size} entries.`,
+    `whether the log has more than ${size} entries`,
   ];
   return { ...verdict, notChecked };
 }
@@ -44,8 +40,8 @@ export function payloadChecks({ mode, verified, erased, absent }: PayloadCounts)
 /** Entries do not record whether an event had a payload, so its absence cannot be verified. */
 export function payloadLimits({ mode, erased, absent }: PayloadCounts): string[] {
   return [
-    ...(mode === 'excluded' ? ['Payloads, which were left out. --events includes them.'] : []),
-    ...(erased > 0 ? [`Whether the log recorded the erasure of ${erased} payloads.`] : []),
-    ...(absent > 0 ? [`Why ${absent} events have no payload: appended as a digest, expired or lost.`] : []),
+    ...(mode === 'excluded' ? ['payloads (see --events)'] : []),
+    ...(erased > 0 ? [`whether the log recorded the erasure of ${erased} payloads`] : []),
+    ...(absent > 0 ? [`why ${absent} events have no payload: appended as a digest, expired or lost`] : []),
   ];
 }

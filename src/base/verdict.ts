@@ -18,6 +18,11 @@ export interface Verdict<Result extends CheckResult = CheckResult> {
   readonly checks: readonly (Result | CheckResult<Result['name']>)[];
 }
 
+export interface ScopedVerdict<Result extends CheckResult = CheckResult> extends Verdict<Result> {
+  /** What the caller did not request, and must not conclude from the verdict. */
+  readonly notChecked: readonly string[];
+}
+
 export const VERDICT_EXIT_CODES = { verified: 0, failed: 1, incomplete: 2 } as const;
 
 /**

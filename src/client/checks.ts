@@ -1,7 +1,7 @@
 // The checks that clients perform, and their descriptions. Responses and saved files are reported
 // in the same words, whether by the SDK, a command or the console.
 import { type CheckedEvidence } from '../balloon/evidence-check.ts';
-import { decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
+import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
@@ -20,10 +20,7 @@ export type CheckName =
 
 export type Check = CheckResult<CheckName>;
 
-export interface ClientVerdict extends Verdict<Check> {
-  /** What the caller did not request, and must not conclude from the verdict. */
-  readonly notChecked: readonly string[];
-}
+export type ClientVerdict = ScopedVerdict<Check>;
 
 export interface Checked {
   /** Shorthand for `verdict.status === 'verified'`. */
@@ -138,7 +135,7 @@ export interface VerdictLine {
 
 const PREFIXES = { verified: 'Checked', failed: 'Failed', incomplete: 'Could not check' } as const;
 
-export function describeVerdict({ checks, notChecked }: ClientVerdict): readonly VerdictLine[] {
+export function describeVerdict({ checks, notChecked }: ScopedVerdict): readonly VerdictLine[] {
   const lines = checks.map(({ name, status, message }) => ({
     isVerified: status === 'verified',
     text: `${PREFIXES[status]} ${name}: ${message}`,
