@@ -26,8 +26,7 @@ export function Trouble({ error }: { readonly error: QedError }) {
       </div>
     );
   }
-  const hint = needsKey(error) ? 'Enter an API key with the required scope under Trust.' : error.hint;
-  const todo = hint ?? (isRefused ? errorTable[error.code].meaning : undefined);
+  const todo = error.hint ?? (isRefused ? errorTable[error.code].meaning : undefined);
   return (
     <div class={`note ${isRefused ? 'bad' : 'warn'}`} role="alert">
       <strong>{isRefused ? 'Refused: do not believe this answer' : titleOf(error)}</strong>

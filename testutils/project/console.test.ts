@@ -199,7 +199,7 @@ function inBrowser(browserPath: string): void {
       async ({ page, url, client }) => {
         await client.add('a private payload');
         await page.goto(url);
-        await shown(page, 'Reading payloads needs an API key');
+        await shown(page, 'This needs an API key');
         await page.getByRole('link', { name: 'Trust', exact: true }).last().click();
         await page.getByLabel('API key').fill(API_KEY);
         await page.keyboard.press('Enter');
