@@ -20,6 +20,7 @@ import { type Metrics } from '../http/metrics.ts';
 import { registerOutboxFigures } from './outbox-figures.ts';
 import { type Node } from '../node/node.ts';
 import { type Source } from '../node/heads.ts';
+import { createLeaderGate } from './leader-gate.ts';
 import { openOutbox, type Heard, type Outbox } from './outbox.ts';
 import {
   checkWitnessPolicy,
@@ -79,6 +80,8 @@ const LOOK_MS = 50;
 const WITNESSED_CADENCE_MS = 1_000;
 /** How long a follower may need to apply what the leader has published. */
 const APPLY_MS = 5_000;
+/** Timeout of a new leader's linearizable read. */
+const LEADER_READ_MS = 10_000;
 /** Small, because the database holds only one line for each publication. */
 const OUTBOX_BYTES = 1024 * 1024;
 
@@ -139,9 +142,19 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
       'only this disk knows what the log has signed, so never put back an older copy of the data; with --archive, the node would notice it',
     );
   const asked = node.heads.ask(sources);
-  /** The term for which this node has checked that its log continues what was published before. */
-  let checkedTerm = sources.length === 0 && node.status().leads ? node.status().term : undefined;
-  const outbox = await openOutbox({
+  const leaderTerm = (): number | undefined => (node.status().leads ? node.status().term : undefined);
+  const gate = createLeaderGate({
+    leaderTerm,
+    // In this case openOutbox verifies the log.
+    verifiedTerm: sources.length === 0 ? leaderTerm() : undefined,
+    verify: verifyLog,
+    onOpen: () => outbox.notify(),
+    onFailure: sayNowAndThen((error) =>
+      logger.error({ err: error }, 'cannot start publishing as the leader; retrying'),
+    ),
+    signal: stop.signal,
+  });
+  const outbox: Outbox = await openOutbox({
     store: await openLevelStore(join(path, 'outbox'), {
       cacheBytes: OUTBOX_BYTES,
       writeBufferBytes: OUTBOX_BYTES,
@@ -149,10 +162,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     version: () => node.version,
     signed: (version) => node.signed(version).signedSnapshot,
     snapshot: node.snapshot,
-    isLeader() {
-      const { leads, term } = node.status();
-      return leads && term === checkedTerm;
-    },
+    isLeader: gate.isOpen,
     async cosign(signedSnapshot) {
       const own = await node.cosigning.collect(signedSnapshot, witnesses !== undefined);
       const lines = witnesses ? await witnesses.ask(signedSnapshot, own.lines) : own.lines;
@@ -171,28 +181,19 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
   node.meetPeers(publishedBy(node, outbox));
 
   /** Before a new leader publishes, it must reach the state at which the last leader was. */
-  async function enterOffice(): Promise<void> {
-    const { leads, term } = node.status();
-    if (!leads || term === checkedTerm) return;
+  async function verifyLog(): Promise<void> {
     await asked;
-    await node.linearize(stop.signal);
+    await inTime(LEADER_READ_MS, stop.signal, node.linearize);
     try {
       outbox.check();
     } catch (error) {
       if (error instanceof QedError) node.distrust(error);
       throw error;
     }
-    checkedTerm = term;
-    outbox.notify();
   }
-  function noteLeadership(): void {
-    enterOffice().catch((error: unknown) => {
-      if (!stop.signal.aborted) logger.error({ err: error }, 'this node leads, but does not publish');
-    });
-  }
-  const leave = node.onChange(noteLeadership);
+  const leave = node.onChange(gate.notify);
   // The node may have become leader while the outbox was being opened.
-  noteLeadership();
+  gate.notify();
 
   return {
     outbox,
