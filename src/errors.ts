@@ -185,11 +185,6 @@ const rows = {
     meaning: 'A signature that names a trusted key does not verify.',
   },
   'origin-mismatch': { kind: 'refused', status: 422, meaning: 'The checkpoint belongs to another log.' },
-  'cosignatures-missing': {
-    kind: 'refused',
-    status: 422,
-    meaning: 'The checkpoint carries fewer valid cosignatures than the policy asks for.',
-  },
   'snapshot-mismatch': {
     kind: 'refused',
     status: 422,
@@ -254,6 +249,12 @@ const rows = {
   },
 
   // --- world: storage
+  'cosignatures-missing': {
+    kind: 'world',
+    status: 503,
+    meaning:
+      'The checkpoint has fewer valid cosignatures than the policy requires. Witnesses may be unavailable.',
+  },
   'store-locked': {
     kind: 'world',
     status: 503,

@@ -7,9 +7,8 @@
 // be replayed. Then heads from nodes over HTTP count, too. A log without gossip does not repeat its
 // head, so without a policy, the monitor only checks that it answers.
 import { type SignedSnapshot } from '../../src/balloon/proof.ts';
-import { checkPolicy, type Policy } from '../../src/crypto/policy.ts';
+import { quorumTimeOf, type Policy } from '../../src/crypto/policy.ts';
 import { type Primitives } from '../../src/balloon/verify.ts';
-import { QedError } from '../../src/errors.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
 import { type Watch } from '../log/watch.ts';
 import { type Marks } from './marks.ts';
@@ -85,11 +84,6 @@ export function keepPulse(options: PulseOptions): Pulse {
 
 /** Returns undefined if there are too few cosignatures. */
 function quorumMs(checkpoint: string, policy: Policy, { verify }: Primitives): number | undefined {
-  try {
-    const { quorumTime } = checkPolicy(checkpoint, policy, verify);
-    return quorumTime === null ? undefined : quorumTime * 1000;
-  } catch (error) {
-    if (error instanceof QedError && error.kind === 'refused') return undefined;
-    throw error;
-  }
+  const time = quorumTimeOf(checkpoint, policy, verify);
+  return time === undefined ? undefined : time * 1000;
 }

@@ -131,7 +131,7 @@ it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
       await writeFile(join(world.path, name), `witness w ${vkey}\nquorum w\n`);
     for (const [args, exitCode, verdict, summary, detail] of [
       [`${url} --policy ~/met`, 0, 'verified', 'OK', 'quorum cosigned'],
-      [`${url} --policy ~/unmet`, 1, 'failed', 'KO', 'cosignatures-missing'],
+      [`${url} --policy ~/unmet`, 2, 'incomplete', 'INCOMPLETE', 'cosignatures-missing'],
       [`${url} --events`, 2, 'incomplete', 'INCOMPLETE', 'unauthorized'],
       ['~/nowhere', 2, 'incomplete', 'INCOMPLETE', 'unreachable'],
     ] as const) {

@@ -227,7 +227,7 @@ func (c *Client) checkAdded(ctx context.Context, b *batch, first int64, signed *
 // afterLogging is for errors that say nothing against the log: the events are in it all the same.
 func afterLogging(err error, version int64) error {
 	var known *Error
-	if !errors.As(err, &known) || Refused(err) && known.Code != "cosignatures-missing" {
+	if !errors.As(err, &known) || Refused(err) {
 		return err
 	}
 	taken := fail(known.Code, "the log took the events from version %d on, but that could not be checked: %s",

@@ -50,7 +50,6 @@ var refusals = map[string]bool{
 	"note-unsigned":        true,
 	"signature-invalid":    true,
 	"origin-mismatch":      true,
-	"cosignatures-missing": true,
 	"snapshot-mismatch":    true,
 	"history-mismatch":     true,
 	"hyper-mismatch":       true,

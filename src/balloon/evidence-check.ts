@@ -15,7 +15,7 @@ import { portableHash } from '../crypto/hash.ts';
 import { keyAfter } from '../crypto/log-key.ts';
 import { openSuccession } from '../crypto/succession.ts';
 import { formatVkey } from '../crypto/vkey.ts';
-import { checkPolicy, type Policy } from '../crypto/policy.ts';
+import { quorumTimeOf, type Policy } from '../crypto/policy.ts';
 import { trackRetired } from '../crypto/retired-key.ts';
 import { QedError, type RefusalCode } from '../errors.ts';
 import { checkConsistency, checkInclusion, grownRoots } from '../history/check.ts';
@@ -80,20 +80,13 @@ export function verifyEvidence(
   });
   const { kind } = evidence;
   // Witnesses reject retired keys, so a quorum shows that the key was current when it signed.
-  const misused = unproven.find(({ note }) => !policy || !hasQuorum(note, policy, primitives));
+  const misused = unproven.find(
+    ({ note }) => !policy || quorumTimeOf(note, policy, primitives.verify) === undefined,
+  );
   if (!misused) return { kind, ...found };
   const retiredKey = formatVkey(misused.key);
   const statement = `the retired key ${retiredKey} ${found.conclusive ? 'was' : 'may have been'} misused for a checkpoint of size ${misused.size}. That key may be stolen, so this does not prove tampering by ${log.name}`;
   return { kind, conclusive: false, statement, retiredKey };
-}
-
-function hasQuorum(note: string | Uint8Array, policy: Policy, { verify }: Primitives): boolean {
-  try {
-    return checkPolicy(note, policy, verify).quorumTime !== null;
-  } catch (error) {
-    if (error instanceof QedError && error.kind === 'refused') return false;
-    throw error;
-  }
 }
 
 type Finding = Omit<CheckedEvidence, 'kind'>;

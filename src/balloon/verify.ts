@@ -4,7 +4,8 @@
 // It trusts only the keys in `Trust` and the question of the caller, never what comes with the
 // proof. It takes size and root from a checkpoint that the log has signed, the hyper digest from an
 // entry under that root, and all positions from the question. Each function returns what is proved
-// or throws a QedError of kind `refused`. No input makes it throw anything else.
+// or throws a QedError: of kind `refused`, or `cosignatures-missing` or `key-retired` when the
+// input cannot be checked. No input makes it throw anything else.
 import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../crypto/ed25519.ts';
 import { encodeHex, equalBytes, isSize } from '../crypto/encoding.ts';

@@ -260,7 +260,7 @@ async function afterLogging<Result>(version: number, check: () => Promise<Result
     return await check();
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
-    if (error.kind === 'refused' && error.code !== 'cosignatures-missing') throw error;
+    if (error.kind === 'refused') throw error;
     const hint = 'Do not add it again. Ask for its membership when the log can be reached.';
     const message = `the log took the events up to version ${version}, but the answer could not be checked: ${error.message}`;
     throw new QedError(error.code, message, { hint, cause: error });

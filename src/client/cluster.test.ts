@@ -354,7 +354,7 @@ describe('a node that lags', () => {
     await client.membership({ event: 'before' }, fresh);
     await client.incremental(0, 0, fresh);
     await client.event(0, fresh);
-    expect(cluster.requests.every((line) => /^a .*\?linearizable=true$/.test(line))).toBe(true);
+    expect(cluster.requests.every((line) => /^a .*[?&]linearizable=true$/.test(line))).toBe(true);
   });
 });
 

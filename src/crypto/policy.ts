@@ -266,3 +266,14 @@ function malformed(why: string, hint?: string): QedError {
     hint === undefined ? {} : { hint },
   );
 }
+
+/** When the quorum cosigned the note, in Unix seconds. Undefined if it has no valid quorum. */
+export function quorumTimeOf(note: string | Uint8Array, policy: Policy, verify: Verify): number | undefined {
+  try {
+    return checkPolicy(note, policy, verify).quorumTime ?? undefined;
+  } catch (error) {
+    if (!(error instanceof QedError)) throw error;
+    if (error.kind === 'refused' || error.code === 'cosignatures-missing') return undefined;
+    throw error;
+  }
+}

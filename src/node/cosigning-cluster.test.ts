@@ -75,7 +75,12 @@ it('publishes what all have cosigned, tells it again to others, and what two hav
     await until('all three events are published', async () =>
       (await ask(a, '/checkpoint')).startsWith('log\n3\n'),
     );
-    const newest = await ask(a, '/checkpoint');
+    // A cosignature that misses the first publication arrives with the next periodic one.
+    let newest = '';
+    await until(
+      'all have cosigned',
+      async () => cosignersOf((newest = await ask(a, '/checkpoint'))).length === 3,
+    );
     expect(cosignersOf(newest)).toEqual(['a', 'b', 'c']);
     // There is no gossip here, so followers learn about it from the leader.
     for (const follower of [b, c]) {

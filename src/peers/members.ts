@@ -104,7 +104,7 @@ function refused(why: string): QedError {
 /** host:port, with an IPv6 host in brackets. */
 const ADDRESS = /^(?:\[[0-9A-Fa-f:.]{2,45}\]|[A-Za-z0-9._-]{1,253}):([1-9]\d{0,4})$/;
 const address = z.string().refine((text) => Number(ADDRESS.exec(text)?.[1] ?? Infinity) <= 65535, {
-  message: 'not of the form host:port',
+  error: 'not of the form host:port',
 });
 const index = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const number = index.min(1);

@@ -170,9 +170,11 @@ export function listRoutes(
       text = ': nothing new\n\n';
       if (!holds(next)) continue;
       const { entries } = pageFrom(request, next, limit, undefined, STREAM_BYTES_MAX);
+      /* eslint-disable no-useless-assignment -- the next iteration reads both */
       next += entries.length;
       // Where events are long, few of them fill a page.
       limit = Math.min(2 * entries.length, LIST_ENTRIES_MAX);
+      /* eslint-enable no-useless-assignment */
       text = entries.map(messageOf).join('') || ': a label\n\n';
     }
   }

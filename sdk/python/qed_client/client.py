@@ -229,7 +229,7 @@ class Client:
         try:
             signed = self._check_added(digests, versions[0], signed, since, until)
         except QedError as error:
-            if isinstance(error, Refused) and error.code != "cosignatures-missing":
+            if isinstance(error, Refused):
                 raise
             # It says nothing against the log: the events are in it all the same.
             taken = f"the log took the events from version {versions[0]} on"
@@ -584,8 +584,8 @@ class Client:
         assert self._policy is not None
         try:
             self._policy.check(signed.checkpoint)
-        except Refused as refusal:
-            if refusal.code != "cosignatures-missing":
+        except QedError as error:
+            if error.code != "cosignatures-missing":
                 raise
             return False
         return True

@@ -37,7 +37,6 @@ REFUSALS = frozenset(
         "note-unsigned",
         "signature-invalid",
         "origin-mismatch",
-        "cosignatures-missing",
         "snapshot-mismatch",
         "history-mismatch",
         "hyper-mismatch",

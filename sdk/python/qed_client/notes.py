@@ -140,7 +140,8 @@ class Policy:
     def check(self, checkpoint: str) -> None:
         _, signers = open_note(checkpoint, self.witnesses)
         vouched = self.quorum is None or _has_vouched(self.quorum, signers)
-        require(vouched, "cosignatures-missing", "too few witnesses of the policy have cosigned")
+        if not vouched:
+            raise QedError("cosignatures-missing", "too few witnesses of the policy have cosigned")
 
 
 def _has_vouched(quorum: Key | Group, signers: set[Key]) -> bool:

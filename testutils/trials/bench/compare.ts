@@ -149,7 +149,7 @@ async function withQed(work: (system: System) => Promise<void>): Promise<void> {
 function noteKey(name: string): string {
   const { privateKey, publicKey } = generateKeyPairSync('ed25519');
   const raw = (key: typeof privateKey, type: 'pkcs8' | 'spki'): Buffer =>
-    (key.export({ format: 'der', type: type as 'pkcs8' }) as Buffer).subarray(-32);
+    (key.export({ format: 'der', type }) as Buffer).subarray(-32);
   const typed = (bytes: Buffer): Buffer => Buffer.concat([Buffer.of(1), bytes]);
   const id = createHash('sha256')
     .update(`${name}\n`)

@@ -50,6 +50,7 @@ function outcome({ run, kinds }: Target, random: Random, where: string): string 
     return 'accepted';
   } catch (error) {
     if (error instanceof QedError && kinds.includes(error.kind)) return error.code;
+    if (error instanceof QedError && error.code === 'cosignatures-missing') return error.code;
     throw new Error(`${where}: neither truth nor refusal`, { cause: error });
   }
 }

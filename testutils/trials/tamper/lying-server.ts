@@ -161,6 +161,7 @@ export async function serveLies(port = 0): Promise<LyingServer> {
       newest: () => parseSignedSnapshot(shown.log.signedSnapshot(ends(shown).at(-1)!)),
     },
   });
+  // eslint-disable-next-line @typescript-eslint/require-await -- Fastify expects a promise
   app.addHook('onSend', async (request, reply, payload) => {
     const found = shown.twists.find(({ url }) => url.test(request.url));
     if (found?.status !== undefined) {
