@@ -15,7 +15,7 @@ import { portableHash } from '../crypto/hash.ts';
 import { keyAfter } from '../crypto/log-key.ts';
 import { openSuccession } from '../crypto/succession.ts';
 import { formatVkey } from '../crypto/vkey.ts';
-import { quorumTimeOf, type Policy } from '../crypto/policy.ts';
+import { quorumTimeOf } from '../crypto/policy.ts';
 import { trackRetired } from '../crypto/retired-key.ts';
 import { QedError, type RefusalCode } from '../errors.ts';
 import { checkConsistency, checkInclusion, grownRoots } from '../history/check.ts';
