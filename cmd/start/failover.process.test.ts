@@ -100,7 +100,9 @@ it('loses and doubles nothing when the leader is killed in the middle of 500 add
     for (let at = 0; at < SEEN; at++) {
       const { version } = await client.add(`seen ${at}`);
       for (const { url } of nodes) {
-        const answer = await fetch(`${url}/events/${version}?linearizable=true`);
+        const answer = await fetch(`${url}/events/${version}?linearizable=true`, {
+          headers: { 'api-key': 'my-key' },
+        });
         expect([at, url, answer.status]).toEqual([at, url, 200]);
       }
     }
@@ -132,7 +134,7 @@ it('loses and doubles nothing when the leader is killed in the middle of 500 add
     // The last node has all events by itself.
     await nodes[1]!.process.kill('SIGKILL');
     for (const [event, version] of told) {
-      const answer = await fetch(`${nodes[2]!.url}/events/${version}`);
+      const answer = await fetch(`${nodes[2]!.url}/events/${version}`, { headers: { 'api-key': 'my-key' } });
       expect(await answer.json()).toMatchObject({ version, event });
     }
   }));

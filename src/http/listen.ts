@@ -72,9 +72,9 @@ const CUT_OFF_MS = 200;
 
 /**
  * Where a port is looked for if any will do: below those of outgoing connections. One of these
- * could take the port between `release` and the listening.
+ * could take the port between `release` and the listening. Browsers and fetch block port 10080.
  */
-const ANY_PORT = [10_000, 30_000] as const;
+const ANY_PORT = [10_081, 30_000] as const;
 const TRIES = 100;
 
 /**

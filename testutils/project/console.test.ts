@@ -273,7 +273,8 @@ function inBrowser(browserPath: string): void {
           await outcome(() => append('iframe', { src: 'http://127.0.0.1:1/' })),
           await outcome(() => append('style', { textContent: 'body { color: red }' })),
         ];
-        await new Promise((resolve) => setTimeout(resolve, 100));
+        for (let polls = 0; new Set(violations).size < 5 && polls < 300; polls++)
+          await new Promise((resolve) => setTimeout(resolve, 100));
         return { results, violations: [...new Set(violations)].sort(), isOpen: globalThis.isOpen ?? false };
       })()`);
       expect(tried).toEqual({
