@@ -31,7 +31,7 @@ const options = {
   'lost-key': {
     type: 'string',
     describe:
-      'The old log could not be closed, because events that it has signed are lost for good. Its private key, which then names the new log in its archive',
+      'The old log could not be closed, because events that it has signed are lost for good. Its private key, which then names the new log in its archive. Rotated keys are found beside it',
   },
   origin: { type: 'string', describe: 'With --lost-key: the name of the new log' },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
@@ -105,6 +105,7 @@ async function nameLost(flags: Flags, old: Verifier): Promise<End> {
   const { nameAfterLoss } = await import('../src/archive/successor.ts');
   const { createLogSigner } = await import('../src/crypto/signer.ts');
   const { readPrivateKey } = await import('../src/crypto/keys.ts');
+  const { keyFilesAt } = await import('../src/node/log-keys.ts');
   const { origin, 'lost-key': oldKey, 'private-key': newKey } = flags;
   if (origin === undefined || oldKey === undefined)
     throw usage('--origin is missing: the name of the new log');
@@ -112,7 +113,12 @@ async function nameLost(flags: Flags, old: Verifier): Promise<End> {
   const files = await openWritable(flags.from, '--from', flags);
   try {
     const { verifier: successor } = createLogSigner(origin, readPrivateKey(newKey, passphrase));
-    return await nameAfterLoss({ files, old, oldKey: readPrivateKey(oldKey, passphrase), successor });
+    return await nameAfterLoss({
+      files,
+      old,
+      oldKeys: keyFilesAt(oldKey, passphrase).read().keys,
+      successor,
+    });
   } finally {
     await files.close();
   }

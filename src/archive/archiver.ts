@@ -172,6 +172,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       throw new QedError('busy', cause.message, { cause, hint: 'Retry, or use another source.' });
     });
     for (;;) {
+      // At every step: `qed successor --lost-key` can end the archive while this archiver runs.
+      hasEnded ||= (await files.get(SUCCESSOR)) !== undefined;
       const present = await look();
       from ??= present.size;
       if (present.size >= target.size) {
@@ -277,7 +279,6 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       throw new QedError('archive-foreign', `${files.name} is the archive of another log`, {
         hint: 'Name another directory or prefix.',
       });
-    hasEnded = (await files.get(SUCCESSOR)) !== undefined;
     const isIgnored =
       (await files.put(OWNER, found.bytes, 'new')) ||
       (await files.put(OWNER, found.bytes, { tag: '"another"' }));

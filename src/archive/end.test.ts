@@ -117,7 +117,7 @@ it('is believed when most places show the same', () =>
 
 describe('a log that has lost its end', () => {
   const events = [1, 2, 3].map((byte) => [new Uint8Array(32).fill(byte)]);
-  const lost = { old: log, oldKey: keyOfSeed(1) };
+  const lost = { old: log, oldKeys: [keyOfSeed(9), keyOfSeed(1)] };
   const whole = signedLog(events, { origin: log.name });
 
   async function left(): Promise<MemoryFiles> {
@@ -134,6 +134,22 @@ describe('a log that has lost its end', () => {
     expect(await nameAfterLoss({ ...lost, files, successor: another })).toEqual(end);
     const archiver = createArchiver({ kept: 'digests-only', source: filesOfLog(whole), files, log, hash });
     expect(await codeOf(archiver.advance())).toBe('archive-foreign');
+  });
+
+  it('stops an archiver that was already running', async () => {
+    const files = memoryFiles();
+    let current = filesOfLog(whole, 2);
+    const source: Files = { ...current, get: (path) => current.get(path) };
+    const archiver = createArchiver({ kept: 'digests-only', source, files, log, hash });
+    expect(await archiver.advance()).toMatchObject({ size: 2 });
+    await nameAfterLoss({ ...lost, files, successor: next.verifier });
+    current = filesOfLog(whole);
+    expect(await codeOf(archiver.advance())).toBe('archive-foreign');
+  });
+
+  it('cannot be ended without its key', async () => {
+    const options = { old: log, oldKeys: [keyOfSeed(9)], files: await left(), successor: next.verifier };
+    expect(await codeOf(nameAfterLoss(options))).toBe('node-mismatch');
   });
 
   it('has a successor with another name and another key', async () => {

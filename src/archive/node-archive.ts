@@ -1,6 +1,7 @@
 // The archive of a node that runs in this process. Before the node signs anything, it is asked
 // whether the log has signed more than the node holds. From then on it is kept up by whichever node
 // leads, and backups are made in it.
+import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
@@ -8,6 +9,7 @@ import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type LoggedRotation } from '../crypto/log-key.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
+import { QedError } from '../errors.ts';
 import { type Node } from '../node/node.ts';
 import { CHECKPOINT, createArchiver, NEXT, readNote, type Archiver } from './archiver.ts';
 import {
@@ -19,6 +21,7 @@ import {
   type Backup,
   type VerifiedBackup,
 } from './backups.ts';
+import { readEnd } from './end.ts';
 import { type WritableFiles } from './files.ts';
 import { keepUp, type KeepingUp } from './keep-up.ts';
 import { openNodeEvents } from './node-events.ts';
@@ -81,7 +84,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   let said = '';
   let archiver: Archiver | undefined;
   let keeping: KeepingUp | undefined;
-  let isStopping = false;
+  const stop = new AbortController();
   let polledSize = 0;
   let nextPollAt = 0;
 
@@ -95,6 +98,30 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       logger.debug({ err: error }, `cannot read the checkpoint of the archive ${files.name}`);
     }
     nextPollAt = performance.now() + everyMs;
+  }
+
+  /** Readers of a replaced log stop at its archived end, so they would never see a later event. */
+  async function checkReplaced(): Promise<void> {
+    const end = await readEnd(files, log).catch((error: unknown) => {
+      // Write access to the archive must not suffice to stop the log. The archiver reports the file.
+      if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
+    });
+    if (end?.closedAt !== null) return;
+    node.rejectAppends(
+      new QedError('read-only', `cannot append: a successor has replaced this log at size ${end.size}`, {
+        hint: 'Stop this node, and keep its data: it may hold events that the archive lacks. See docs/recovery.md.',
+      }),
+    );
+  }
+
+  /** On followers too: a cluster that was presumed lost may only have been partitioned. */
+  async function pollReplaced(): Promise<void> {
+    while (await wait(everyMs, true, { signal: stop.signal }).catch(() => false)) {
+      if (!node.health().isStateUsable) continue;
+      await checkReplaced().catch((error: unknown) =>
+        logger.debug({ err: error }, `cannot read the successor of the archive ${files.name}`),
+      );
+    }
   }
 
   function makeArchiver(published: () => string | undefined): Archiver {
@@ -134,13 +161,16 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   return {
     mirror: {
       name: `the archive ${files.name}`,
-      checkpoint: newest,
+      checkpoint: () => checkReplaced().then(newest),
       rotations: () => readRotations(files),
     },
     begin(published) {
       // What was acknowledged last may not be published yet when the node stops.
       const newestNow = (): string | undefined =>
-        isStopping && node.version !== undefined ? node.latest().signedSnapshot.checkpoint : published();
+        stop.signal.aborted && node.version !== undefined
+          ? node.latest().signedSnapshot.checkpoint
+          : published();
+      void pollReplaced();
       archiver = makeArchiver(newestNow);
       keeping = keepUp({
         archiver,
@@ -169,7 +199,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       verify: (name) => verifyBackup(place, name, () => undefined),
     },
     async close() {
-      isStopping = true;
+      stop.abort();
       await keeping?.close();
       await files.close();
     },

@@ -88,7 +88,8 @@ export interface LostEnd {
   /** The archive of the old log. */
   readonly files: WritableFiles;
   readonly old: Verifier;
-  readonly oldKey: KeyObject;
+  /** Private keys of the old log. The one that is current in the archive signs. */
+  readonly oldKeys: readonly KeyObject[];
   readonly successor: Verifier;
 }
 
@@ -96,10 +97,13 @@ export interface LostEnd {
  * Names, in the archive of a log whose newest events are lost for good, the log that goes on. The
  * archive takes nothing more from then on.
  */
-export async function nameAfterLoss({ files, old, oldKey, successor }: LostEnd): Promise<End> {
+export async function nameAfterLoss({ files, old, oldKeys, successor }: LostEnd): Promise<End> {
   const log = await presentKey(files, old);
-  if (!equalBytes(log.publicKey, publicKeyOf(oldKey)))
-    throw new QedError('node-mismatch', `the private key is not that of ${formatVkey(log)}`);
+  const oldKey = oldKeys.find((key) => equalBytes(log.publicKey, publicKeyOf(key)));
+  if (!oldKey)
+    throw new QedError('node-mismatch', `cannot name a successor: no private key for ${formatVkey(log)}`, {
+      hint: 'Pass the key that was current at the archived checkpoint as --lost-key.',
+    });
   const note = await readNote(files, CHECKPOINT);
   if (note === undefined) throw missingFile(files, CHECKPOINT);
   const last = openCheckpoint(note, log, nativeVerify);

@@ -112,7 +112,7 @@ it.each([true, false])('delivers to a successor what the archive lacks (proven b
       createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
       const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
       const oldKey = readPrivateKey(join(world.path, 'log_key.pem'));
-      const end = await nameAfterLoss({ files, old, oldKey, successor });
+      const end = await nameAfterLoss({ files, old, oldKeys: [oldKey], successor });
       await beginSuccessor({
         old,
         end,

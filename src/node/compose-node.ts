@@ -398,6 +398,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     heads,
     meetPeers: meetings.begin,
     distrust: watch.noteDamage,
+    rejectAppends: watch.noteFailedWrite,
     health: watch.health,
     trace: tracing && ((nodeId, since) => tracing.ask(log, nodeId, since)),
     async close() {

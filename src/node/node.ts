@@ -213,6 +213,8 @@ export interface Node {
   readonly meetPeers: Meetings['begin'];
   /** Stops all answers for good, because the state of this node was found to be wrong. */
   readonly distrust: (error: QedError) => void;
+  /** Rejects all further appends with this error. Proofs are still served. */
+  readonly rejectAppends: (error: QedError) => void;
   readonly health: () => Health;
   /**
    * What a node of the cluster has recorded (src/trace), from an event on. Without a name it is
