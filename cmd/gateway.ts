@@ -68,6 +68,11 @@ const options = {
     default: false,
     describe: 'With --follow: also follow a log that lost its newest events; name its archive with --to',
   },
+  'forget-rotations': {
+    type: 'boolean',
+    default: false,
+    describe: 'Once, after a restore has lost a key rotation: trust the retired key again',
+  },
   'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
   ...logOption,
 } as const;
@@ -237,6 +242,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
     policies,
     follow: flags.follow,
     acceptLoss: flags['accept-loss'],
+    forgetRotations: flags['forget-rotations'],
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     bytesMax: flags['spool-max'] * MEGABYTE,
     onEvent(event) {

@@ -77,7 +77,7 @@ async function deploy(processes: Processes, directory: string, settings: object 
     if (line === 'systemctl start qed') await start(host);
     else if (line === 'systemctl stop qed') await services.get(host)?.kill('SIGTERM');
     else if (program === 'qed') expect([line, await processes.start(args).ended]).toEqual([line, 0]);
-    else execFileSync(program!, args);
+    else execFileSync('sh', ['-c', localize(host, line)]);
   }
 
   await start('node1', 'founder');
@@ -90,6 +90,11 @@ async function deploy(processes: Processes, directory: string, settings: object 
     async follow(heading: string) {
       for (const [host, line] of commandsOf(heading)) await run(host, line);
     },
+    async rotate(host: string) {
+      createKeyFiles(localize(host, '/etc/qed/log_key-2.pem'), { name: 'example.org/audit', type: LOG_KEY });
+      await run(host, `qed rotate --endpoint ${addresses.get(host)!['mgmt-addr']}`);
+      rmSync(localize(host, '/etc/qed/log_key.pem'));
+    },
     /** Returns the version of the new event. */
     async append(host: string): Promise<number> {
       const request = {
@@ -99,8 +104,8 @@ async function deploy(processes: Processes, directory: string, settings: object 
       };
       return added.parse(await (await fetch(`${url(host)}/events`, request)).json()).version;
     },
-    archived: () =>
-      until('the archive has a checkpoint', () => existsSync(join(directory, 'archive/checkpoint'))),
+    archived: (path = 'archive') =>
+      until('the archive has a checkpoint', () => existsSync(join(directory, path, 'checkpoint'))),
     info: async (host: string): Promise<unknown> => (await fetch(`${url(host)}/info`)).json(),
   };
 }
@@ -116,14 +121,17 @@ it('quorum loss: keeps the events that only the survivor has', () =>
     expect(await cluster.append('node3')).toBe(last + 1);
   }));
 
-it('total loss: continues in a successor log', () =>
+it('total loss: continues in a successor log after a key rotation', () =>
   withProcesses(async (processes, directory) => {
     const cluster = await deploy(processes, directory);
     await cluster.append('node1');
+    await cluster.rotate('node1');
     await cluster.destroy('node1', 'SIGTERM');
     await cluster.follow('Continue in a successor log');
     await cluster.append('node1');
     expect(await cluster.info('node1')).toMatchObject({ origin: 'example.org/audit-2' });
+    // The systemd unit can write only below /mnt/archive.
+    await cluster.archived('archive/audit-2');
   }));
 
 it('total loss: continues the same log', () =>

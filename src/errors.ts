@@ -360,7 +360,7 @@ const rows = {
     kind: 'world',
     status: 503,
     meaning:
-      'The log was restored from an archive that may lack acknowledged events, so an append could fork it. Nothing was logged. See docs/recovery.md.',
+      'The log was restored from an archive that may lack acknowledged events, or a successor has replaced it, so an append could fork it. Nothing was logged. See docs/recovery.md.',
   },
   'node-removed': {
     kind: 'world',

@@ -55,6 +55,8 @@ export interface GatewayOptions {
   readonly follow?: boolean | undefined;
   /** With `follow`: also follows a log that has lost its newest events. See `openSeries`. */
   readonly acceptLoss?: boolean | undefined;
+  /** Discards the key rotations that the spool has recorded, after a restore has lost them. */
+  readonly forgetRotations?: boolean | undefined;
   /** Who has to vouch for the logs that it follows to: see `openSeries`. */
   readonly policies?: readonly Policy[] | undefined;
   /** Bytes of events that wait at most. Default: 1 GiB. */
@@ -164,6 +166,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   });
   try {
     await chooseRange(spool, range);
+    if (options.forgetRotations) await spool.save({ followed: undefined });
   } catch (error) {
     await spool.close();
     throw error;

@@ -1,5 +1,8 @@
 // A running gateway whose log loses its disk while the archive lags.
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { addRotate } from '../../cmd/rotate.ts';
+import { runCommand } from '../../testutils/run-client.ts';
 import { injectTransport } from '../../testutils/inject-transport.ts';
 import { joining, withWorld, type World } from '../../testutils/servers.ts';
 import { silent } from '../../testutils/silent.ts';
@@ -12,6 +15,7 @@ import { beginSuccessor, nameAfterLoss } from '../archive/successor.ts';
 import { createClient } from '../client/client.ts';
 import { fetchTransport, type Transport } from '../client/transport.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { keyFilesAt } from '../node/log-keys.ts';
 import { createKeyFiles, readPrivateKey } from '../crypto/keys.ts';
 import { createLogSigner } from '../crypto/signer.ts';
 import { LOG_KEY, type Verifier } from '../crypto/vkey.ts';
@@ -36,7 +40,20 @@ async function payments(server: Server): Promise<unknown[]> {
   return texts.reverse();
 }
 
+async function rotate(world: World, { addresses, node }: Server): Promise<void> {
+  const path = join(world.path, 'log_key-2.pem');
+  if (!existsSync(path)) createKeyFiles(path, { name: 'log', type: LOG_KEY });
+  await runCommand(addRotate, ['rotate', '--stolen', '-e', addresses.mgmtAddr ?? '']);
+  expect(node.identity.signer.verifier.earlier).toHaveLength(1);
+}
+
+interface Scenario extends Partial<GatewayOptions> {
+  readonly isProven?: boolean;
+  readonly rotation?: 'archived' | 'lost';
+}
+
 interface Loss {
+  readonly restart: (options: Partial<GatewayOptions>) => Promise<Gateway>;
   readonly world: World;
   readonly gateway: Gateway;
   readonly log: Verifier;
@@ -48,7 +65,7 @@ interface Loss {
 
 /** With `isProven`, the log also had "lost". Without, it never proved "archived" to the gateway. */
 function afterLoss(
-  { isProven = true, ...options }: Partial<GatewayOptions> & { readonly isProven?: boolean },
+  { isProven = true, rotation, ...options }: Scenario,
   work: (loss: Loss) => Promise<void>,
 ): Promise<void> {
   return withWorld(async (world) => {
@@ -62,24 +79,35 @@ function afterLoss(
     hosts.set('log', (...request) =>
       !isProven && request[1].includes('/proofs/') ? refused() : direct(...request),
     );
-    const gateway = await createGateway({
+    const log = { ...server.node.identity.signer.verifier };
+    const settings: GatewayOptions = {
       to: ['http://log'],
       trust: server.node.identity.signer.vkey,
       spool: join(world.path, 'spool'),
       transport: (...request) => hosts.get(new URL(request[1]).host)?.(...request) ?? refused(),
       ...options,
-    });
+    };
+    let gateway = await createGateway(settings);
+    async function restart(more: Partial<GatewayOptions>): Promise<Gateway> {
+      await gateway.close();
+      return (gateway = await createGateway({ ...settings, ...more }));
+    }
     try {
       await gateway.add('archived', { labels });
       // The claim, the event, and their three marks.
       await until('it is archived', async () => (await archivedSize(server)) === 5, TIMEOUT_MS);
+      if (rotation === 'archived') {
+        await rotate(world, server);
+        await until('the rotation is archived', async () => (await archivedSize(server)) === 7, TIMEOUT_MS);
+      }
       isStalled = true;
+      if (rotation === 'lost') await rotate(world, server);
       await gateway.add('lost', { labels });
       const isRetained = (): boolean => gateway.status().waiting === 0 && gateway.status().retained === 1;
       if (isProven) await until('only the archived event is released', isRetained, TIMEOUT_MS);
       hosts.clear();
       await world.stop(server);
-      await work({ world, gateway, log: server.node.identity.signer.verifier, files, hosts });
+      await work({ world, gateway, restart, log, files, hosts });
       expect(gateway.status()).toMatchObject({ lostAt: null, refused: 0 });
     } finally {
       await gateway.close();
@@ -104,30 +132,49 @@ it.each([0, 50])('redelivers exactly once to a restored log that has since grown
   }),
 );
 
-it.each([true, false])('delivers to a successor what the archive lacks (proven before: %s)', (isProven) =>
-  afterLoss(
-    { isProven, to: ['http://log', 'http://archive'], follow: true, acceptLoss: true },
-    async ({ world, gateway, log: old, files, hosts }) => {
-      const keyPath = join(world.path, 'next.pem');
-      createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
-      const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
-      const oldKey = readPrivateKey(join(world.path, 'log_key.pem'));
-      const end = await nameAfterLoss({ files, old, oldKeys: [oldKey], successor });
-      await beginSuccessor({
-        old,
-        end,
-        keyPath,
-        path: join(world.path, 'node0'),
-        storeEvents: true,
-        now: Date.now,
-      });
-      const server = await world.start('node0', { ...open, logKeyPath: keyPath, nodeId: undefined });
-      hosts.set('archive', injectTransport(await buildMirror({ files, logger: silent })));
-      hosts.set('log', transportTo(server));
-      await gateway.drain();
-      expect(await payments(server)).toEqual(['lost']);
-    },
-  ),
+it('redelivers to a restored log once a lost rotation is repeated', () =>
+  afterLoss({ rotation: 'lost' }, async ({ world, gateway, log, files, hosts }) => {
+    await restore({ files, log, hash, path: join(world.path, 'new'), acceptsDataLoss: true });
+    const server = await world.start('new', open);
+    await createClient({ endpoints: [urlOf(server)], trust: 'none' }).add('moves the rotation');
+    await rotate(world, server);
+    hosts.set('log', transportTo(server));
+    await gateway.drain();
+    expect(await payments(server)).toEqual(['archived', 'lost']);
+  }));
+
+it.each<Scenario>([{ isProven: true }, { isProven: false }, { rotation: 'archived' }, { rotation: 'lost' }])(
+  'delivers to a successor what the archive lacks: %j',
+  (scenario) =>
+    afterLoss(
+      { ...scenario, to: ['http://log', 'http://archive'], follow: true, acceptLoss: true },
+      async ({ world, gateway, restart, log: old, files, hosts }) => {
+        const keyPath = join(world.path, 'next.pem');
+        createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
+        const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
+        const oldKeys = keyFilesAt(join(world.path, 'log_key.pem'), undefined).read().keys;
+        const end = await nameAfterLoss({ files, old, oldKeys, successor });
+        await beginSuccessor({
+          old,
+          end,
+          keyPath,
+          path: join(world.path, 'node0'),
+          storeEvents: true,
+          now: Date.now,
+        });
+        const server = await world.start('node0', { ...open, logKeyPath: keyPath, nodeId: undefined });
+        hosts.set('archive', injectTransport(await buildMirror({ files, logger: silent })));
+        hosts.set('log', transportTo(server));
+        if (scenario.rotation === 'lost') {
+          const errors: unknown[] = [];
+          await restart({ onEvent: (event) => void (event.kind === 'trouble' && errors.push(event.error)) });
+          await until('it rejects the retired key', () => errors.length > 0, TIMEOUT_MS);
+          expect(errors).toMatchObject([{ code: 'note-unsigned' }]);
+          await (await restart({ forgetRotations: true })).drain();
+        } else await gateway.drain();
+        expect(await payments(server)).toEqual(['lost']);
+      },
+    ),
 );
 
 it('learns the archived size from a follower too', () =>

@@ -276,6 +276,7 @@ function nodeOf(shown: Shown): Node {
     },
     meetPeers: () => undefined,
     distrust: () => undefined,
+    rejectAppends: () => undefined,
     trace: undefined,
     health: () => ({ isReady: true, isStateUsable: true, error: undefined }),
     close: () => Promise.resolve(),
