@@ -24,12 +24,12 @@ export async function verifyConfirmed<Result>(
 ): Promise<Result> {
   const source = flags['confirm-with'];
   if (source === undefined) return confirmRetired(log, undefined, verify);
-  const { currentRoots } = await import('../../src/archive/retired-key.ts');
+  const { requireCurrentRoots } = await import('../../src/archive/retired-key.ts');
   const { presentKey } = await import('../../src/archive/rotations.ts');
   const files = await openFiles(source, '--confirm-with', flags, network);
   try {
     const current = await presentKey(files, log);
-    return await confirmRetired(current, currentRoots(files, current), verify);
+    return await confirmRetired(current, await requireCurrentRoots(files, current), verify);
   } finally {
     await files.close();
   }

@@ -210,7 +210,8 @@ export function readTrust(flags: TrustFlags, world: World, remark: string | unde
   const policy = readPolicy(flags.policy, '--policy');
   const pins = pinsFor(flags, endpoints, world);
   const vkey = givenVkey(flags) ?? logOf(policy) ?? pinned(pins, endpoints);
-  if (vkey !== undefined) return trustOf(flags, vkey, policy, pins);
+  // A key is retired regardless of the endpoint, which defaults to loopback for offline commands.
+  if (vkey !== undefined) return trustOf(flags, vkey, policy, pins ?? defaultPins(world));
   throw new QedError('vkey-unknown', 'no vkey of the log is known, so nothing can be checked', {
     hint:
       remark === undefined
@@ -226,7 +227,9 @@ function trustOf(flags: TrustFlags, vkey: string, policy: Policy | undefined, pi
   const own = vkeysOf(log);
   const logs = policy?.logs.map(({ verifier }) => formatVkey(verifier)) ?? [];
   if (logs.length > 0 && !logs.some((one) => own.includes(one)))
-    throw usage(`--policy: it is not about the log ${vkey}`);
+    throw usage(`--policy: it is not about the log ${vkey}`, {
+      hint: 'If the policy names an earlier key of the log, pass the file from qed client vkey as --vkey.',
+    });
   return { log, policy };
 }
 
@@ -246,7 +249,11 @@ function pinsFor(
   world: World,
 ): Pins | undefined {
   if (flags.pins !== undefined) return openPins(flags.pins);
-  return endpoints.every(isLoopback) ? undefined : openPins(join(world.configHome, 'qed', 'pins.json'));
+  return endpoints.every(isLoopback) ? undefined : defaultPins(world);
+}
+
+function defaultPins(world: World): Pins {
+  return openPins(join(world.configHome, 'qed', 'pins.json'));
 }
 
 function pinned(pins: Pins | undefined, endpoints: readonly string[]): string | undefined {

@@ -6,6 +6,7 @@ import { runClient, runCommand } from '../../testutils/run-client.ts';
 import { API_KEY, withServedLog, type ServedLog } from '../../testutils/served-log.ts';
 import { keyOfSeed } from '../../testutils/signed-log.ts';
 import { until } from '../../testutils/until.ts';
+import { addClient } from '../client.ts';
 import { addRotate } from '../rotate.ts';
 
 async function run({ url, vkey }: ServedLog, ...args: string[]): Promise<string> {
@@ -56,5 +57,27 @@ it('verifies a file of a retired key only if the key file or the log confirms it
           expect(ran.exitCode).toBe(exitCode);
         }
       }
+
+      // From here on, the caller passes only the retired key.
+      async function verify(file: readonly string[], ...flags: string[]): Promise<object> {
+        const args = ['client', 'verify', ...file, '--vkey', attacker.vkey, '--json', ...flags];
+        const { out, exitCode } = await runCommand(addClient, args, { configHome: log.directory });
+        return { exitCode, ...(JSON.parse(out) as object) };
+      }
+      const incomplete = (code: string) => ({ exitCode: 2, error: { code } });
+      // The source is empty at first, and then has a checkpoint but no rotations.
+      const source = ['--confirm-with', attacker.directory];
+      expect(await verify(forged[0]!, ...source)).toMatchObject(incomplete('vkey-unknown'));
+      writeFileSync(
+        join(attacker.directory, 'checkpoint'),
+        await (await fetch(`${log.url}/checkpoint`)).text(),
+      );
+      expect(await verify(forged[0]!, ...source)).toMatchObject(incomplete('vkey-unknown'));
+      expect(await verify(older[0]!, ...online)).toMatchObject({ exitCode: 0 });
+
+      // A client of a remote log records the rotation in the default pins.
+      await run(log, 'get', '--pins', join(log.directory, 'qed', 'pins.json'));
+      expect(await verify(forged[0]!)).toMatchObject(incomplete('key-retired'));
+      expect(await verify(older[0]!, ...online)).toMatchObject({ exitCode: 0 });
     }),
   ));

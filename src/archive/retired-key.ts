@@ -4,12 +4,13 @@ import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { confirmRetired, type RootAt } from '../crypto/retired-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { QedError } from '../errors.ts';
 import { CHECKPOINT, readNote } from './archiver.ts';
 import { type Files } from './files.ts';
 import { openTree, type Tree } from './tree.ts';
 
 /** The roots of the tree under the newest checkpoint, which the current key must have signed. */
-export function currentRoots(files: Files, log: Verifier): RootAt {
+function currentRoots(files: Files, log: Verifier): RootAt {
   async function open(): Promise<Tree | undefined> {
     const note = await readNote(files, CHECKPOINT);
     if (note === undefined) return undefined;
@@ -20,6 +21,24 @@ export function currentRoots(files: Files, log: Verifier): RootAt {
     const tree = await (opened ??= open());
     return tree && size <= tree.size ? tree.rootAt(size) : undefined;
   };
+}
+
+/**
+ * Like `currentRoots`, but first requires a checkpoint signed by the current key. Otherwise an
+ * empty source, or one whose rotations were removed, would make a retired key look current.
+ */
+export async function requireCurrentRoots(files: Files, log: Verifier): Promise<RootAt> {
+  const rootAt = currentRoots(files, log);
+  const unconfirmed = (reason: string): QedError =>
+    new QedError('vkey-unknown', `cannot confirm the key of ${log.name} with ${files.name}: ${reason}`, {
+      hint: 'Use a node or a complete archive of this log.',
+    });
+  const root = await rootAt(1).catch((error: unknown) => {
+    // A faulty source says nothing about the checkpoint that the caller wants to verify.
+    throw error instanceof QedError && error.kind === 'refused' ? unconfirmed(error.message) : error;
+  });
+  if (!root) throw unconfirmed('it has no checkpoint');
+  return rootAt;
 }
 
 /** Opens a checkpoint of an archive, such as a backup, that may predate a rotation. */
