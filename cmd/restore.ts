@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { type Argv } from 'yargs';
 import type { RestoredMode } from '../src/archive/restore.ts';
 import type { End } from '../src/balloon/succession.ts';
+import { type CheckResult } from '../src/base/verdict.ts';
 import { QedError } from '../src/errors.ts';
 import { openSource, payloadOptions, placeOptions } from './archive/places.ts';
 import { openBar } from './cli/bar.ts';
@@ -99,11 +100,16 @@ const restoreCommand: Command<typeof options> = {
           : [...(end ? [whatEnded(end)] : []), ADVICE[mode]]),
       ];
       const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
-      const newest =
-        missing > 0
-          ? [{ name: 'newest', status: 'incomplete', code: 'head-rollback', message } as const]
-          : [];
-      printVerdict(world, flags.json, copyVerdict({ from: before, size, payloads }, flags.events, newest), {
+      const checks: CheckResult[] = [];
+      if (missing > 0) checks.push({ name: 'newest', status: 'incomplete', code: 'head-rollback', message });
+      if (mode === 'closed' && !end)
+        checks.push({
+          name: 'end',
+          status: 'incomplete',
+          code: 'not-found',
+          message: `The log is closed, but ${files.name} lacks the file successor. The restored node may be unable to name the next log.`,
+        });
+      printVerdict(world, flags.json, copyVerdict({ from: before, size, payloads }, flags.events, checks), {
         json: { path: resolve(path), size, missing, mode, checkpoint: note, payloads },
         heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.verified} payloads copied`,
         footer: flags.events

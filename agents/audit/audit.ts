@@ -185,7 +185,6 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   }
 
   if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
-  if (!foreign) await attempt('end', () => checkEnd(files, log, target));
   if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
   const context = {
     log,
@@ -234,6 +233,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
       replay,
     });
     checks.push(...found.walked.checks);
+    if (!foreign) await attempt('end', () => checkEnd(files, log, context.tree));
     if (found.walked.distinct === undefined) return;
     for (const other of options.others)
       if (other.publishes) checks.push(...(await comparePublished(other.files, context, replay.rootAt)));

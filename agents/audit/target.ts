@@ -1,8 +1,9 @@
 // What is audited: the newest checkpoint that is shown, and the files of an archive that are under
 // no checkpoint.
 import { CHECKPOINT, OWNER, readNote } from '../../src/archive/archiver.ts';
-import { readEnd } from '../../src/archive/end.ts';
+import { verifyEnd } from '../../src/archive/end.ts';
 import { damagedFile, type Files } from '../../src/archive/files.ts';
+import { type Tree } from '../../src/archive/tree.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeBase64, decodeDecimal } from '../../src/crypto/encoding.ts';
@@ -68,8 +69,9 @@ export async function checkOwner(files: Files, log: Verifier): Promise<readonly 
 }
 
 /** Reports whether the log has ended. */
-export async function checkEnd(files: Files, log: Verifier, { size }: Target): Promise<readonly Check[]> {
-  const end = await readEnd(files, log);
+export async function checkEnd(files: Files, log: Verifier, tree: Tree): Promise<readonly Check[]> {
+  const { size } = tree;
+  const end = await verifyEnd(files, log, tree);
   if (!end) return [];
   if (end.size !== size) {
     const message = `The log ended at size ${end.size}, but the audited checkpoint has size ${size}.`;

@@ -101,7 +101,7 @@ export async function walk(options: WalkOptions): Promise<Walked> {
   if (!checksMap) return { checks, payloads: counts, firstTime };
   const message = 'The map behind membership and label proofs matches the entries after every batch.';
   checks.push({ name: 'map', status: 'verified', message });
-  if (options.rotations.length > 0) checks.push(rotations(options, rotated));
+  if (options.rotations.length > 0) checks.push(await rotations(options, rotated));
   return { checks, payloads: counts, distinct: replay.distinct, firstTime, lastTime };
 }
 
@@ -113,11 +113,17 @@ function batchOf(entries: Uint8Array, size: number): { digests: Uint8Array; vers
   return { digests, versionFirst: size - count };
 }
 
-/** Those before `first` were checked by an earlier audit. */
-function rotations({ rotations: shown, first, tree }: WalkOptions, found: readonly LoggedRotation[]): Check {
-  const unknown = shown.find(
-    ({ version }) => version >= first && !found.some((one) => one.version === version),
-  );
+async function rotations(
+  { rotations: shown, first, tree, hash }: WalkOptions,
+  found: readonly LoggedRotation[],
+): Promise<Check> {
+  const logged = new Set(found.map(({ version }) => version));
+  // An earlier audit read these entries, but the list may have changed since.
+  for (const { version, event } of shown.filter((one) => one.version < first)) {
+    const digest = (await entryAt(tree, version)).subarray(0, DIGEST_BYTES);
+    if (equalBytes(digest, hash.digest(event))) logged.add(version);
+  }
+  const unknown = shown.find(({ version }) => !logged.has(version));
   if (unknown)
     return {
       name: 'rotations',

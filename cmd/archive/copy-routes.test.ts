@@ -123,6 +123,45 @@ it('adds payloads to an earlier copy, repairs them, and propagates erasures', ()
     expect(await qed('backup verify --from ~/copy')).toMatchObject(success({ verified: 3, erased: 1 }));
   }));
 
+it('is incomplete for a closed log without its successor file', () =>
+  withWorld(async (world) => {
+    const { server, url, published, qed } = await startLog(world, false);
+    await server.node.ending.close(null);
+    await published();
+    await qed(`archive --from ${url} --to ~/copy`);
+    const end = (code: string) => ({
+      verdict: {
+        checks: expect.arrayContaining([expect.objectContaining({ name: 'end', code })]) as unknown,
+      },
+    });
+    const cases = [
+      ['audit ~/copy', end('busy')],
+      ['backup verify --from ~/copy', incomplete('busy')],
+      ['restore --from ~/copy -p ~/data', end('not-found')],
+    ] as const;
+    await rm(join(world.path, 'copy/successor'));
+    for (const [line, result] of cases) expect(await qed(line)).toMatchObject({ exitCode: 2, ...result });
+    await qed(`archive --from ${url} --to ~/copy`);
+    for (const [line] of cases) expect(await qed(line)).toMatchObject({ exitCode: 0 });
+  }));
+
+it('checks the version of a rotation that precedes the previous audit', () =>
+  withWorld(async (world) => {
+    const { server, url, published, qed } = await startLog(world, false);
+    // The first call only generates the next key.
+    await server.node.rotate({ until: 0 });
+    await server.node.rotate({ until: 0 });
+    await published();
+    await qed(`archive --from ${url} --to ~/copy`);
+    const audit = () => qed('audit ~/copy --since ~/state');
+    expect([await audit(), await audit()]).toMatchObject([{ exitCode: 0 }, { exitCode: 0 }]);
+    const path = join(world.path, 'copy/rotations');
+    await writeFile(path, (await readFile(path, 'utf8')).replace('"version":3', '"version":1'));
+    const result = await audit();
+    expect(result).toMatchObject({ exitCode: 1 });
+    expect(JSON.stringify(result)).toContain('rotation listed for version 1');
+  }));
+
 it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
   withWorld(async (world) => {
     const { server, url, text, qed } = await startLog(world);

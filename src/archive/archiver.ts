@@ -1,13 +1,12 @@
 // Brings an archive up to what a log has signed: docs/archive.md says in which order and why.
 // Everything that is written was read through a verified tree (tree.ts), so it is under the new
 // checkpoint; and the checkpoint that the archive shows until then must be how that tree began.
-import { rotationsJson } from '../balloon/rotations.ts';
 import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeUtf8, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../crypto/note.ts';
-import { vkeysOf } from '../crypto/log-key.ts';
+import { keyAfter, vkeysOf } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../errors.ts';
@@ -18,7 +17,8 @@ import { keepsEvents } from './events.ts';
 import { copyEnd, requireOpen, SUCCESSOR } from './end.ts';
 import { type File, type Files, type WritableFiles } from './files.ts';
 import { createLanes } from './lanes.ts';
-import { createRotationCheck, presentKey, readRotations, ROTATIONS } from './rotations.ts';
+import { openRotationCopy, type RotationCopy } from './rotation-copy.ts';
+import { createRotationCheck, presentKey, ROTATIONS } from './rotations.ts';
 import { openTree, widthAt, type Tree } from './tree.ts';
 import {
   DIGESTS_ONLY,
@@ -112,20 +112,21 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   async function advance(): Promise<Archived | undefined> {
     const note = await readNote(source, CHECKPOINT);
     if (note === undefined) return undefined;
-    const target = await open(note, source);
-    if (target.size === 0) return undefined;
-    const counts = emptyCounts(await openSourcePayloads());
     // Most times nothing is new, and the store need not be asked.
     if (done && note === noteDone) {
       hasEnded ||= await copyEnd(source, files, log, done.size);
-      return { ...done, from: done.size, payloads: counts };
+      return { ...done, from: done.size, payloads: emptyCounts(await openSourcePayloads()) };
     }
+    const rotations = await openRotationCopy({ source, files, hash });
+    const target = await openTarget(note, rotations);
+    if (target.size === 0) return undefined;
+    const counts = emptyCounts(await openSourcePayloads());
     if (!isOurs) {
       await claim();
       if (payloads === 'digests-only') await declareDigestsOnly();
     }
     isOurs = true;
-    done = { ...(await reach({ ...target, note }, counts)), payloads: counts };
+    done = { ...(await reach({ ...target, note }, rotations, counts)), payloads: counts };
     hasEnded ||= await copyEnd(source, files, log, done.size);
     if (!hasEnded) await requireOpen(source, await openTree({ files: source, hash, checkpoint: target }));
     noteDone = note;
@@ -160,17 +161,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   }
 
   /** Takes as many steps as it needs until the archive has all that the target covers. */
-  async function reach(target: Signed, counts: PayloadCounts): Promise<Omit<Archived, 'payloads'>> {
+  async function reach(
+    target: Signed,
+    rotations: RotationCopy,
+    counts: PayloadCounts,
+  ): Promise<Omit<Archived, 'payloads'>> {
     let from: number | undefined;
     let tree: Tree | undefined;
-    await copyRotations();
-    // Readers follow the copied rotations, and reject a checkpoint of a key that these retire.
-    log = await presentKey(files, log);
-    await open(target.note, source).catch((cause: unknown) => {
-      if (!(cause instanceof QedError) || cause.code !== 'key-retired') throw cause;
-      // An honest log can rotate its key between the two requests, so this is retryable.
-      throw new QedError('busy', cause.message, { cause, hint: 'Retry, or use another source.' });
-    });
     for (;;) {
       // At every step: `qed successor --lost-key` can end the archive while this archiver runs.
       hasEnded ||= (await files.get(SUCCESSOR)) !== undefined;
@@ -178,10 +175,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       from ??= present.size;
       if (present.size >= target.size) {
         // The archive's checkpoint may have a retired key only if it is a prefix of the target.
-        if (present.size > target.size) await open(present.note, files);
+        if (present.size > target.size) await openStored(present.note);
         await compare(present, target);
         await backfill(present, target, counts);
-        if (!isFresher(target, present)) return { from, size: present.size, note: present.note };
+        // A new rotation can retire the key of the stored checkpoint.
+        const isResigned = (await rotations.save()) && target.size === present.size;
+        if (!isResigned && !isFresher(target, present))
+          return { from, size: present.size, note: present.note };
         if (!(await replace(present.file, target.note))) continue;
         return { from, size: target.size, note: target.note };
       }
@@ -201,9 +201,11 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         next === target
           ? tree
           : await openTree({ files: source, hash, checkpoint: next, laterSize: target.size });
-      await writeTiles(part, present.size, target.size);
+      await writeTiles(part, rotations, present.size, target.size);
       // The checkpoint may only cover an erasure when the bytes are gone from here as well.
       await events?.write(part, present.size, next.size, counts);
+      // Readers need the rotations to open the new checkpoint, but they retire the old one.
+      await rotations.save();
       if (!(await replace(present.file, next.note))) continue;
       sizeSeen = next.size;
       if (next === target) return { from, size: target.size, note: target.note };
@@ -216,17 +218,27 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     if (!checkpointAt || target.size - from <= stepEvents) return target;
     const note = await checkpointAt(from + stepEvents - 1);
     if (note === undefined) return target;
-    const stop = await open(note, source);
+    // The key may have been rotated since the target was read.
+    if (!parseNote(note).signatures.some(({ id }) => id === log.id)) return target;
+    const stop = openWith(log, note, source);
     if (stop.size <= from || stop.size >= target.size) return target;
     if (!equalBytes(await tree.rootAt(stop.size), stop.root)) throw otherHistory();
     return { ...stop, note };
   }
 
-  /** First, so that whoever reads a checkpoint finds the way to the key that has signed it. */
-  async function copyRotations(): Promise<void> {
-    const [rotations, known] = [await readRotations(source), await readRotations(files)];
-    if (rotations.length > known.length)
-      await files.put(ROTATIONS, encodeUtf8(JSON.stringify(rotationsJson(rotations))), 'any');
+  /** Opens the source's checkpoint, and follows its rotations once they match its entries. */
+  async function openTarget(note: string, rotations: RotationCopy): Promise<Checkpoint> {
+    const key = keyAfter(log, rotations.list);
+    try {
+      const target = openWith(key, note, source);
+      await rotations.verify(target);
+      log = key;
+      return target;
+    } catch (cause) {
+      if (!(cause instanceof QedError) || cause.code !== 'key-retired') throw cause;
+      // An honest log can rotate its key between the two requests, so this is retryable.
+      throw new QedError('busy', cause.message, { cause, hint: 'Retry, or use another source.' });
+    }
   }
 
   /** False if another archiver was faster. */
@@ -255,7 +267,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const file = await files.get(CHECKPOINT);
     const note = file && textOf(file, CHECKPOINT);
     const { size, root } =
-      note === undefined ? { size: 0, root: new Uint8Array(0) } : await open(note, files, includingRetired);
+      note === undefined ? { size: 0, root: new Uint8Array(0) } : await openStored(note, includingRetired);
     const origin = log.name;
     if (size < sizeSeen)
       throw new QedError(
@@ -271,7 +283,6 @@ export function createArchiver(options: ArchiverOptions): Archiver {
 
   /** An archive is of one log, and its store must keep what was promised about conditions. */
   async function claim(): Promise<void> {
-    log = await presentKey(files, await presentKey(source, log));
     const vkeys = vkeysOf(log);
     await files.put(OWNER, encodeUtf8(`${vkeys.at(-1)!}\n`), 'new');
     const found = await files.get(OWNER);
@@ -289,30 +300,37 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   }
 
   async function repair(): Promise<readonly string[]> {
+    const note = await readNote(source, CHECKPOINT);
+    if (note === undefined) return [];
+    const rotations = await openRotationCopy({ source, files, hash, repair: true });
+    const { size: laterSize } = await openTarget(note, rotations);
     await claim();
     const present = await look();
     if (present.size === 0) return [];
-    const note = await readNote(source, CHECKPOINT);
-    const laterSize = note === undefined ? undefined : (await open(note, source)).size;
     const tree = await openTree({ files: source, hash, checkpoint: present, laterSize });
     const repaired: string[] = [];
-    await copyRotations();
-    await writeTiles(tree, 0, tree.size, async (path, bytes) => {
+    await writeTiles(tree, rotations, 0, tree.size, async (path, bytes) => {
       const found = await files.get(path);
       if (found && equalBytes(found.bytes, bytes)) return;
       await files.put(path, bytes, 'any');
       repaired.push(path);
     });
+    if (await rotations.save()) repaired.push(ROTATIONS);
     await openSourcePayloads();
     repaired.push(...((await events?.repair(tree)) ?? []));
     return repaired;
   }
 
-  async function writeTiles(tree: Tree, from: number, of: number, put = create): Promise<void> {
+  async function writeTiles(
+    tree: Tree,
+    rotations: RotationCopy,
+    from: number,
+    of: number,
+    put = create,
+  ): Promise<void> {
     const lanes = createLanes(LANES);
     const write = (path: string, bytes: Uint8Array): Promise<void> => lanes.run(() => put(path, bytes));
-    // The copy is checked, because the source can return another list for each request.
-    const checkRotations = await createRotationCheck(files, hash);
+    const checkRotations = createRotationCheck(source, rotations.list, hash);
     for await (const bundle of tree.bundles(edgeTile(from, 0))) {
       const { name, bytes, leafHashes, entries } = bundle;
       checkRotations(bundle);
@@ -340,17 +358,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     });
   }
 
-  async function open(note: string, where: Files, keyOf = (key: Verifier) => key): Promise<Checkpoint> {
+  /** Another archiver may have stored a later rotation in the meantime. */
+  async function openStored(note: string, keyOf = (key: Verifier) => key): Promise<Checkpoint> {
     try {
-      return openCheckpoint(note, keyOf(log), nativeVerify);
-    } catch (cause) {
-      if (!(cause instanceof QedError)) throw cause;
-      const present = cause.code === 'note-unsigned' ? await presentKey(where, log) : log;
-      if (present.id !== log.id) {
-        log = present;
-        return open(note, where, keyOf);
-      }
-      throw new QedError(cause.code, `the checkpoint of ${where.name}: ${cause.message}`, { cause });
+      return openWith(keyOf(log), note, files);
+    } catch (error) {
+      if (!(error instanceof QedError) || error.code !== 'note-unsigned') throw error;
+      return openWith(keyOf(await presentKey(files, log)), note, files);
     }
   }
 
@@ -379,6 +393,15 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     advance: () => inTurn(advance),
     repair: () => inTurn(repair),
   };
+}
+
+function openWith(key: Verifier, note: string, where: Files): Checkpoint {
+  try {
+    return openCheckpoint(note, key, nativeVerify);
+  } catch (cause) {
+    if (!(cause instanceof QedError)) throw cause;
+    throw new QedError(cause.code, `the checkpoint of ${where.name}: ${cause.message}`, { cause });
+  }
 }
 
 interface Signed extends Checkpoint {

@@ -13,7 +13,7 @@ import { openArchivedCheckpoint } from './retired-key.ts';
 import { checkAll } from './check.ts';
 import { missingFile, type Files, type WritableFiles } from './files.ts';
 import { openTree, widthAt } from './tree.ts';
-import { readEnd } from './end.ts';
+import { verifyEnd } from './end.ts';
 import {
   createErasureCheck,
   emptyCounts,
@@ -21,7 +21,7 @@ import {
   verifyPayloads,
   type PayloadCounts,
 } from './payloads.ts';
-import { createRotationCheck, presentKey } from './rotations.ts';
+import { createRotationCheck, presentKey, readRotations } from './rotations.ts';
 
 export interface Backup {
   readonly name: string;
@@ -133,15 +133,14 @@ async function verifyCopy(
   const payloads = excludePayloads ? 'excluded' : await openPayloads(files, hash);
   const counts = emptyCounts(payloads);
   const checkErasures = createErasureCheck(payloads, hash, tree);
-  const checkRotations = await createRotationCheck(files, hash);
+  const checkRotations = createRotationCheck(files, await readRotations(files), hash);
   for await (const bundle of checkAll(tree)) {
     checkRotations(bundle);
     await checkErasures(bundle);
     await verifyPayloads(bundle, { payloads, hash, counts });
     onProgress?.(bundle.name.index * TILE_WIDTH + bundle.entries.length, tree.size);
   }
-  // A restore rejects a damaged successor file.
-  await readEnd(files, log);
+  await verifyEnd(files, log, tree);
   return { size: tree.size, payloads: counts };
 }
 

@@ -19,11 +19,12 @@ import { type DurableBalloon } from '../storage/durable-balloon.ts';
 import { openDurableBalloon } from '../storage/open-durable-balloon.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { createArchiver } from './archiver.ts';
-import { agreedEnd, readEnd } from './end.ts';
+import { agreedEnd, readEnd, verifyEnd } from './end.ts';
 import { type Files } from './files.ts';
 import { openNodeFiles } from './node-files.ts';
 import { restore } from './restore.ts';
 import { beginSuccessor, nameAfterLoss, openFirstNode } from './successor.ts';
+import { openTree } from './tree.ts';
 
 const next = createLogSigner('example.org/2027', keyOfSeed(2));
 const { verifier: log } = createLogSigner('example.org/2026', keyOfSeed(1));
@@ -55,6 +56,16 @@ async function inRestored(files: Files, work: (durable: DurableBalloon) => void)
     await durable.close();
   });
 }
+
+it('rejects the end of another history of the same size', () =>
+  closedLog(async (files, node) => {
+    const checkpoint = openCheckpoint(node.latest().signedSnapshot.checkpoint, log);
+    const tree = await openTree({ files, hash, checkpoint });
+    expect(await verifyEnd(files, log, tree)).toMatchObject({ size: 3 });
+    expect(await codeOf(verifyEnd(files, log, { ...tree, root: new Uint8Array(32) }))).toBe(
+      'archive-damaged',
+    );
+  }));
 
 it('is copied with the whole log, restored with it, and does not keep cosignatures away', () =>
   closedLog(async (source, node) => {

@@ -3,7 +3,7 @@
 import { isClosed } from '../balloon/closing.ts';
 import { isSameEnd, openEnd, type End } from '../balloon/succession.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeJson } from '../crypto/encoding.ts';
+import { decodeJson, equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type Verifier } from '../crypto/vkey.ts';
@@ -62,16 +62,26 @@ function isRefused(answer: PromiseSettledResult<unknown>): answer is PromiseReje
 
 /** A missing `successor` file is unsigned. Only the last entry shows that the log is open. */
 export async function requireOpen(source: Files, tree: Tree): Promise<void> {
+  if (tree.size === 0) return;
   const version = tree.size - 1;
   const { entries } = await tree.bundle(Math.floor(version / TILE_WIDTH));
   if (!isClosed({ version, eventDigest: entries.at(-1)!.subarray(0, DIGEST_BYTES) })) return;
   throw new QedError(
     'busy',
-    `cannot copy ${SUCCESSOR} from ${source.name}: the log is closed, but the file is missing`,
+    `cannot read ${SUCCESSOR} from ${source.name}: the log is closed, but the file is missing`,
     {
-      hint: 'Retry, or use another source.',
+      hint: 'Retry, or use another source. qed archive copies the file from a node of the log.',
     },
   );
+}
+
+/** Reads the end of a log, and checks it, or its absence, against a verified tree. */
+export async function verifyEnd(files: Files, log: Verifier, tree: Tree): Promise<End | undefined> {
+  const end = await readEnd(files, log);
+  if (!end) await requireOpen(files, tree);
+  else if (end.size === tree.size && !equalBytes(end.root, tree.root))
+    throw damagedFile(files, SUCCESSOR, 'it ends another history');
+  return end;
 }
 
 /** Writes into an archive how its log ended, once the archive holds all of it. */

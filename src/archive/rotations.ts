@@ -8,9 +8,10 @@ import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeJson, decodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { damagedFile, type Files } from './files.ts';
+import { damagedFile, type File, type Files } from './files.ts';
 import { KEY_LABEL } from '../balloon/labels.ts';
-import { type Hash } from '../crypto/hash.ts';
+import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
+import { TILE_WIDTH } from '../history/position.ts';
 import { createLabelScanner } from './label-scanner.ts';
 import { type Bundle } from './tree.ts';
 
@@ -20,7 +21,10 @@ export const ROTATIONS = 'rotations';
  * The oldest first. None for a log that has never rotated its key, and for logs that are not ours.
  */
 export async function readRotations(files: Pick<Files, 'get'>): Promise<readonly LoggedRotation[]> {
-  const file = await files.get(ROTATIONS);
+  return parseRotations(await files.get(ROTATIONS));
+}
+
+export function parseRotations(file: File | undefined): readonly LoggedRotation[] {
   const text = file && decodeUtf8(file.bytes);
   // Some web servers answer with a page for everything.
   return text?.startsWith('{"rotations":') ? openRotations(decodeJson(text), nativeVerify) : [];
@@ -31,13 +35,21 @@ export async function presentKey(files: Pick<Files, 'get'>, known: Verifier): Pr
   return keyAfter(known, await readRotations(files));
 }
 
-/** Checks consecutive bundles for key rotations that the files lack: a restore needs them all. */
-export async function createRotationCheck(files: Files, hash: Hash): Promise<(bundle: Bundle) => void> {
-  const rotations = await readRotations(files);
+/** Checks that consecutive bundles hold exactly the rotations that the files list for them. */
+export function createRotationCheck(
+  files: Files,
+  rotations: readonly LoggedRotation[],
+  hash: Hash,
+): (bundle: Bundle) => void {
   const scan = createLabelScanner(hash, KEY_LABEL);
   return (bundle) => {
     for (const { version, digest } of scan(bundle))
       if (!rotations.some((one) => one.version === version && equalBytes(hash.digest(one.event), digest)))
         throw damagedFile(files, ROTATIONS, `the key rotation at version ${version} is missing`);
+    for (const { version, event } of rotations) {
+      const entry = bundle.entries[version - bundle.name.index * TILE_WIDTH];
+      if (entry && !equalBytes(entry.subarray(0, DIGEST_BYTES), hash.digest(event)))
+        throw damagedFile(files, ROTATIONS, `the log has no such key rotation at version ${version}`);
+    }
   };
 }

@@ -1,0 +1,79 @@
+// A source cannot make an archive unreadable through its list of key rotations.
+import { codeOfPromise as codeOf } from '../../testutils/code-of.ts';
+import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/memory-files.ts';
+import { retiredKeyLogs } from '../../testutils/rotated-log.ts';
+import { keyOfSeed, signedLog } from '../../testutils/signed-log.ts';
+import { rotationsJson } from '../balloon/rotations.ts';
+import { encodeUtf8 } from '../crypto/encoding.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { signRotation } from '../crypto/signer.ts';
+import { createArchiver } from './archiver.ts';
+import { verifyBackup } from './backups.ts';
+import { type Files } from './files.ts';
+import { presentKey, ROTATIONS } from './rotations.ts';
+
+const { before, files: honest } = retiredKeyLogs();
+const { log } = before.trust;
+
+const rotation = (version: number, from = 1, to = 2) => ({
+  version,
+  event: encodeUtf8(signRotation(log.name, keyOfSeed(from), keyOfSeed(to), 0)),
+});
+const listOf = (...rows: ReturnType<typeof rotation>[]) => encodeUtf8(JSON.stringify(rotationsJson(rows)));
+const serving = (source: Files, bytes: Uint8Array): Files => ({
+  ...source,
+  get: (path) => (path === ROTATIONS ? Promise.resolve({ bytes, tag: '' }) : source.get(path)),
+});
+const archiver = (source: Files, files: MemoryFiles) => createArchiver({ source, files, log, hash });
+const verify = async (files: Files) =>
+  verifyBackup({ files, hash, log: await presentKey(files, log) }, undefined, () => undefined);
+
+async function archiveOf(source: Files): Promise<MemoryFiles> {
+  const files = memoryFiles();
+  await archiver(source, files).advance();
+  return files;
+}
+
+it.each([1, 4, 1000])('does not store a rotation with the false version %i', async (version) => {
+  const files = await archiveOf(filesOfLog(before));
+  const source = serving(honest, listOf(rotation(version)));
+  expect(await codeOf(archiver(source, files).advance())).toBe('archive-damaged');
+  expect(await verify(files)).toMatchObject({ size: 3 });
+  await archiver(honest, files).advance();
+  expect(await codeOf(archiver(source, files).advance())).toBe(
+    version < 8 ? 'archive-damaged' : 'archive-foreign',
+  );
+  expect(await verify(files)).toMatchObject({ size: 8 });
+});
+
+it.each(['advance', 'repair'] as const)(
+  '%s rejects a longer list signed with a retired key',
+  async (operation) => {
+    const files = await archiveOf(honest);
+    const forged = filesOfLog(signedLog([[hash.digest(encodeUtf8('forged'))]], { seed: 8 }));
+    for (const [source, code] of [
+      [serving(forged, listOf(rotation(3, 1, 7), rotation(5, 7, 8))), 'archive-foreign'],
+      [serving(honest, listOf(rotation(0, 7, 1), rotation(3))), 'archive-damaged'],
+    ] as const)
+      expect(await codeOf(archiver(source, files)[operation]())).toBe(code);
+    expect(await verify(files)).toMatchObject({ size: 8 });
+  },
+);
+
+it('keeps the stored checkpoint verifiable if copying fails after a rotation', async () => {
+  const { content } = await archiveOf(filesOfLog(before));
+  const files = memoryFiles({ content, onPut: (path) => (path.startsWith('tile/') ? 'lost' : undefined) });
+  expect(await codeOf(archiver(honest, files).advance())).toBe('store-failed');
+  expect(await verify(files)).toMatchObject({ size: 3 });
+});
+
+it.each([
+  ['a false version', listOf(rotation(1)), 'archive-damaged'],
+  ['a truncated list', listOf(rotation(3)).subarray(0, 40), 'proof-malformed'],
+])('repairs %s', async (_name, bytes, code) => {
+  const files = await archiveOf(honest);
+  files.content.set(ROTATIONS, bytes);
+  expect(await codeOf(verify(files))).toBe(code);
+  expect(await archiver(honest, files).repair()).toEqual([ROTATIONS]);
+  expect(await verify(files)).toMatchObject({ size: 8 });
+});
