@@ -63,7 +63,9 @@ describe('an audit', () => {
     const get: Files['get'] = (path) => (path === 'successor' ? Promise.resolve(shown) : files.get(path));
     const { checks, status } = await auditFiles({ ...files, get });
     expect(status).toBe('verified');
-    expect(checks[1]!.message).toMatch(/^The log was closed on .* it has no successor\.$/);
+    expect(checks.find(({ name }) => name === 'end')?.message).toMatch(
+      /^The log was closed on .* it has no successor\.$/,
+    );
   });
 
   it('convicts a log whose index of events is false, wherever that begins', async () => {
