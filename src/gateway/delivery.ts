@@ -125,7 +125,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   async function follow({ vkey, next, final, archivedSize = Infinity }: Succession): Promise<void> {
     // The final state of the old log either has an event, or never will.
     await rewind(final);
-    const { range, isOurs, secret: old, firstVkey = vkey } = spool.state;
+    const { range, isOurs, secret: old, predecessors = [] } = spool.state;
     if (range !== undefined && isOurs) await provePrefix(range, spool.next.offset, final);
     await release(archivedSize);
     const { proven, released } = spool.state;
@@ -134,7 +134,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
       throw new QedError('busy', `cannot switch to the successor: ${next.old} is not fully archived yet`);
     await spool.save({
       vkey: next.vkey,
-      firstVkey,
+      predecessors: [...predecessors, vkey],
       followed: undefined,
       // Copies of one spool get the same, so that what they have in common is logged once.
       secret: encodeHex(successorSecret(hash, decodeHex(old)!, next.vkey)),

@@ -165,6 +165,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     onFailure: fail,
   });
   try {
+    rejectPredecessor(trustOf(options, spool.state), spool.state);
     await chooseRange(spool, range);
     if (options.forgetRotations) await spool.save({ followed: undefined });
   } catch (error) {
@@ -339,12 +340,28 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
 }
 
 /** The log that was named, or the one that the gateway has followed to from there. */
-function trustOf({ trust, ...options }: GatewayOptions, { vkey, firstVkey }: SpoolState): Trust | undefined {
+function trustOf(
+  { trust, ...options }: GatewayOptions,
+  { vkey, predecessors = [] }: SpoolState,
+): Trust | undefined {
   const given = typeof trust === 'string' ? { log: parseVkey(trust) } : trust;
-  const isFollowed = firstVkey !== undefined && (!given || formatVkey(given.log) === firstVkey);
-  if (given && !isFollowed) return given;
+  if (given && !predecessors.includes(formatVkey(given.log))) return given;
   if (vkey === undefined) return undefined;
   return { log: parseVkey(vkey), policy: policyFor(policiesOf({ trust, ...options }), vkey) };
+}
+
+/** Back in a log that it has left, the gateway would consider all later events lost. */
+function rejectPredecessor(trust: Trust | undefined, { vkey, predecessors = [] }: SpoolState): void {
+  if (!trust || vkey === undefined) return;
+  const hasSameOrigin = (other: string): boolean => parseVkey(other).name === trust.log.name;
+  if (hasSameOrigin(vkey) || !predecessors.some(hasSameOrigin)) return;
+  throw new QedError(
+    'node-mismatch',
+    `cannot start the gateway: it left ${trust.log.name} under another vkey`,
+    {
+      hint: `Pass the vkey of its current log: ${vkey}`,
+    },
+  );
 }
 
 function policiesOf({ trust, policies }: GatewayOptions): readonly Policy[] {

@@ -83,8 +83,8 @@ const stateForm = z.strictObject({
   follows: z.strictObject({ range: z.int(), why: z.string() }).optional(),
   /** What the log is checked with, once it is known. */
   vkey: z.string().optional(),
-  /** The log that the gateway began with, if it has followed to another one since. */
-  firstVkey: z.string().optional(),
+  /** The vkeys of the logs that the gateway has left for their successors, oldest first. */
+  predecessors: z.array(z.string()).optional(),
   /** The head that was verified when the log's key was rotated last, as JSON. */
   followed: z.string().optional(),
   /** Events before this cursor are proven to be in the log. A restore can move it back. */

@@ -1,0 +1,51 @@
+// A gateway whose configured vkey changes while it follows a series of logs.
+import { codeOfPromise } from '../../testutils/code-of.ts';
+import { disksOf, openTestSeries, type TestSeries } from '../../testutils/series.ts';
+import { withTempDir } from '../../testutils/temp.ts';
+import { until } from '../../testutils/until.ts';
+import { createGateway } from './gateway.ts';
+
+/** Starts the gateway, delivers one event, and stops it. */
+type Deliver = (trust: string) => Promise<void>;
+
+function inSecondLog(work: (series: TestSeries, deliver: Deliver) => Promise<void>): Promise<void> {
+  return withTempDir(async (spool) => {
+    const series = await openTestSeries();
+    const { logs, transport } = series;
+    const deliver: Deliver = async (trust) => {
+      const to = logs.map(({ url }) => url);
+      const gateway = await createGateway({ to, trust, spool, transport, follow: true });
+      try {
+        await gateway.add('paid');
+        await until('it is delivered', () => gateway.status().waiting === 0, 20_000);
+        expect(gateway.status().lostAt).toBeNull();
+      } finally {
+        await gateway.close();
+      }
+    };
+    try {
+      await deliver(logs[0]!.vkey);
+      await series.goOn();
+      await deliver(logs[0]!.vkey);
+      await work(series, deliver);
+    } finally {
+      await series.close();
+    }
+  });
+}
+
+it('follows again after its vkey was updated to that of the second log', () =>
+  inSecondLog(async ({ logs, goOn }, deliver) => {
+    const third = await goOn();
+    const before = third.node.version!;
+    for (const index of [1, 0, 2]) await deliver(logs[index]!.vkey);
+    // The claim and three events, with one mark each.
+    expect(third.node.version).toBe(before + 8);
+  }));
+
+it('does not return to a closed log under another key', () =>
+  inSecondLog(async ({ logs }, deliver) => {
+    const { vkey } = disksOf('example.org/1', 7).identity.signer;
+    expect(await codeOfPromise(deliver(vkey))).toBe('node-mismatch');
+    await deliver(logs[0]!.vkey);
+  }));
