@@ -60,7 +60,7 @@ it('spares the peers, and does without an archive that is damaged', async () => 
   };
   await add(30);
   const files = memoryFiles();
-  await createArchiver({ source: filesOf(durable), files, log, hash }).advance();
+  await createArchiver({ kept: 'digests-only', source: filesOf(durable), files, log, hash }).advance();
   const archivedSize = durable.balloon.size;
   await add(5);
 
