@@ -40,7 +40,9 @@ function keptEvents(): Kept[] {
 /** All events of a server, in order. */
 async function* servedEvents(url: string): AsyncGenerator<Kept> {
   for (let from = 0; ;) {
-    const answer = await fetch(`${url}/events?from=${from}&limit=${LIST_ENTRIES_MAX}`);
+    const answer = await fetch(`${url}/events?from=${from}&limit=${LIST_ENTRIES_MAX}`, {
+      headers: { 'api-key': API_KEY },
+    });
     if (!answer.ok) return;
     const { entries } = (await answer.json()) as { entries: { version: number; event?: string }[] };
     for (const { event } of entries) if (event !== undefined) yield JSON.parse(event) as Kept;

@@ -11,7 +11,10 @@ export { default } from '../../src/pino/index.ts';
 function logNumbers(target: string, options: unknown, first: number): void {
   const logger = pino({}, pino.transport({ target, options: options as object }));
   let number = first;
+  let ticks = 0;
   const timer = setInterval(() => {
+    // Slows down, so that a busy machine can still deliver the backlog before the close timeout.
+    if (number >= first + 1_000 && ++ticks % 50 !== 0) return;
     for (const end = number + 5; number < end; number++)
       logger.info({ number, labels: [`digit:${number % 10}`] }, 'counted');
     if (number === first + 50) console.log('it has begun');

@@ -27,7 +27,14 @@ export async function rotate({ cluster, leader, random, round }: Round): Promise
   const victim = isStolen ? random.pick(cluster.nodes.filter((node) => node !== leader)) : leader;
   if (isStolen) await killNode(cluster, victim);
   const body = { vkey, until: isStolen ? 0 : Date.now() + DAY_MS };
-  await request(cluster, `${urlOf(leader, 'mgmt')}/rotate`, { body });
+  // A rotation changes nothing if a member does not respond in time, and the operator repeats it.
+  await until({ what: 'the key is rotated', ...RECOVERY }, () =>
+    request(cluster, `${urlOf(leader, 'mgmt')}/rotate`, { body }).catch((error: unknown) => {
+      if (!String(error).includes('log-key-missing')) throw error;
+      console.log('retrying the rotation: a member did not respond');
+      return undefined;
+    }),
+  );
   if (!isStolen) await killNode(cluster, victim);
   await startNode(cluster, victim);
   return isStolen
