@@ -157,6 +157,16 @@ describe('an audit', () => {
       }
     }));
 
+  it('does not fail a log whose key is rotated during the audit', async () => {
+    const { files } = rotatedLog(content.slice(0, 1), content.slice(2, 3));
+    const hiddenFor = (reads: number): Files => ({
+      ...files,
+      get: (path) => files.get(path === 'rotations' && reads-- > 0 ? 'none' : path),
+    });
+    expect((await auditFiles(hiddenFor(1))).status).toBe('verified');
+    expect(complaints(await auditFiles(hiddenFor(Infinity)))[0]).toContain('note-unsigned');
+  });
+
   it('goes on from the last one, and notices what has changed since', () =>
     withTempDir(async (directory) => {
       const statePath = join(directory, 'state');

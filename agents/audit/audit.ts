@@ -15,7 +15,7 @@ import { openTree } from '../../src/archive/tree.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
 import { keyAfter, vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
-import { readRotations } from '../../src/archive/rotations.ts';
+import { presentKey, readRotations } from '../../src/archive/rotations.ts';
 import { openReplay } from '../auditor/replay.ts';
 import { errorCheck, type Check, type CheckName } from './check.ts';
 import {
@@ -104,6 +104,18 @@ interface Findings {
 const POLL_MS = 250;
 
 export async function audit(options: AuditOptions): Promise<Audit> {
+  const result = await auditOnce(options);
+  const failures = result.checks.filter(({ status }) => status === 'failed');
+  if (options.foreign || failures.length === 0 || failures.some(({ code }) => code !== 'note-unsigned'))
+    return result;
+  // An unknown signature is expected if the key was rotated after the audit read the rotations.
+  const log = await presentKey(options.files, options.log).catch(() => undefined);
+  return log && vkeysOf(log).includes(result.vkey) && formatVkey(log) !== result.vkey
+    ? auditOnce({ ...options, log })
+    : result;
+}
+
+async function auditOnce(options: AuditOptions): Promise<Audit> {
   const [time, started] = [options.now(), performance.now()];
   const found: Findings = { log: options.log, first: 0, timeline: growTimeline(), heads: [], checks: [] };
   try {
