@@ -168,7 +168,7 @@ export function savedTargets(world: World): Target[] {
     {
       name: 'verifyBundle',
       weight: 4,
-      kinds: ['refused'],
+      kinds: ['refused', 'caller'],
       run(random) {
         const { json, eventDigest } = random.pick(bundles);
         const found = verifyBundle(input(random, json, others), { eventDigest }, trust, NATIVE);
