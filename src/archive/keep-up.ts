@@ -1,18 +1,19 @@
 // Keeps an archive up with its log. What is new is archived within a second, but then nothing more
 // for a while, since each step costs a store several writes.
 import { setTimeout as wait } from 'node:timers/promises';
+import { backoffMs } from '../base/retry.ts';
 import { atMost } from '../clock.ts';
 import { QedError } from '../errors.ts';
 import { type Archived, type Archiver } from './archiver.ts';
 
 export interface KeepUpOptions {
-  readonly archiver: Archiver;
+  readonly archiver: Pick<Archiver, 'advance'>;
   /** From one step that wrote something to the next. */
   readonly everyMs: number;
   /** False while somebody else does it. */
   readonly isWanted?: () => boolean;
   readonly onArchived: (archived: Archived) => void;
-  /** It is tried again, after a minute if something was found to be false. */
+  /** The step is retried, with backoff after a verification error. */
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -22,23 +23,27 @@ export interface KeepingUp {
 }
 
 const LOOK_MS = 1_000;
-const REFUSED_MS = 60_000;
+const BACKOFF_MAX_MS = 60_000;
 const GRACE_MS = 10_000;
 
 export function keepUp(options: KeepUpOptions): KeepingUp {
   const { archiver, everyMs, isWanted = () => true } = options;
   const stop = new AbortController();
+  let failures = 0;
 
   /** Returns how long to wait until the next step. */
   async function step(): Promise<number> {
     try {
       const archived = isWanted() ? await archiver.advance() : undefined;
+      failures = 0;
       if (archived === undefined || archived.from === archived.size) return Math.min(LOOK_MS, everyMs);
       options.onArchived(archived);
       return everyMs;
     } catch (error) {
       options.onFailure(error);
-      return error instanceof QedError && error.kind === 'refused' ? REFUSED_MS : everyMs;
+      if (!(error instanceof QedError) || error.kind !== 'refused') return everyMs;
+      // A briefly unmounted volume looks like a rollback, so the first retries come quickly.
+      return backoffMs(failures++, { initialMs: everyMs, maxMs: BACKOFF_MAX_MS });
     }
   }
 

@@ -167,7 +167,11 @@ it.each<Scenario>([{ isProven: true }, { isProven: false }, { rotation: 'archive
         hosts.set('log', transportTo(server));
         if (scenario.rotation === 'lost') {
           const errors: unknown[] = [];
-          await restart({ onEvent: (event) => void (event.kind === 'trouble' && errors.push(event.error)) });
+          await restart({
+            onEvent: (event) => {
+              if (event.kind === 'trouble') errors.push(event.error);
+            },
+          });
           await until('it rejects the retired key', () => errors.length > 0, TIMEOUT_MS);
           expect(errors).toMatchObject([{ code: 'note-unsigned' }]);
           await (await restart({ forgetRotations: true })).drain();
