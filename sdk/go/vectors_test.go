@@ -280,7 +280,8 @@ func TestExample(t *testing.T) {
 			continue
 		}
 		changed := answer[:i] + string('0'+(answer[i]-'0'+1)%10) + answer[i+1:]
-		if err := e.verify(changed, "b"); !Refused(err) {
+		// A changed key ID makes the cosigner unknown, so the result is incomplete.
+		if err := e.verify(changed, "b"); !Refused(err) && CodeOf(err) != "cosignatures-missing" {
 			t.Errorf("accepted with another digit at %d: %v", i, err)
 		}
 	}

@@ -31,7 +31,7 @@ export async function qed(context: Context, args: readonly string[]): Promise<st
   const { out, err, exitCode } = await runCommand(add, [...args, ...trust, '--json'], {
     network,
     now: network.now,
-    configHome: directory,
+    configHome: `${directory}.config`,
     stdin: encodeUtf8(payloads.join('\n')),
   });
   const saved = join(directory, 'qed');

@@ -196,7 +196,11 @@ class ExampleTest(unittest.TestCase):
         for at in (match.start() for match in re.finditer("[0-9]", answer)):
             changed = answer[:at] + str((int(answer[at]) + 1) % 10) + answer[at + 1 :]
             with self.subTest(at=at):
-                self.assertRaises(Refused, self.verify, changed, b"b")
+                with self.assertRaises(QedError) as caught:
+                    self.verify(changed, b"b")
+                # A changed key ID makes the cosigner unknown, so the result is incomplete.
+                if caught.exception.code != "cosignatures-missing":
+                    self.assertIsInstance(caught.exception, Refused)
 
     def test_signed_snapshots_are_read_as_they_are_written(self) -> None:
         signed = SignedSnapshot.from_json(json.loads(self.answers["signedSnapshot"]))
