@@ -103,7 +103,8 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   /** Readers of a replaced log stop at its archived end, so they would never see a later event. */
   async function checkReplaced(): Promise<void> {
     const end = await readEnd(files, log).catch((error: unknown) => {
-      // Write access to the archive must not suffice to stop the log. The archiver reports the file.
+      // Write access to the archive must not suffice to stop the log. The archiver reports the
+      // file.
       if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
     });
     if (end?.closedAt !== null) return;

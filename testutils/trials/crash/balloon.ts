@@ -32,6 +32,8 @@ export async function crashRounds(
     for (let round = 0; round < rounds && problems.length === 0; round++) {
       const lines = await runAndKill(
         [directory, String(seed * 1000 + round), String(eventsMax)],
+        // Every other round waits for an acknowledgement, so that a slow disk produces some too.
+        round % 2 === 0 ? /^(done) .*\n/m : /(\n)/,
         random.below(lifeMsMax),
       );
       for (const line of lines) {
@@ -58,11 +60,11 @@ export async function crashRounds(
  * Returns the lines that the child printed before it was killed, some time after it had begun to
  * write.
  */
-async function runAndKill(args: readonly string[], afterMs: number): Promise<string[]> {
+async function runAndKill(args: readonly string[], started: RegExp, afterMs: number): Promise<string[]> {
   const { start, killAll } = qedProcesses();
   try {
     const child = start(args, { program: 'balloon-child' });
-    await child.said(/(\n)/);
+    await child.said(started);
     await new Promise((resolve) => setTimeout(resolve, afterMs));
     if (!child.isRunning()) throw new Error(`the writing process has ended by itself: ${child.output()}`);
     await child.kill('SIGKILL');
