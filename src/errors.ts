@@ -348,7 +348,7 @@ const rows = {
     kind: 'refused',
     status: 500,
     meaning:
-      'The etcd cluster under the log no longer holds what the log acknowledged: its data was lost, wiped, or put back from an older copy. The node takes nothing more. See docs/recovery.md.',
+      'The etcd cluster under the log no longer holds what the log acknowledged: its data was lost, wiped, or restored from an older copy. The node takes nothing more. See docs/recovery.md.',
   },
   'engine-mismatch': {
     kind: 'caller',

@@ -267,6 +267,6 @@ function forgottenOf(found: Found | undefined): number {
 
 export function lost(what: string): QedError {
   return new QedError('etcd-lost', `etcd no longer holds what this log acknowledged: ${what}`, {
-    hint: 'Its data was lost, wiped or put back from an older copy. Stop all nodes and run qed recover: see docs/recovery.md.',
+    hint: 'Its data was lost, wiped or restored from an older copy. Stop all nodes and run qed recover: see docs/recovery.md.',
   });
 }
