@@ -1,5 +1,6 @@
 // Serializes proof responses. The output equals `JSON.stringify` of the formatted proof, but hex
 // digits are written directly into the output buffer, which is three times as fast.
+import { viewOf } from '../base/bytes.ts';
 import { type ChainProof } from '../protocol/proofs/chain-proof.ts';
 import { formatErasures } from '../protocol/proofs/payloads.ts';
 import { formatPayload, type ListedEntry } from '../protocol/proofs/listed-entry.ts';
@@ -118,7 +119,10 @@ function entryRest(text: JsonWriter, entry: EntryRest): JsonWriter {
 const QUOTE = 0x22;
 const COMMA = 0x2c;
 const BACKSLASH = 0x5c;
-const hexDigits = new TextEncoder().encode('0123456789abcdef');
+/** The two hex digits of each byte, as a big-endian u16. */
+const HEX_PAIRS = Uint16Array.from({ length: 256 }, (_, byte) =>
+  Buffer.from(byte.toString(16).padStart(2, '0')).readUInt16BE(),
+);
 
 /** Up to this length, a loop is faster than a native call. */
 const SHORT = 40;
@@ -130,11 +134,13 @@ const pageBuffer = Buffer.allocUnsafeSlow(512 * 1024);
 /** An append-only JSON buffer. */
 class JsonWriter {
   #buffer: Buffer;
+  #view: DataView;
   #used = 0;
 
   /** Starts with this buffer and reallocates when it is full. */
   constructor(buffer: Buffer) {
     this.#buffer = buffer;
+    this.#view = viewOf(buffer);
   }
 
   get bytes(): Uint8Array {
@@ -165,17 +171,14 @@ class JsonWriter {
     return true;
   }
 
-  /** Appends a JSON string: the hash in hex, followed by `after`. */
+  /** Appends a JSON string: the hash (of even length) in hex, followed by `after`. */
   hash(hash: Uint8Array, after = ''): this {
     this.#reserve(2 * hash.length + 2);
-    const buffer = this.#buffer;
+    const view = this.#view;
     let at = this.#used;
-    buffer[at++] = QUOTE;
-    for (let i = 0; i < hash.length; i++) {
-      const byte = hash[i]!;
-      buffer[at++] = hexDigits[byte >>> 4]!;
-      buffer[at++] = hexDigits[byte & 15]!;
-    }
+    view.setUint8(at++, QUOTE);
+    for (let i = 0; i < hash.length; i += 2, at += 4)
+      view.setInt32(at, (HEX_PAIRS[hash[i]!]! << 16) | HEX_PAIRS[hash[i + 1]!]!);
     this.#used = at;
     if (after !== '') this.add(after);
     return this.#byte(QUOTE);
@@ -229,5 +232,6 @@ class JsonWriter {
     const larger = Buffer.allocUnsafe(2 * (this.#used + bytes));
     larger.set(this.bytes);
     this.#buffer = larger;
+    this.#view = viewOf(larger);
   }
 }

@@ -10,8 +10,9 @@ import { type SignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts'
 import { eventDigestOf } from '../protocol/tenant.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
 import { writeEntry, ENTRY_BYTES, type Entry } from '../trees/history/entry.ts';
-import { leafHash } from '../trees/history/merkle.ts';
+import { leafHashesTo } from '../trees/history/merkle.ts';
 import { inclusionsProof } from '../trees/history/reader.ts';
+import { hashAt } from '../trees/history/tile.ts';
 import { checkInclusions } from '../trees/history/verify.ts';
 import { corrupt } from './balloon-rows.ts';
 import { readEntry } from './balloon.ts';
@@ -93,11 +94,11 @@ export function proveEvents(
     distinct.map(({ version }) => version),
     size,
   );
-  const entry = new Uint8Array(ENTRY_BYTES);
-  const leaves = distinct.map((event) => ({
-    version: event.version,
-    leaf: leafHash(view.hash, writeEntry(entry, event)),
-  }));
+  const entries = new Uint8Array(distinct.length * ENTRY_BYTES);
+  distinct.forEach((event, i) => writeEntry(entries.subarray(i * ENTRY_BYTES), event));
+  // Each hash replaces bytes that were already hashed.
+  leafHashesTo(view.hash, entries, entries, 0);
+  const leaves = distinct.map(({ version }, i) => ({ version, leaf: hashAt(entries, i) }));
   if (!checkInclusions(view.hash, leaves, size, history, snapshot.historyDigest))
     throw corrupt(`entries do not match the history digest of size ${size}`);
   return history;

@@ -5,7 +5,7 @@
 // not bind a size by itself: for a given root, one can find many sizes for which some proof fits.
 import { equalBytes, isSize } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
-import { hashWithSibling, nodeHash } from './merkle.ts';
+import { hashWithSibling, nodeHash, pairHashesTo } from './merkle.ts';
 import { consistencySpans, inclusionSpans, splitPoint, subtreesOf } from './position.ts';
 
 /** True if `leaf` is the hash of entry `version` in the tree with this size and root. */
@@ -46,19 +46,40 @@ export function checkInclusions(
     ({ version }, i) => isSize(version) && version > (leaves[i - 1]?.version ?? -1),
   );
   if (!isSize(size) || size === 0 || !ascends || (leaves.at(-1)?.version ?? 0) >= size) return false;
-  if (!areHashes([root, ...proof, ...leaves.map(({ leaf }) => leaf)])) return false;
+  if (!areHashes([root, ...leaves.map(({ leaf }) => leaf)]) || !areHashes(proof)) return false;
   let [nextLeaf, nextHash] = [0, 0];
-  const valueOf = (from: number, to: number): Uint8Array | undefined => {
-    const version = leaves[nextLeaf]?.version ?? Infinity;
-    if (version >= to) return proof[nextHash++];
-    if (to - from === 1) return leaves[nextLeaf++]!.leaf;
-    const middle = from + splitPoint(to - from);
-    const left = valueOf(from, middle);
-    const right = left && valueOf(middle, to);
-    return left && right && nodeHash(hash, left, right);
+  const levels: Level[] = [];
+  const visit = (from: number, to: number, depth: number): void => {
+    const level = (levels[depth] ??= []);
+    if ((leaves[nextLeaf]?.version ?? Infinity) >= to) level.push(proof[nextHash++]);
+    else if (to - from === 1) level.push(leaves[nextLeaf++]!.leaf);
+    else {
+      level.push(undefined);
+      const middle = from + splitPoint(to - from);
+      visit(from, middle, depth + 1);
+      visit(middle, to, depth + 1);
+    }
   };
-  const value = valueOf(0, size);
-  return value !== undefined && nextHash === proof.length && equalBytes(value, root);
+  visit(0, size, 0);
+  return nextHash === proof.length && equalBytes(rootOfLevels(hash, levels), root);
+}
+
+/** The nodes at one depth, left to right. Undefined is the parent of the next pair below. */
+type Level = (Uint8Array | undefined)[];
+
+/** Hashes each level as one batch, which is several times as fast as node by node. */
+function rootOfLevels(hash: Hash, levels: readonly Level[]): Uint8Array {
+  const parentsAt = Math.max(...levels.map(({ length }) => length)) * DIGEST_BYTES;
+  const nodes = new Uint8Array(2 * parentsAt);
+  for (const level of levels.toReversed()) {
+    for (let i = 0, parent = parentsAt; i < level.length; i++) {
+      const node = level[i];
+      if (node) nodes.set(node, i * DIGEST_BYTES);
+      else nodes.copyWithin(i * DIGEST_BYTES, parent, (parent += DIGEST_BYTES));
+    }
+    pairHashesTo(hash, nodes, 0, level.length >> 1, parentsAt);
+  }
+  return nodes.subarray(0, DIGEST_BYTES);
 }
 
 /**
