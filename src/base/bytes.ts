@@ -48,6 +48,12 @@ export function getU64(view: DataView, at: number): number {
   return view.getUint32(at) * 2 ** 32 + view.getUint32(at + 4);
 }
 
+/** Unlike `writeU64`, does not validate the value. */
+export function setU64(view: DataView, at: number, value: number): void {
+  view.setUint32(at, Math.floor(value / 2 ** 32));
+  view.setUint32(at + 4, value);
+}
+
 /** `length` must be a multiple of 4. For a digest, this is faster than a byte loop or `set`. */
 export function copyWords(source: DataView, from: number, out: DataView, at: number, length: number): void {
   for (let i = 0; i < length; i += 4) out.setInt32(at + i, source.getInt32(from + i, true), true);

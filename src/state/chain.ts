@@ -53,7 +53,8 @@ export class Chain {
   }
 
   #walkTo(position: number): number {
-    let known = position;
+    // One link is cheaper than a seek row.
+    let known = !this.#versions.has(position) && this.#versions.has(position + 1) ? position + 1 : position;
     while (!this.#versions.has(known) && (known === 0 || known % SEEK_INTERVAL !== 0)) known++;
     let version = this.#versions.get(known) ?? this.#seek(known);
     for (; known > position; known--) {

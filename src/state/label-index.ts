@@ -2,7 +2,7 @@
 // place that computes links: apply assigns them; import, recovery and auditors check them.
 //
 // As in the hyper tree, one batch at a time is staged, and readers see it only after `commit`.
-import { getU64, U64_BYTES, viewOf } from '../base/bytes.ts';
+import { getU64, setU64, U64_BYTES, viewOf } from '../base/bytes.ts';
 import { assert } from '../base/errors.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { type Link } from '../protocol/header.ts';
@@ -125,9 +125,4 @@ export function headerRunOf(headers: readonly Uint8Array[], entries: Uint8Array)
     return (end += header.length);
   });
   return { bytes, ends, kinds: headers.map((_, i) => entries[i * ENTRY_BYTES + ENTRY_KIND_AT]!) };
-}
-
-function setU64(view: DataView, at: number, value: number): void {
-  view.setUint32(at, Math.floor(value / 2 ** 32));
-  view.setUint32(at + 4, value);
 }

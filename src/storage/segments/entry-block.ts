@@ -6,7 +6,16 @@
 //
 // Bit i of `flags` marks shared field i as present. H(header) is recomputed. Storage does not judge
 // headers: one that this form cannot reproduce sets VERBATIM, and `rest` is its length and bytes.
-import { ByteWriter, getU64, readU64, viewOf, type ByteReader } from '../../base/bytes.ts';
+import {
+  ByteWriter,
+  copyWords,
+  getU64,
+  readU64,
+  setU64,
+  U64_BYTES,
+  viewOf,
+  type ByteReader,
+} from '../../base/bytes.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import {
   compactLink,
@@ -191,42 +200,49 @@ function packRest(writer: ByteWriter, run: PlainRun, version: number): void {
   }
 }
 
-function unpackLink(reader: ByteReader, writer: ByteWriter | undefined, version: number): void {
+function unpackLink(reader: ByteReader, out: DataView, at: number, version: number): number {
   const position = reader.varint();
   const previous = position > 0 ? version - reader.varint() : 0;
-  writer?.u64(position).u64(previous);
+  if (previous < 0) reader.fail('a link points before version 0');
+  setU64(out, at, position);
+  setU64(out, at + U64_BYTES, previous);
+  return at + LINK_BYTES;
 }
 
-/** Only skips the links and labels if there is no writer. Returns their unpacked size. */
-function unpackLinks(bytes: Uint8Array, reader: ByteReader, version: number, writer?: ByteWriter): number {
-  let size = LINK_BYTES;
-  unpackLink(reader, writer, version);
-  for (let list = 0; list < 2; list++) {
-    const count = reader.u8();
-    writer?.u8(count);
-    size += 1 + count * (LABEL_DIGEST_BYTES + LINK_BYTES);
-    for (let i = 0; i < count; i++) {
-      const at = reader.skip(LABEL_DIGEST_BYTES);
-      writer?.copy(bytes, at, LABEL_DIGEST_BYTES);
-      unpackLink(reader, writer, version);
-    }
-  }
-  return size;
+/** Returns the offset after a packed link. Unpacking validates it. */
+function skipLink(bytes: Uint8Array, start: number): number {
+  let at = start;
+  if (bytes[at] === 0) return at + 1;
+  while (bytes[at++]! >= 128);
+  while (bytes[at++]! >= 128);
+  return at;
 }
 
 // For each event, a block's table has the offsets of the shared fields, the offset of the event
 // digest, and the size of the header (0 if verbatim).
 const [DIGEST, HEADER_BYTES, COLUMNS] = [FIELDS, FIELDS + 1, FIELDS + 2];
 
+/** Like `copyWords`, for any length. Returns the offset after the copy. */
+function copyBytes(source: DataView, from: number, out: DataView, at: number, length: number): number {
+  copyWords(source, from, out, at, length & ~3);
+  for (let i = length & ~3; i < length; i++) out.setUint8(at + i, source.getUint8(from + i));
+  return at + length;
+}
+
+/** Scratch space for one entry. */
+const ENTRY = new Uint8Array(ENTRY_BYTES);
+const ENTRY_VIEW = viewOf(ENTRY);
+
 const SLAB_BYTES = 16 * 1024;
-let slab = new ArrayBuffer(0);
+let slab = new DataView(new ArrayBuffer(0));
 let slabUsed = 0;
 
-/** Headers share buffers, because allocating one costs as much as unpacking a header. */
-function allocate(size: number): Uint8Array {
-  if (slabUsed + size > slab.byteLength) [slab, slabUsed] = [new ArrayBuffer(Math.max(size, SLAB_BYTES)), 0];
+/** Headers share a buffer, because allocating one costs as much as unpacking a header. */
+function allocate(size: number): number {
+  if (slabUsed + size > slab.byteLength)
+    [slab, slabUsed] = [new DataView(new ArrayBuffer(Math.max(size, SLAB_BYTES))), 0];
   slabUsed += size;
-  return new Uint8Array(slab, slabUsed - size, size);
+  return slabUsed - size;
 }
 
 /** Scans a block once, then unpacks single events on demand. */
@@ -235,6 +251,7 @@ export class PackedRun implements EventRun {
   readonly end: number;
   readonly #hash: Hash;
   readonly #bytes: Uint8Array;
+  readonly #view: DataView;
   readonly #table: Uint32Array;
 
   constructor(hash: Hash, bytes: Uint8Array, first: number, end: number) {
@@ -242,9 +259,10 @@ export class PackedRun implements EventRun {
     this.end = end;
     this.#hash = hash;
     this.#bytes = bytes;
+    this.#view = viewOf(bytes);
     const table = (this.#table = new Uint32Array((end - first) * COLUMNS));
     const reader = readerOf(bytes);
-    for (let version = first, row = 0; version < end; version++, row += COLUMNS) {
+    for (let row = 0; row < table.length; row += COLUMNS) {
       const flags = reader.u8();
       for (let field = 0; field < FIELDS; field++) {
         if (flags & (1 << field)) table[row + field] = reader.skip(fieldBytes(field, bytes, reader.offset));
@@ -253,8 +271,15 @@ export class PackedRun implements EventRun {
       table[row + DIGEST] = reader.skip(DIGEST_BYTES);
       reader.skip(flags & VERBATIM ? reader.u32() : SALT_BYTES);
       if (flags & VERBATIM) continue;
-      const fixedBytes = HEADER_WRITER_AT + fieldBytes(WRITER, bytes, table[row + WRITER]!);
-      table[row + HEADER_BYTES] = fixedBytes + unpackLinks(bytes, reader, version);
+      let size = HEADER_WRITER_AT + fieldBytes(WRITER, bytes, table[row + WRITER]!) + LINK_BYTES;
+      let at = skipLink(bytes, reader.offset);
+      for (let list = 0; list < 2; list++) {
+        const count = bytes[at++] ?? 0;
+        size += 1 + count * (LABEL_DIGEST_BYTES + LINK_BYTES);
+        for (let i = 0; i < count; i++) at = skipLink(bytes, at + LABEL_DIGEST_BYTES);
+      }
+      reader.skip(at - reader.offset);
+      table[row + HEADER_BYTES] = size;
     }
     reader.end();
   }
@@ -265,28 +290,38 @@ export class PackedRun implements EventRun {
   }
 
   header(version: number): Uint8Array {
-    const bytes = this.#bytes;
+    const view = this.#view;
     const size = this.#cell(version, HEADER_BYTES);
-    const reader = readerOf(bytes);
+    const reader = readerOf(this.#bytes);
     reader.skip(this.#cell(version, DIGEST) + DIGEST_BYTES);
     if (size === 0) return reader.sized();
-    const writer = new ByteWriter(allocate(size))
-      .bytes(HEADER_TAG)
-      .copy(bytes, reader.skip(SALT_BYTES), SALT_BYTES);
-    for (let field = ENTRY_FIELDS; field < FIELDS; field++)
-      copyField(writer, field, bytes, this.#cell(version, field));
-    unpackLinks(bytes, reader, version, writer);
-    return writer.finish();
+    const start = allocate(size);
+    let at = copyBytes(TAG, 0, slab, start, HEADER_TAG.length);
+    at = copyBytes(view, reader.skip(SALT_BYTES), slab, at, SALT_BYTES);
+    for (let field = ENTRY_FIELDS; field < FIELDS; field++) at = this.#copyField(version, field, slab, at);
+    at = unpackLink(reader, slab, at, version);
+    for (let list = 0; list < 2; list++) {
+      const count = reader.u8();
+      slab.setUint8(at++, count);
+      for (let i = 0; i < count; i++) {
+        at = copyBytes(view, reader.skip(LABEL_DIGEST_BYTES), slab, at, LABEL_DIGEST_BYTES);
+        at = unpackLink(reader, slab, at, version);
+      }
+    }
+    return new Uint8Array(slab.buffer, start, size);
   }
 
   copyEntry(version: number, out: Uint8Array, at: number): void {
-    out.set(this.eventDigest(version), at);
-    for (let field = 0; field < ENTRY_FIELDS; field++) {
-      const from = this.#cell(version, field);
-      const to = at + FIELD_AT[field]!;
-      for (let i = 0; i < FIELD_BYTES[field]!; i++) out[to + i] = this.#bytes[from + i]!;
-    }
-    this.#hash.digestTo(this.header(version), out, at + ENTRY_HEADER_AT);
+    copyWords(this.#view, this.#cell(version, DIGEST), ENTRY_VIEW, 0, DIGEST_BYTES);
+    for (let field = 0; field < ENTRY_FIELDS; field++)
+      this.#copyField(version, field, ENTRY_VIEW, FIELD_AT[field]!);
+    this.#hash.digestTo(this.header(version), ENTRY, ENTRY_HEADER_AT);
+    out.set(ENTRY, at);
+  }
+
+  #copyField(version: number, field: number, out: DataView, at: number): number {
+    const from = this.#cell(version, field);
+    return copyBytes(this.#view, from, out, at, fieldBytes(field, this.#bytes, from));
   }
 
   eventDigest(version: number): Uint8Array {

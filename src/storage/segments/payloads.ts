@@ -101,14 +101,14 @@ export class Payloads implements PayloadSegments {
     const blocks = new Lru<Block, RowOf>(READ_BLOCKS);
     const load = (version: number): StoredPayload | undefined => {
       const found = this.#find(version);
-      if (!found || !('file' in found)) return found;
-      return blocks.get(found, () => this.#files.read(found))(version);
+      if (!found || !('file' in found)) return found && copyOf(found);
+      return blocks.peekOrLoad(found, () => this.#files.read(found))(version);
     };
     const results: (StoredPayload | undefined)[] = [];
     let bytes = 0;
     for (const version of versions) {
       const found = this.#isErased(version) ? undefined : (this.#cache.peek(version) ?? load(version));
-      const row = found && (isSparse ? this.#cache.peekOrLoad(version, () => copyOf(found)) : copyOf(found));
+      const row = found && isSparse ? this.#cache.peekOrLoad(version, () => copyOf(found)) : found;
       results.push(row);
       bytes += row ? sizeOf(row) : 0;
       if (bytes >= bytesMax) break;

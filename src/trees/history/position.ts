@@ -39,7 +39,7 @@ const powers = Array.from({ length: TILE_HEIGHT * TILE_LEVELS + 1 }, (_, height)
 
 function power(height: number): number {
   const value = powers[height];
-  assert(value !== undefined, `invalid subtree height ${height}`);
+  assert(value !== undefined, 'invalid subtree height');
   return value;
 }
 

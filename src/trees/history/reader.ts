@@ -142,15 +142,17 @@ type Nodes = (subtree: Subtree) => Uint8Array;
 /** Returns a function that reads nodes of the tree. */
 function nodesOf(view: HistoryView): Nodes {
   const { hash, history, reader, cache = new HistoryCache(QUERY_CACHE_BYTES) } = view;
+  /** The last full tile of each level. Consecutive nodes of a proof mostly share it. */
+  const last: { readonly tile: number; readonly rows: Uint8Array }[] = [];
+  const open = (level: number, tile: number): Uint8Array =>
+    cache.get(level, tile, () => openStoredTile(readStored(reader, tileKey(level, tile), STORED_TILE_BYTES)));
   return (subtree) => {
     const { level, tile, row, position } = tilePosition(subtree);
     const growing = history.edge[level];
-    assert(growing !== undefined, `a node of level ${level} in a log of ${history.size} entries`);
+    assert(growing !== undefined, 'a node is above the root');
     if (tile === edgeTile(history.size, level)) return tileNode(growing, row, position);
-    const rows = cache.get(level, tile, () =>
-      openStoredTile(readStored(reader, tileKey(level, tile), STORED_TILE_BYTES)),
-    );
-    return fullTileNode(hash, rows, row, position);
+    if (last[level]?.tile !== tile) last[level] = { tile, rows: open(level, tile) };
+    return fullTileNode(hash, last[level].rows, row, position);
   };
 }
 

@@ -105,7 +105,7 @@ export function tilePeaks(tile: Tile): Uint8Array[] {
 }
 
 export function tileNode(tile: Tile, row: number, position: number): Uint8Array {
-  assert(position < tile.width >> row, `node ${position} of row ${row} in a tile of width ${tile.width}`);
+  assert(position < tile.width >> row, 'the node is outside the tile');
   return hashAt(tile.rows.bytes, rowStart(row) + position);
 }
 
@@ -150,7 +150,7 @@ function computeNode(hash: Hash, rows: Uint8Array, row: number, position: number
   const at = (rowStart(row) + position) * DIGEST_BYTES;
   // A zero means that the node was not computed yet. One in 256 hashes begins with a zero too, and
   // is computed each time.
-  if (storedRows.has(row) || rows[at] !== 0) return;
+  if (rows[at] !== 0 || storedRows.has(row)) return;
   computeNode(hash, rows, row - 1, 2 * position);
   computeNode(hash, rows, row - 1, 2 * position + 1);
   pairHashesTo(hash, rows, (rowStart(row - 1) + 2 * position) * DIGEST_BYTES, 1, at);

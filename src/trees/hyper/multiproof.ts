@@ -143,9 +143,11 @@ class Hashes {
 
   /** Hashes everything, deepest level first, and returns the value of the root. */
   finish(hash: Hash): Uint8Array {
+    // One buffer for all levels: passing a new array to native code costs more than a hash.
+    const scratch = new Uint8Array(1.5 * this.#used);
     for (const due of this.#due.reverse()) {
-      const inputs = new Uint8Array((due.length / 2) * BLOCK_BYTES);
-      const outputs = new Uint8Array(inputs.length / 2);
+      const inputs = scratch.subarray(0, (due.length / 2) * BLOCK_BYTES);
+      const outputs = scratch.subarray(inputs.length, 1.5 * inputs.length);
       for (let i = 0; i < due.length; i += 2)
         inputs.set(this.values.subarray(due[i], due[i]! + BLOCK_BYTES), i * DIGEST_BYTES);
       hash.blocks(inputs, outputs);
