@@ -24,6 +24,8 @@ import { PRIVATE } from './chunks.ts';
 
 /** Dotfiles are not part of the archive. */
 const TEMP_PREFIX = '.new-';
+/** New tiles and chunks become durable in batches, before the file that refers to them. */
+const BULK = new RegExp(`^(?:tile|${PRIVATE}/[^/]+)/`);
 const LOCK = '.lock';
 const LOCK_TRIES = 200;
 const LOCK_PAUSE_MS = 50;
@@ -95,17 +97,32 @@ export function openDirectory(path: string): WritableFiles {
     }
   }
 
-  async function replace(path: string, bytes: Uint8Array, tag: string | undefined): Promise<boolean> {
+  /** Earlier files are durable before this write, and it is durable when the call returns. */
+  async function commit(path: string, bytes: Uint8Array, condition: Condition): Promise<boolean> {
     const unlock = await lock();
     try {
-      if (tag !== undefined && (await read(path))?.tag !== tag) return false;
-      // Earlier files must be durable before this replacement.
-      for (const directory of touched) await syncDirectory(directory);
-      touched.clear();
+      if (typeof condition === 'object' && (await read(path))?.tag !== condition.tag) return false;
+      await syncTouched();
+      if (condition === 'new') {
+        const isWritten = await create(path, bytes);
+        await syncDirectory(dirname(path));
+        return isWritten;
+      }
       await renameDurably(await writeTemporary(path, bytes), path);
       return true;
     } finally {
       await unlock();
+    }
+  }
+
+  async function syncTouched(): Promise<void> {
+    for (const directory of Array.from(touched)) {
+      // Removed first, because a concurrent write may touch it again.
+      touched.delete(directory);
+      await syncDirectory(directory).catch((error: unknown) => {
+        touched.add(directory);
+        throw error;
+      });
     }
   }
 
@@ -139,9 +156,10 @@ export function openDirectory(path: string): WritableFiles {
   async function put(path: string, bytes: Uint8Array, condition: Condition): Promise<boolean> {
     const target = join(root, path);
     await makeFolder(dirname(target));
-    if (condition !== 'new') return replace(target, bytes, condition === 'any' ? undefined : condition.tag);
+    if (condition !== 'new' || !BULK.test(path)) return commit(target, bytes, condition);
     const isWritten = await create(target, bytes);
-    if (isWritten) touched.add(dirname(target));
+    // Also if the file exists: its writer may have crashed before syncing.
+    touched.add(dirname(target));
     return isWritten;
   }
 

@@ -1,4 +1,5 @@
-import { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import fs, { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
@@ -37,6 +38,26 @@ it.each([
     const names = ['tile', 'tile/0/000', 'private', 'private/000/0'];
     const found = await Promise.all(names.map((name) => stat(join(path, name))));
     expect(found.map((one) => (one.mode & 0o777).toString(8))).toEqual(expected);
+  }),
+);
+
+it.each(['checkpoint', 'successor', 'backups/one'])('makes a new %s durable after the tiles', (name) =>
+  withTempDir(async (path) => {
+    const files = openDirectory(path);
+    await files.put('tile/0/000', Uint8Array.of(1), 'new');
+    const handle = await fs.open(path);
+    const prototype = Object.getPrototypeOf(handle) as typeof handle;
+    await handle.close();
+    const synced: [number, boolean][] = [];
+    const original = Object.getOwnPropertyDescriptor(prototype, 'sync')!;
+    prototype.sync = async function (this: typeof handle) {
+      synced.push([(await this.stat()).ino, existsSync(join(path, name))]);
+    };
+    await files
+      .put(name, Uint8Array.of(1), 'new')
+      .finally(() => Object.defineProperty(prototype, 'sync', original));
+    expect(synced).toContainEqual([(await stat(join(path, 'tile/0'))).ino, false]);
+    expect(synced.at(-1)).toEqual([(await stat(join(path, name, '..'))).ino, true]);
   }),
 );
 

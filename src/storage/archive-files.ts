@@ -24,8 +24,8 @@ export type Condition = 'new' | 'any' | { readonly tag: string };
 
 export interface WritableFiles extends Files {
   /**
-   * Writes atomically. Returns false, changing nothing, if the precondition fails. All created
-   * files are durable before any file is replaced.
+   * Writes atomically. Returns false, changing nothing, if the precondition fails. New tiles and
+   * chunks are durable before any other write, which is durable when it returns.
    */
   readonly put: (path: string, bytes: Uint8Array, condition: Condition) => Promise<boolean>;
   /** The paths that begin with a prefix, which ends with a slash. */
