@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
 import type { Audit } from '../agents/auditor/one-shot/audit.ts';
 import type { ExternalSource } from '../agents/auditor/one-shot/external-checkpoints.ts';
-import type { Files, WritableFiles } from '../src/storage/archive-files.ts';
+import type { Files } from '../src/storage/archive-files.ts';
 import { reasonOf } from '../src/base/errors.ts';
 import { isUrl, openFiles, locationOptions } from './archive/locations.ts';
 import { openProgressBar } from './cli/progress-bar.ts';
@@ -97,10 +97,10 @@ const auditCommand: Command<typeof options> = {
     const bar = await openProgressBar(context, 'events');
     try {
       const files = await open(target, 'TARGET');
-      const others = [await checkpointSourceOf(files, target)];
+      const others = [await checkpointSourceOf(files, target, flags.foreign)];
       for (const one of splitList(flags.compare)) {
         const other = await open(one, '--compare');
-        const { paths, publishes } = await checkpointSourceOf(other, one);
+        const { paths, publishes } = await checkpointSourceOf(other, one, flags.foreign);
         others.push({ files: other, paths: ['checkpoint', ...paths], publishes });
       }
       const audited = await audit({
@@ -128,15 +128,11 @@ const auditCommand: Command<typeof options> = {
   },
 };
 
-/** Additional checkpoints at a location: published snapshots over HTTP, otherwise backups. */
-async function checkpointSourceOf(files: Files, target: string): Promise<ExternalSource> {
-  if (isUrl(target)) return { files, paths: [], publishes: true };
-  const paths = ['next'];
-  if ('list' in files) {
-    const { list } = files as WritableFiles;
-    for await (const path of list('backups/')) paths.push(path);
-  }
-  return { files, paths, publishes: false };
+/** Additional checkpoints at a location: `next`, and published snapshots or backups. */
+async function checkpointSourceOf(files: Files, target: string, isForeign: boolean): Promise<ExternalSource> {
+  const { backupPaths, NEXT } = await import('../src/archive/signed-notes.ts');
+  const publishes = isUrl(target);
+  return { files, paths: isForeign && publishes ? [] : [NEXT, ...(await backupPaths(files))], publishes };
 }
 
 type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };

@@ -130,41 +130,42 @@ interface OldLog {
   readonly isNextCorrupt: boolean;
 }
 
-/** Any source will do, because everything is verified against the final root. */
+/** The configuration is verified against the final root. Any source may know of lost entries. */
 async function readOldLog(
   flags: Flags,
   old: Verifier,
   end: LogEnd,
   { network }: ProcessContext,
 ): Promise<OldLog> {
-  const { readPending } = await import('../src/archive/pending-checkpoint.ts');
+  const { readPending } = await import('../src/archive/largest-checkpoint.ts');
   const { resolveCurrentKey } = await import('../src/archive/rotations.ts');
   const { openPrivateReaders } = await import('../src/archive/private-reader.ts');
   const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
   const { readFinalConfig } = await import('../src/features/closing/final-config.ts');
   const { openTree } = await import('../src/replay/tile-reader.ts');
   let failure: unknown;
+  let config: FinalConfig | undefined;
+  let [missing, isNextCorrupt] = [0, false];
   for (const target of splitList(flags.from)) {
     const files = await openFiles(target, '--from', flags, network);
     try {
-      const config = await readFinalConfig(
+      if (end.closedAt === null) {
+        const pending = await readPending(files, await resolveCurrentKey(files, old), end.size);
+        missing = Math.max(missing, pending.size - end.size);
+        isNextCorrupt ||= pending.isCorrupt === true;
+      }
+      config ??= await readFinalConfig(
         await openTree({ files, hash, checkpoint: end }),
         openPrivateReaders(files).headers,
       );
-      if (end.closedAt !== null) return { config, missing: 0, isNextCorrupt: false };
-      const { size, isCorrupt = false } = await readPending(
-        files,
-        await resolveCurrentKey(files, old),
-        end.size,
-      );
-      return { config, missing: Math.max(0, size - end.size), isNextCorrupt: isCorrupt };
     } catch (error) {
       failure ??= error;
     } finally {
       await files.close();
     }
   }
-  throw failure;
+  if (!config) throw failure;
+  return { config, missing, isNextCorrupt };
 }
 
 async function designateAfterLoss(flags: Flags, old: Verifier): Promise<LogEnd> {

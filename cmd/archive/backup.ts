@@ -10,6 +10,7 @@ import {
   locationOptions,
   writingOptions,
   readScope,
+  waitForSource,
   type ScopeFlags,
 } from './locations.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
@@ -18,6 +19,7 @@ import { readVkey, usage } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { mgmtRequest, mgmtOptions, parseResponse } from '../cli/admin.ts';
+import { sleep } from '../../src/base/sleep.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { checkArchiveFormat } from '../../src/archive/format-file.ts';
@@ -80,6 +82,7 @@ const create: Command<typeof createOptions> = {
             const { createArchiver } = await import('../../src/archive/archiver.ts');
             const source = await openSource(flags.source, '--source', location.log, flags, context.network);
             try {
+              await waitForSource(source.source, location.log, context);
               const archiver = createArchiver({ ...location, ...source });
               const backup = await createBackup(
                 location,
@@ -244,6 +247,7 @@ async function inArchive<Result>(
       hash,
       scope: readScope(flags),
       now: context.now,
+      sleep: context.network?.sleep ?? sleep,
     });
   } finally {
     await files.close();

@@ -6,7 +6,7 @@ import { buildMirror } from '../../src/archive/mirror-server.ts';
 import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { add, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import { add, OPERATOR_KEY, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
@@ -69,6 +69,19 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
     }
   }),
 );
+
+it('does not call a backup verified on the management port if payloads are withheld', () =>
+  withTestCluster(async (context) => {
+    const { server, qed } = await startLog(context);
+    const management = `http://${server.addresses.mgmtAddr!}`;
+    await qed(`archive backup create --name b --mgmt-endpoint ${management} ${KEY}`);
+    await rm(join(context.path, 'own/private/payloads'), { recursive: true });
+    const response = await fetch(`${management}/backups/b/verify`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${OPERATOR_KEY}` },
+    });
+    expect(await response.json()).toMatchObject({ verified: false, payloads: { withheld: 3 } });
+  }));
 
 it('needs a vkey unless the source is a node on this machine', () =>
   withTestCluster(async (context) => {

@@ -136,6 +136,16 @@ export async function openSource(
   };
 }
 
+/** If the source is an archive in use, lets its archiver finish the current step. */
+export async function waitForSource(
+  source: Files,
+  log: Verifier,
+  { network }: ProcessContext,
+): Promise<void> {
+  const { largestIn, readRecords, waitForArchiver } = await import('../../src/archive/largest-checkpoint.ts');
+  await waitForArchiver(source, log, largestIn(await readRecords(source, false), log).size, network?.sleep);
+}
+
 export async function openWritable(
   target: string,
   flag: string,

@@ -14,6 +14,7 @@ import {
   locationOptions,
   writingOptions,
   readScope,
+  waitForSource,
 } from './locations.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
@@ -85,6 +86,7 @@ export const sync: Command<typeof options> = {
     try {
       const repaired = flags.repair ? await archiver.repair() : [];
       for (const path of repaired) context.err(`repaired: ${path}`);
+      await waitForSource(source.source, log, context);
       const archived = await archiver.advance();
       bar.stop();
       if (archived) {

@@ -2,7 +2,7 @@
 // All data is verified against the new checkpoint (tile-reader.ts) before it is written, and the
 // archive's previous checkpoint must be a prefix of it.
 import { Mutex } from '../base/mutex.ts';
-import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
+import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeUtf8, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../crypto/note.ts';
@@ -20,6 +20,14 @@ import { createRotationCheck, resolveCurrentKey, ROTATIONS } from './rotations.t
 import { openTree, widthAt, type Tree } from '../replay/tile-reader.ts';
 import { type PayloadCounts, emptyCounts } from '../replay/payload-rules.ts';
 import { CHECKPOINT, NEXT, readNote, textOf } from './signed-notes.ts';
+import {
+  largestIn,
+  largestOf,
+  raiseNext,
+  readRecords,
+  shortfallOf,
+  type Largest,
+} from './largest-checkpoint.ts';
 import { checkArchiveFormat, FORMAT, FORMAT_CONTENT } from './format-file.ts';
 import { createPrivateWriter, type PrivateWriterOptions } from './private-writer.ts';
 
@@ -32,6 +40,8 @@ export interface ArchiverOptions extends PrivateWriterOptions {
    * archived in resumable steps.
    */
   readonly checkpointAt?: ((version: number) => Promise<string | undefined>) | undefined;
+  /** The source is the log's leader, which cannot lag. Allows replacing a corrupt `next`. */
+  readonly isLeader?: boolean | undefined;
   /** Events per step. */
   readonly stepEvents?: number | undefined;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
@@ -51,6 +61,8 @@ export interface Archived {
   readonly note: string;
   /** Covers the versions that this call copied, and earlier payloads that are still withheld. */
   readonly payloads: PayloadCounts;
+  /** Set if the source or the archive shows that the log has signed more, or may have. */
+  readonly shortfall: string | undefined;
 }
 
 export interface Archiver {
@@ -79,14 +91,14 @@ const STEP_EVENTS = 2 ** 16;
 const FRESHER_S = 60;
 
 export function createArchiver(options: ArchiverOptions): Archiver {
-  const { source, files, hash, onProgress = () => undefined } = options;
+  const { source, files, hash, onProgress = () => undefined, isLeader = false } = options;
   /** Tracks the latest verified key. */
   let { log } = options;
   let isClaimed = false;
   /** The largest archive size read or written, for rollback detection. */
   let sizeSeen = 0;
-  /** The last processed checkpoint and its result. */
-  let done: { readonly note: string; readonly tree: Tree; readonly result: Synced } | undefined;
+  /** The last processed `checkpoint` and `next` of the source, and the result. */
+  let done: Pass | undefined;
   /** True once the archive has a successor file. */
   let hasEnded = false;
   const privateFiles = createPrivateWriter(options, () => log);
@@ -94,27 +106,58 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   const mutex = new Mutex();
 
   async function advance(): Promise<Archived | undefined> {
+    // Read before the checkpoint, so that the growth of the source is no shortfall.
+    const records = await readRecords(source, !done);
     const note = await readNote(source, CHECKPOINT);
     if (note === undefined) return undefined;
+    const next = records.get(NEXT)?.bytes ?? new Uint8Array(0);
     const payloads = emptyCounts();
-    // Fast path: an unchanged checkpoint needs no archive access.
-    let last = done?.note === note ? done : undefined;
+    // Fast path: an unchanged source needs no archive access.
+    let last = done?.note === note && equalBytes(done.next, next) ? done : undefined;
+    let shortfall: string | undefined;
     if (!last) {
       if (!isClaimed) await checkFormats();
       const rotations = await openRotationCopy({ source, files, hash });
-      const target = await openTarget(note, rotations);
+      const target = { ...(await openTarget(note, rotations)), note };
       if (target.size === 0) return undefined;
       if (!isClaimed) await claim();
       isClaimed = true;
+      const stored = largestIn(await readRecords(files, !done), log);
+      const offered = largestIn(records, log);
       const tree = await openTree({ files: source, hash, checkpoint: target });
-      last = { note, tree, result: await syncTo({ ...target, note }, tree, rotations, payloads) };
+      const verified = [stored, offered].filter(({ checkpoint }) => checkpoint);
+      const largest = largestOf([{ ...target, checkpoint: target }, ...verified]);
+      const result = await syncTo(target, largest, tree, rotations, payloads);
+      last = { note, next, tree, result };
+      shortfall =
+        shortfallOf(source, offered, result.size) ??
+        shortfallOf(files, isLeader ? { ...stored, isCorrupt: false } : stored, result.size);
     }
     const { tree, result } = last;
-    hasEnded ||= await copyClosure(source, files, log, result.size);
-    if (!hasEnded && last !== done) await requireOpen(source, tree);
-    done = { ...last, result: { ...result, from: result.size } };
+    if (!hasEnded || last !== done) {
+      const end = await copyClosure(source, files, log, parseCheckpoint(parseNote(result.note).text));
+      hasEnded ||= end?.size === result.size;
+      if (end) shortfall ??= shortfallOf(source, { size: end.size, note: '' }, result.size);
+      else if (!hasEnded && last !== done) await requireOpen(source, tree);
+    }
+    done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
     await privateFiles.maintain(tree, payloads);
-    return { ...result, payloads };
+    return { ...result, payloads, shortfall };
+  }
+
+  /** Records `largest` in `next`, unless that file has another history than the source's tree. */
+  function recordLargest(largest: Largest, tree: Tree, replacesCorrupt = isLeader): Promise<void> {
+    async function checkStored(stored: Checkpoint): Promise<void> {
+      if (stored.size <= tree.size) {
+        if (!equalBytes(await tree.rootAt(stored.size), stored.root)) throw forkError();
+        return;
+      }
+      await compare(stored, tree).catch((error: unknown) => {
+        // Without its tiles, a fork shows only when the source reaches that size.
+        if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
+      });
+    }
+    return raiseNext({ files, log, checkStored, replacesCorrupt }, largest);
   }
 
   async function checkFormats(): Promise<void> {
@@ -125,6 +168,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   /** Archives in steps until the target is covered. */
   async function syncTo(
     target: Signed,
+    largest: Largest,
     tree: Tree,
     rotations: RotationCopy,
     counts: PayloadCounts,
@@ -139,6 +183,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         // The archive's checkpoint may have a retired key only if it is a prefix of the target.
         if (current.size > target.size) await openStored(current.note);
         await compare(current, target);
+        await recordLargest(largest, tree);
         await privateFiles.write(tree, tree.size, counts);
         // A new rotation can retire the key of the stored checkpoint.
         const isResigned = (await rotations.save()) && target.size === current.size;
@@ -152,7 +197,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
           hint: 'See the "successor" file in the archive.',
         });
       if (!equalBytes(await tree.rootAt(current.size), current.root) && current.size > 0) throw forkError();
-      await files.put(NEXT, encodeUtf8(target.note), 'any');
+      await recordLargest(largest, tree);
       const next = await nextStop(current.size, target, tree);
       const part =
         next === target
@@ -204,7 +249,10 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   }
 
   /** The source node may lag behind the archive, but must have the same history. */
-  async function compare(current: Checkpoint, { size, root }: Checkpoint): Promise<void> {
+  async function compare(
+    current: Checkpoint,
+    { size, root }: Pick<Checkpoint, 'size' | 'root'>,
+  ): Promise<void> {
     const known =
       current.size === size
         ? current.root
@@ -251,12 +299,18 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     if (note === undefined) return [];
     await checkFormats();
     const rotations = await openRotationCopy({ source, files, hash, repair: true });
-    const { size: laterSize } = await openTarget(note, rotations);
+    const target = await openTarget(note, rotations);
     await claim();
     const current = await readCurrent();
-    if (current.size === 0) return [];
-    const tree = await openTree({ files: source, hash, checkpoint: current, laterSize });
+    const stored = largestIn(await readRecords(files), log);
     const repaired: string[] = [];
+    if (stored.isCorrupt) {
+      const latest = await openTree({ files: source, hash, checkpoint: target });
+      await recordLargest({ size: target.size, note, checkpoint: target }, latest, true);
+      repaired.push(NEXT);
+    }
+    if (current.size === 0) return repaired;
+    const tree = await openTree({ files: source, hash, checkpoint: current, laterSize: target.size });
     await writeTiles(tree, rotations, 0, tree.size, async (path, bytes) => {
       const found = await files.get(path);
       if (found && equalBytes(found.bytes, bytes)) return;
@@ -264,7 +318,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       repaired.push(path);
     });
     if (await rotations.save()) repaired.push(ROTATIONS);
-    return [...repaired, ...(await privateFiles.repair(tree))];
+    return [...repaired, ...(await privateFiles.repair(tree, stored.size))];
   }
 
   async function writeTiles(
@@ -342,7 +396,14 @@ function openWith(key: Verifier, note: string, where: Files): Checkpoint {
   }
 }
 
-type Synced = Omit<Archived, 'payloads'>;
+type Synced = Omit<Archived, 'payloads' | 'shortfall'>;
+
+interface Pass {
+  readonly note: string;
+  readonly next: Uint8Array;
+  readonly tree: Tree;
+  readonly result: Synced;
+}
 
 interface Signed extends Checkpoint {
   readonly note: string;

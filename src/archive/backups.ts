@@ -16,9 +16,12 @@ import { openTree, widthAt } from '../replay/tile-reader.ts';
 import { verifyClosure } from './successor-file.ts';
 import { createRotationCheck, resolveCurrentKey, readRotations } from './rotations.ts';
 import { openNewestTree } from './newest-tree.ts';
-import { checkPendingErasures } from './pending-checkpoint.ts';
+import { checkPendingEntries } from './pending-checkpoint.ts';
+import { readPending, waitForArchiver } from './largest-checkpoint.ts';
+import { recountHeld, withPolicy } from './holds.ts';
+import { EMPTY_VIEW } from '../protocol/system-events/index.ts';
 import { type PayloadCounts, emptyCounts } from '../replay/payload-rules.ts';
-import { CHECKPOINT, readNote } from './signed-notes.ts';
+import { BACKUP_NAME, backupPaths, BACKUPS, CHECKPOINT, readNote } from './signed-notes.ts';
 import { checkArchiveFormat } from './format-file.ts';
 import { openPrivateReaders } from './private-reader.ts';
 import {
@@ -28,7 +31,7 @@ import {
   tenantSecretIn,
   type CopyScope,
 } from './private-source.ts';
-import { readEvents } from '../replay/events.ts';
+import { readEvents, type ReplayedEvent } from '../replay/events.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 
 export interface Backup {
@@ -39,11 +42,8 @@ export interface Backup {
   readonly note: string;
 }
 
-const FOLDER = 'backups/';
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
-
 export function backupPath(name: string): string {
-  if (NAME.test(name)) return FOLDER + name;
+  if (BACKUP_NAME.test(name)) return BACKUPS + name;
   throw new QedError('option-malformed', `invalid backup name ${JSON.stringify(name.slice(0, 80))}`, {
     hint: 'Use up to 64 letters, digits, dots, dashes and underscores, and begin with a letter or digit.',
   });
@@ -61,6 +61,8 @@ export interface BackupsOptions {
   /** Default: `payloads`. */
   readonly scope?: CopyScope | undefined;
   readonly now?: (() => number) | undefined;
+  /** If given, a verification waits for a running archiver to finish its step. */
+  readonly sleep?: ((ms: number) => Promise<void>) | undefined;
 }
 
 export interface VerifiedBackup {
@@ -81,6 +83,10 @@ export async function createBackup(
   if (await files.get(path)) throw taken(files, name);
   const archived = await archiver.advance();
   if (!archived) throw new QedError('log-empty', 'cannot create a backup: the log is empty');
+  if (archived.shortfall !== undefined)
+    throw new QedError('busy', `cannot create a backup: ${archived.shortfall}`, {
+      hint: 'Retry, or use a source that has the whole log.',
+    });
   // The archiver may have copied a key rotation.
   const log = await resolveCurrentKey(files, options.log);
   // The backup shares files with earlier runs, and those may have been corrupted since.
@@ -92,10 +98,9 @@ export async function createBackup(
 /** Lists backups, oldest first. */
 export async function listBackups(options: BackupsOptions): Promise<readonly Backup[]> {
   const backups: Backup[] = [];
-  for await (const path of options.files.list(FOLDER)) {
-    const name = path.slice(FOLDER.length);
-    const note = NAME.test(name) ? await readNote(options.files, path) : undefined;
-    if (note !== undefined) backups.push(await describe(options, name, note));
+  for (const path of await backupPaths(options.files)) {
+    const note = await readNote(options.files, path);
+    if (note !== undefined) backups.push(await describe(options, path.slice(BACKUPS.length), note));
   }
   return backups.sort((a, b) => a.size - b.size || (a.name < b.name ? -1 : 1));
 }
@@ -131,13 +136,19 @@ export async function verifyBackup(
 }
 
 async function verifyCopy(
-  { files, log, hash, scope = 'payloads', now }: VerifyOptions,
+  { files, log, hash, scope = 'payloads', now = Date.now, sleep }: VerifyOptions,
   note: string,
   onProgress?: (events: number, of: number) => void,
 ): Promise<VerifiedBackup> {
   const checkpoint = await openArchivedCheckpoint(files, note, log);
+  // Read first, so that the later steps of a running archiver are not required.
+  const pending = await readPending(files, log, checkpoint.size);
+  if (sleep && scope === 'payloads') await waitForArchiver(files, log, pending.size, sleep);
   const laterSize = await currentSize(files, log);
   const tree = await openTree({ files, hash, checkpoint, laterSize });
+  let view = EMPTY_VIEW;
+  let tenantSecret: Uint8Array | undefined;
+  const onEvent = (event: ReplayedEvent): void => void (view = withPolicy(view, event));
   const counts = emptyCounts();
   const newestTree = (version?: number) => openNewestTree({ files, log, hash }, tree, version);
   const source = { ...openPrivateReaders(files), hash, tree, newestTree };
@@ -149,23 +160,32 @@ async function verifyCopy(
     const events =
       scope === 'public' ? [] : await readEvents(source.headers, hash, from, concatAll(bundle.entries));
     if (scope === 'payloads') {
-      await account(events, tenantSecretIn(events));
-      for (const event of events) if (event.kind === KIND.erasure) await checkErased(source, event);
+      tenantSecret ??= tenantSecretIn(events);
+      await account(events, tenantSecret);
+      for (const event of events) {
+        onEvent(event);
+        if (event.kind === KIND.erasure) await checkErased(source, event);
+      }
     }
     onProgress?.(from + bundle.entries.length, tree.size);
   }
-  // An erasure also applies to the backups before it.
-  if (scope === 'payloads')
-    for await (const [newest, erasure] of eventsAfter(source, laterSize, [KIND.erasure]))
-      await checkErased(newest, erasure);
   const end = await verifyClosure(files, log, tree);
-  // Nothing can follow a closing entry.
-  if (scope === 'payloads' && (!end || end.closedAt === null || end.size > laterSize))
-    await checkPendingErasures(
-      files,
-      log,
-      laterSize > tree.size ? { ...source, tree: await newestTree() } : source,
+  if (scope !== 'payloads') return { size: tree.size, payloads: counts };
+  // Erasures and holds also apply to the backups before them.
+  if (laterSize < tree.size)
+    throw new QedError(
+      'busy',
+      `cannot confirm the later erasures and holds: ${CHECKPOINT} of ${files.name} is missing or older than the backup`,
+      { hint: 'Run qed archive sync, then retry.' },
     );
+  for await (const [newest, event] of eventsAfter(source, laterSize, [KIND.erasure, KIND.retention])) {
+    onEvent(event);
+    await checkErased(newest, event);
+  }
+  // Nothing can follow a closing entry.
+  if (!end || end.closedAt === null || end.size > laterSize)
+    await checkPendingEntries(pending, { files, log, source, from: laterSize, onEvent });
+  await recountHeld(source, { view: { ...view, tenantSecret }, counts, from: 0, time: now() });
   return { size: tree.size, payloads: counts };
 }
 

@@ -8,6 +8,8 @@ export interface CopyResult {
   readonly from: number;
   readonly size: number;
   readonly payloads: PayloadCounts;
+  /** Why the copy may not be the whole log. */
+  readonly shortfall?: string | undefined;
   /** The name of the backup, if any. */
   readonly name?: string | null | undefined;
 }
@@ -19,7 +21,7 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 };
 
 export function copyVerdict(
-  { from, size, payloads, name }: CopyResult,
+  { from, size, payloads, name, shortfall }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
@@ -27,6 +29,9 @@ export function copyVerdict(
   const verdict = decideVerdict<CheckResult>(scope === 'payloads' ? ['entries', 'payloads'] : ['entries'], [
     { name: 'entries', status: 'verified', message },
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
+    ...(shortfall === undefined
+      ? []
+      : [{ name: 'newest', status: 'incomplete', message: `${shortfall}.` } as const]),
     ...additional,
   ]);
   const notChecked = [

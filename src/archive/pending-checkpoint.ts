@@ -1,17 +1,15 @@
-// The file `next`: the checkpoint that an archiver was copying. If the archiver crashed, it is the
-// only record that the log has signed more than `checkpoint`.
+// The entries beyond `checkpoint` that an archive has a checkpoint for (largest-checkpoint.ts).
 import { QedError } from '../base/errors.ts';
-import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
-import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { equalBytes } from '../crypto/encoding.ts';
 import { type LoggedRotation } from '../crypto/log-key.ts';
-import { parseNote } from '../crypto/note.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
+import { type ReplayedEvent } from '../replay/events.ts';
 import { payloadsByVersion } from '../replay/log-source.ts';
 import { type AccountingOptions } from '../replay/payload-rules.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
 import { type Files } from '../storage/archive-files.ts';
+import { type Largest } from './largest-checkpoint.ts';
 import { openNewestTree } from './newest-tree.ts';
 import {
   bundlesIn,
@@ -22,45 +20,6 @@ import {
   type PrivateSource,
 } from './private-source.ts';
 import { NEXT } from './signed-notes.ts';
-
-export interface Pending {
-  /** 0 if nothing is pending. */
-  readonly size: number;
-  readonly note: string;
-  /** Set if the signature is verified. */
-  readonly checkpoint?: Checkpoint;
-  readonly isCorrupt?: boolean;
-}
-
-/** Reads the pending checkpoint, if it is larger than `archived`. */
-export async function readPending(files: Files, log: Verifier, archived: number): Promise<Pending> {
-  const nothing = { size: 0, note: '' };
-  const file = await files.get(NEXT);
-  if (!file) return nothing;
-  const note = decodeUtf8(file.bytes) ?? '';
-  try {
-    const checkpoint = openCheckpoint(note, log, nativeVerify);
-    return checkpoint.size > archived ? { size: checkpoint.size, note, checkpoint } : nothing;
-  } catch (error) {
-    if (!(error instanceof QedError)) throw error;
-    const size = declaredSize(note, log);
-    // An unknown key may be the log's new one, because the archiver writes the rotations last.
-    if (error.code === 'note-unsigned' && size > archived) return { size, note };
-    // A rotation can leave a completed checkpoint with the retired key's signature.
-    const isStale = error.code === 'key-retired' && size <= archived;
-    return { ...nothing, isCorrupt: !isStale };
-  }
-}
-
-/** The unverified size of a checkpoint with the log's name, or 0. */
-function declaredSize(note: string, log: Verifier): number {
-  try {
-    const { origin, size } = parseCheckpoint(parseNote(note).text);
-    return origin === log.name ? size : 0;
-  } catch {
-    return 0;
-  }
-}
 
 interface PendingOptions extends AccountingOptions {
   readonly files: Files;
@@ -74,7 +33,7 @@ interface PendingOptions extends AccountingOptions {
 
 /** The pending tree, if it extends the archived one and its files and rotations are complete. */
 export async function openPendingTree(
-  { checkpoint }: Pending,
+  { checkpoint }: Largest,
   options: PendingOptions,
 ): Promise<Tree | undefined> {
   if (!checkpoint) return undefined;
@@ -100,34 +59,39 @@ export async function openPendingTree(
   }
 }
 
+interface PendingCheckOptions {
+  readonly files: Files;
+  readonly log: Verifier;
+  readonly source: PrivateSource;
+  /** The size of `checkpoint`, up to which the caller has checked the entries. */
+  readonly from: number;
+  /** Receives the pending erasures and retention policies. */
+  readonly onEvent: (event: ReplayedEvent) => void;
+}
+
 /**
- * Requires that the payloads which the pending entries erase are gone. An archiver may still be
- * removing them, so the errors mean "incomplete". `source` has the tree under `checkpoint`.
+ * Requires that the pending entries are readable, and that the payloads which they erase are gone.
+ * An archiver may still be writing, so the errors mean "incomplete".
  */
-export async function checkPendingErasures(
-  files: Files,
-  log: Verifier,
-  source: PrivateSource,
+export async function checkPendingEntries(
+  { size, isCorrupt }: Largest,
+  { files, log, source, from, onEvent }: PendingCheckOptions,
 ): Promise<void> {
   const unfinished = (reason: string): QedError =>
-    new QedError('busy', `cannot confirm the erasures under ${NEXT} in ${files.name}: ${reason}`, {
-      hint: 'Retry when an archiver has caught up with the log, for example after qed archive sync.',
+    new QedError('busy', `cannot confirm the latest erasures and holds in ${files.name}: ${reason}`, {
+      hint: 'Run qed archive sync --repair from a source that has the whole log, then retry.',
     });
-  const pending = await readPending(files, log, source.tree.size);
-  if (pending.isCorrupt) throw unfinished('the file is corrupt');
-  if (!pending.checkpoint) return;
-  const newestTree = () => openNewestTree({ files, log, hash: source.hash }, source.tree);
+  if (isCorrupt) throw unfinished(`the file ${NEXT} is corrupt`);
+  const newestTree = () => openNewestTree({ files, log, hash: source.hash }, source.tree, size - 1);
   try {
-    for await (const [newer, erasure] of eventsAfter({ ...source, newestTree }, pending.size, [KIND.erasure]))
-      await checkErased(newer, erasure).catch((error: unknown) => {
-        throw error instanceof QedError && error.code === 'archive-damaged'
-          ? unfinished(error.message)
-          : error;
-      });
+    const kinds = [KIND.erasure, KIND.retention];
+    for await (const [newer, event] of eventsAfter({ ...source, newestTree }, size, kinds, from)) {
+      onEvent(event);
+      await checkErased(newer, event);
+    }
   } catch (error) {
-    if (!(error instanceof QedError)) throw error;
-    if (error.code === 'header-missing') throw unfinished(error.message);
-    // Tiles are missing during every step of an archiver. Their entries are not in the archive yet.
-    if (error.code !== 'archive-damaged') throw error;
+    if (!(error instanceof QedError) || !['archive-damaged', 'header-missing'].includes(error.code))
+      throw error;
+    throw unfinished(`the log has signed ${size} entries: ${error.message}`);
   }
 }

@@ -29,6 +29,8 @@ export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | '
   readonly source: PrivateSource;
   readonly state: SyncState;
   readonly now: () => number;
+  /** For a repair: the largest size that the archive shows the log to have signed. */
+  readonly signedSize?: number;
 }
 
 /** Bundles written concurrently. */
@@ -60,14 +62,17 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, now, createFrom, onRepair } = context;
+  const { files, source, state, now, createFrom, onRepair, signedSize = 0 } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
   function merge(event: ReplayedEvent, stored: PayloadItem, offered: PayloadItem): PayloadItem {
     if (!stored) return offered;
-    // A repair applies every erasure again, so it can drop a false tombstone.
-    if ('erasedBy' in stored) return onRepair ? offered : stored;
+    if ('erasedBy' in stored) {
+      // A repair applies every erasure of its tree again, so it can drop a false tombstone.
+      const isPending = stored.erasedBy >= source.tree.size && stored.erasedBy < signedSize;
+      return onRepair && !isPending ? offered : stored;
+    }
     const tenant = isTenantName(stored.tenant) ? tenantOf(stored.tenant) : undefined;
     return offered ?? (payloadProblem(source.hash, event, stored, tenant) === undefined ? stored : undefined);
   }

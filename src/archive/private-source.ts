@@ -41,19 +41,19 @@ export async function* bundlesIn(
     yield eventsIn(source, at, Math.min(to, bundleEnd(at)));
 }
 
-/** The events of these kinds between a backup and `laterSize`, each with a source that has it. */
+/** The events of these kinds in [size, laterSize), after a backup, each with a source that has it. */
 export async function* eventsAfter(
   backup: PrivateSource,
   laterSize: number,
   kinds: readonly number[],
+  size = backup.tree.size,
 ): AsyncGenerator<readonly [PrivateSource, ReplayedEvent]> {
-  const { size } = backup.tree;
   if (laterSize <= size) return;
   const tree = await backup.newestTree?.();
   if (!tree || tree.size < laterSize)
-    throw new QedError('archive-damaged', 'the newest tree is unreadable or does not extend the backup');
+    throw new QedError('archive-damaged', 'the newest tiles are missing, corrupt or from another history');
   const source = { ...backup, tree };
-  for await (const { name, entries } of tree.bundles(Math.floor(size / TILE_WIDTH)))
+  for await (const { name, entries } of tree.bundles(Math.floor(size / TILE_WIDTH), laterSize))
     for (const [slot, entry] of entries.entries()) {
       const version = name.index * TILE_WIDTH + slot;
       if (version >= size && version < laterSize && kinds.includes(entry[ENTRY_KIND_AT]!))

@@ -33,8 +33,8 @@ export interface PrivateWriter {
   readonly write: (tree: Tree, from: number, counts: PayloadCounts) => Promise<void>;
   /** Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. */
   readonly maintain: (tree: Tree, counts: PayloadCounts) => Promise<void>;
-  /** Copies everything again. Resolves with the written paths. */
-  readonly repair: (tree: Tree) => Promise<readonly string[]>;
+  /** Copies everything again, and keeps the erasures up to `signedSize`. Resolves with the paths. */
+  readonly repair: (tree: Tree, signedSize: number) => Promise<readonly string[]>;
 }
 
 /** A continuous archiver starts no further group after this time. */
@@ -83,12 +83,12 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
       });
       if (isContinuous) pausedUntil = started + (1 + PAUSE_FACTOR) * (performance.now() - started);
     },
-    async repair(tree) {
+    async repair(tree, signedSize) {
       const paths = new Set<string>();
       await update(tree, async (context) => {
         const state = Object.assign(context.state, emptyState());
         await copyRange(
-          { ...context, createFrom: 0, onRepair: (path) => void paths.add(path) },
+          { ...context, createFrom: 0, signedSize, onRepair: (path) => void paths.add(path) },
           0,
           tree.size,
         );

@@ -25,8 +25,13 @@ const serving = (source: Files, bytes: Uint8Array): Files => ({
   get: (path) => (path === ROTATIONS ? Promise.resolve({ bytes, tag: '' }) : source.get(path)),
 });
 const archiver = (source: Files, files: MemoryFiles) => createArchiver({ source, files, log, hash });
+/** Without payloads, so that an unfinished `next` does not make the result incomplete. */
 const verify = async (files: Files) =>
-  verifyBackup({ files, hash, log: await resolveCurrentKey(files, log) }, undefined, () => undefined);
+  verifyBackup(
+    { files, hash, log: await resolveCurrentKey(files, log), scope: 'headers' },
+    undefined,
+    () => undefined,
+  );
 
 async function archiveOf(source: Files): Promise<MemoryFiles> {
   const files = memoryFiles();

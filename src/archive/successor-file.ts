@@ -87,27 +87,40 @@ export async function requireOpen(source: Files, tree: Tree): Promise<void> {
 /** Reads the end of a log, and checks it, or its absence, against a verified tree. */
 export async function verifyClosure(files: Files, log: Verifier, tree: Tree): Promise<LogEnd | undefined> {
   const end = await readClosure(files, log);
-  if (!end) await requireOpen(files, tree);
-  else if (end.size === tree.size && !equalBytes(end.root, tree.root))
-    throw corruptFile(files, SUCCESSOR, 'it closes a different history');
+  if (end) checkEndRoot(files, end, tree);
+  else await requireOpen(files, tree);
   return end;
 }
 
-/** Copies the successor file once the archive contains the whole log. */
+type Head = Pick<Tree, 'size' | 'root'>;
+
+export function checkEndRoot(files: Files, end: LogEnd, { size, root }: Head): void {
+  if (end.size === size && !equalBytes(end.root, root))
+    throw corruptFile(files, SUCCESSOR, 'it closes a different history');
+}
+
+/** Resolves with the source's end, and copies its file once the archive contains the whole log. */
 export async function copyClosure(
   source: Files,
   files: WritableFiles,
   log: Verifier,
-  size: number,
-): Promise<boolean> {
+  archived: Head,
+): Promise<LogEnd | undefined> {
   // Fetched once, so the bytes that are written are those that were verified.
   const bytes = (await source.get(SUCCESSOR))?.bytes;
-  if (!bytes) return false;
+  if (!bytes) return undefined;
   const end = await openEndFile(source, bytes, log);
-  if (end.size !== size) return false;
-  if (await files.put(SUCCESSOR, bytes, 'new')) return true;
+  if (end.size > archived.size) return end;
+  if (end.size < archived.size)
+    throw new QedError(
+      'archive-foreign',
+      `a successor has replaced ${log.name} at size ${end.size}, but ${files.name} has ${archived.size} entries`,
+      { hint: 'Keep this archive: it has events that readers of the successor never see.' },
+    );
+  checkEndRoot(source, end, archived);
+  if (await files.put(SUCCESSOR, bytes, 'new')) return end;
   const known = await readClosure(files, log);
-  if (known && isSameEnd(known, end)) return true;
+  if (known && isSameEnd(known, end)) return end;
   throw new QedError(
     'archive-foreign',
     `${files.name} and ${source.name} have conflicting successor files for ${log.name}`,

@@ -1,6 +1,7 @@
 // Backups, on the management port of a node that has an archive.
 import { z } from 'zod';
 import { type Backup, type Backups } from '../node/archive/node-archive.ts';
+import { copyVerdict } from '../archive/copy-verdict.ts';
 import { QedError } from '../base/errors.ts';
 import { validate } from '../http/validation.ts';
 import { sendJson, type App } from '../http/create-server.ts';
@@ -32,7 +33,8 @@ export function backupRoutes(app: App, backups: Backups | undefined): void {
   app.post('/backups/:name/verify', { config }, async (request, reply) => {
     const { name } = validate(named, request.params);
     const { size, payloads } = await requireBackups().verify(name);
-    return sendJson(reply, JSON.stringify({ name, events: size, payloads, verified: true }));
+    const verified = copyVerdict({ from: 0, size, payloads }, 'payloads').status === 'verified';
+    return sendJson(reply, JSON.stringify({ name, events: size, payloads, verified }));
   });
 }
 

@@ -2,6 +2,7 @@
 // checkpoint that the recovered log would lack.
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { readPending } from '../archive/largest-checkpoint.ts';
 import { readClosure } from '../archive/successor-file.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from '../archive/rotations.ts';
@@ -60,7 +61,10 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
       if ((await readClosure(files, log))?.closedAt === null)
         throw new QedError('head-rollback', 'a successor log has replaced this log');
       const key = await resolveCurrentKey(files, log);
-      return openNotes([await readNote(files, CHECKPOINT), await readNote(files, NEXT)], key);
+      const heads = openNotes([await readNote(files, CHECKPOINT), await readNote(files, NEXT)], key);
+      // After a rollback, only a backup or the end of the log shows its size.
+      const { size, checkpoint } = await readPending(files, key, Math.max(...heads.map((head) => head.size)));
+      return size > 0 ? [...heads, { size, root: checkpoint?.root }] : heads;
     },
   };
 }

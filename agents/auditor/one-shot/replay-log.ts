@@ -35,6 +35,7 @@ import { type ReplayBatch } from '../../../src/replay/segments.ts';
 import { readEvents } from '../../../src/replay/events.ts';
 import { configLookup } from '../../../src/replay/header-rules.ts';
 import { KIND } from '../../../src/protocol/entry-kinds.ts';
+import { recountHeld } from '../../../src/archive/holds.ts';
 import { checkErased, eventsIn } from '../../../src/archive/private-source.ts';
 
 export interface ReplayResult {
@@ -93,6 +94,14 @@ export async function replayLog(options: ReplayLogOptions): Promise<ReplayResult
   if (!checksMap) return { checks, firstTime };
   checks.push({ name: 'map', status: 'verified', message: MAP_VERIFIED });
   if (source.headers) checks.push({ name: 'headers', status: 'verified', message: HEADERS_VERIFIED });
+  if (source.headers && source.payloads) {
+    const readers = { headers: source.headers, payloads: source.payloads };
+    const newestTree = (version?: number) => openNewestTree(options, tree, version);
+    await recountHeld(
+      { ...readers, hash: options.hash, tree, newestTree },
+      { view: replica.config, counts, from: first, time: now() },
+    );
+  }
   if (payloads) checks.push((await findUnerased(options, erasures)) ?? payloadsCheck(payloads));
   if (options.rotations.length > 0) checks.push(await rotationsCheck(options));
   return { checks, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };

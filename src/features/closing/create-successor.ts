@@ -25,7 +25,8 @@ import { TABLES } from '../tables.ts';
 import { clearMarkers, setMarker } from '../../node/safety/marker-files.ts';
 import { readFinalConfig, type FinalConfig } from './final-config.ts';
 import { CHECKPOINT, textOf } from '../../archive/signed-notes.ts';
-import { openPendingTree, readPending } from '../../archive/pending-checkpoint.ts';
+import { readPending } from '../../archive/largest-checkpoint.ts';
+import { openPendingTree } from '../../archive/pending-checkpoint.ts';
 import { openPrivateReaders } from '../../archive/private-reader.ts';
 import { emptyCounts } from '../../replay/payload-rules.ts';
 

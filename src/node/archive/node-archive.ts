@@ -9,6 +9,7 @@ import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { includingRetired } from '../../crypto/retired-key.ts';
 import { QedError } from '../../base/errors.ts';
+import { sleep } from '../../base/sleep.ts';
 import { type Node } from '../node.ts';
 import { createArchiver, type Archiver } from '../../archive/archiver.ts';
 import {
@@ -25,7 +26,7 @@ import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
 import { openTileSource } from './tile-source.ts';
 import { resolveCurrentKey, readRotations } from '../../archive/rotations.ts';
-import { CHECKPOINT, NEXT, readNote } from '../../archive/signed-notes.ts';
+import { backupPaths, CHECKPOINT, NEXT, readNote } from '../../archive/signed-notes.ts';
 
 export interface ArchiveConfig {
   readonly files: WritableFiles;
@@ -70,7 +71,7 @@ const LINEARIZE_MS = 10_000;
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const { files, everyMs, node, logger, registry } = options;
   const log = node.identity.signer.verifier;
-  const archive = { files, log, hash, now: options.now };
+  const archive = { files, log, hash, now: options.now, sleep };
   const failures = new Counter({
     name: 'qed_archive_failures_total',
     help: 'Failed archive syncs. They are retried.',
@@ -131,6 +132,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       source: openTileSource(node, published),
       ...archive,
       isContinuous: true,
+      isLeader: true,
       checkpointAt: async (version) => (await node.reader.covering(version)).signedSnapshot.checkpoint,
       async committedSize() {
         await node.reader.linearize(AbortSignal.timeout(LINEARIZE_MS));
@@ -144,7 +146,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     const found: { readonly size: number; readonly note: string }[] = [];
     // If the local data was rolled back, the key may have been rotated since.
     const key = await resolveCurrentKey(files, log);
-    for (const path of [CHECKPOINT, NEXT]) {
+    for (const path of [CHECKPOINT, NEXT, ...(await backupPaths(files))]) {
       const note = await readNote(files, path);
       try {
         if (note !== undefined)

@@ -293,7 +293,7 @@ describe('after an archiver crashed before it replaced the checkpoint', () => {
       content.delete('private/headers/000/6');
       await expect(verify()).rejects.toMatchObject(incomplete('headers/000/6'));
       content.delete('tile/entries/000.p/7');
-      expect((await verify()).payloads).toMatchObject({ present: 2 });
+      await expect(verify()).rejects.toMatchObject(incomplete('000.p/7'));
       content.set('next', Uint8Array.of(0xff));
       await expect(verify()).rejects.toMatchObject(incomplete('corrupt'));
     }),

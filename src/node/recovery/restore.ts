@@ -29,7 +29,7 @@ import { openStateMachine } from '../../state/open-state-machine.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import { type Progress } from '../../archive/archiver.ts';
-import { readClosure } from '../../archive/successor-file.ts';
+import { checkEndRoot, readClosure } from '../../archive/successor-file.ts';
 import { missingFile, type Files } from '../../storage/archive-files.ts';
 import { openArchivedCheckpoint } from '../../archive/retired-key.ts';
 import { readRotations } from '../../archive/rotations.ts';
@@ -42,7 +42,9 @@ import { tileSource } from '../../replay/tile-source.ts';
 import { openNewestTree } from '../../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../../replay/payload-rules.ts';
 import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
-import { openPendingTree, readPending, type Pending } from '../../archive/pending-checkpoint.ts';
+import { readPending, type Largest } from '../../archive/largest-checkpoint.ts';
+import { openPendingTree } from '../../archive/pending-checkpoint.ts';
+import { withPolicy } from '../../archive/holds.ts';
 import { checkArchiveFormat } from '../../archive/format-file.ts';
 import { NO_PAYLOADS, openPrivateReaders } from '../../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../../archive/private-source.ts';
@@ -157,6 +159,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     if (newer) await importTree(newer, pending.note, state, options);
     const { size, note } = newer ? pending : target;
     const last = await readClosure(files, options.log);
+    if (last) checkEndRoot(files, last, state.balloon.view.history);
     const end = last?.size === state.balloon.size ? last : undefined;
     await state.finishImport(state.balloon.appliedIndex, []);
     raiseWithheld(options.counts, await countOwed(state, later, options.now()));
@@ -231,7 +234,7 @@ async function readTarget({ files, log, checkpointPath = CHECKPOINT }: RestoreOp
  * signed entries were then lost, which must be reported to the operator.
  */
 function pendingTree(
-  pending: Pending,
+  pending: Largest,
   state: StateMachine,
   options: RestoreContext,
 ): Promise<Tree | undefined> {
@@ -283,11 +286,17 @@ async function importWithheld(
 }
 
 /** Counts the missing payloads that are neither erased nor free to expire. */
-async function countOwed(state: StateMachine, { erased }: LaterEvents, time: number): Promise<number> {
+async function countOwed(
+  state: StateMachine,
+  { erased, events }: LaterEvents,
+  time: number,
+): Promise<number> {
+  // Later holds apply to the payloads of a backup too.
+  const latest = { entries: state.entries, view: events.reduce(withPolicy, state.view) };
   for (let from = 0, count = 0; ;) {
     const versions = await state.payloads.withheld(from, IMPORT_ENTRIES);
     if (versions.length === 0) return count;
-    count += versions.filter((version) => !erased.has(version) && isOwed(state, version, time)).length;
+    count += versions.filter((version) => !erased.has(version) && isOwed(latest, version, time)).length;
     from = versions.at(-1)! + 1;
   }
 }

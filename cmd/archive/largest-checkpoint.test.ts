@@ -1,0 +1,221 @@
+// No command succeeds on an archive that is known to lack entries, or forgets that it does.
+import { cp, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createArchiver } from '../../src/archive/archiver.ts';
+import { openDirectory } from '../../src/archive/directory.ts';
+import { buildMirror } from '../../src/archive/mirror-server.ts';
+import { recordSuccessorAfterLoss } from '../../src/features/closing/create-successor.ts';
+import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
+import { formatPrivateKey } from '../../src/crypto/keys.ts';
+import { createLogSigner } from '../../src/crypto/signer.ts';
+import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
+import { payloadRequest } from '../../testutils/fixtures/records.ts';
+import { erasureOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { keyOfSeed, signedLog, type BatchInput } from '../../testutils/fixtures/signed-log.ts';
+import { silent } from '../../testutils/fixtures/silent-logger.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { addArchive } from '../archive.ts';
+import { addAudit } from '../audit.ts';
+import { addSuccessor } from '../successor.ts';
+
+const BATCHES = [secret, payloadRequest(['private']), payloadRequest(['kept']), erasureOf(1)];
+const { signer, trust } = signedLog(BATCHES);
+const noteOf = (batches: readonly BatchInput[], key = {}) =>
+  signedLog(batches, key).signedSnapshot(batches.length - 1).checkpoint;
+const [OK, FAILED, INCOMPLETE] = [{ exitCode: 0 }, { exitCode: 1 }, { exitCode: 2 }];
+
+function fixture(path: string) {
+  const at = (name: string): string => join(path, name);
+  return {
+    at,
+    /** Archives the first `size` batches. */
+    async archive(name: string, size: number, batches: readonly BatchInput[] = BATCHES) {
+      const source = filesOfLog(signedLog(batches.slice(0, size)));
+      const files = openDirectory(at(name));
+      await createArchiver({ source, files, log: trust.log, hash, now: () => 0 }).advance();
+    },
+    end: (name: string) =>
+      recordSuccessorAfterLoss({
+        files: openDirectory(at(name)),
+        old: trust.log,
+        oldKeys: [keyOfSeed(1)],
+        successor: createLogSigner('example.org/new', keyOfSeed(2)).verifier,
+      }),
+    async qed(line: string): Promise<object> {
+      const { out, err, exitCode } = await runCommand(
+        (main, given) => {
+          const context = { ...given, network: { sleep: () => Promise.resolve() } };
+          return [addArchive, addAudit, addSuccessor].reduce((argv, add) => add(argv, context), main);
+        },
+        [...line.split(' ').map((word) => word.replace('~', path)), '--vkey', signer.vkey, '--json'],
+      );
+      return { exitCode, ...(JSON.parse(out || err) as object) };
+    },
+  };
+}
+
+const withArchives = (work: (tools: ReturnType<typeof fixture>) => Promise<void>) =>
+  withTempDir((path) => work(fixture(path)));
+
+it.each([
+  ['a larger checkpoint', noteOf(BATCHES)],
+  ['a larger checkpoint of an unknown key', noteOf(BATCHES, { seed: 5 })],
+  ['corrupt content', ''],
+])('keeps next with %s when the source lags', (_name, note) =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 2);
+    await archive('lagging', 3);
+    await writeFile(at('a/next'), note);
+    const synced = await qed('archive sync --from ~/lagging --to ~/a');
+    expect(await readFile(at('a/next'), 'utf8')).toBe(note);
+    expect(synced).toMatchObject({ ...INCOMPLETE, size: 3 });
+    for (const line of [
+      'archive restore --from ~/a -p ~/data',
+      'archive backup verify --from ~/a',
+      'archive sync --from ~/a --to ~/copy',
+      'archive backup create --source ~/a --to ~/backup',
+    ])
+      expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...INCOMPLETE });
+    await archive('whole', 4);
+    expect(await qed('archive sync --from ~/whole --to ~/a --repair')).toMatchObject(OK);
+    expect(await qed('archive backup verify --from ~/a')).toMatchObject(OK);
+  }),
+);
+
+it('copies the record that the log has signed more', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 3);
+    expect(await qed('archive sync --from ~/a --to ~/copy')).toMatchObject(OK);
+    await writeFile(at('a/next'), noteOf(BATCHES));
+    expect(await qed('archive sync --from ~/a --to ~/copy')).toMatchObject(INCOMPLETE);
+    expect(await qed('archive restore --from ~/copy -p ~/data')).toMatchObject({ ...INCOMPLETE, missing: 1 });
+  }));
+
+it.each([3, 4, 5])('does not replace a pending checkpoint with a fork of size %i', (size) =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 2);
+    await archive('a', 4);
+    await writeFile(at('a/checkpoint'), noteOf(BATCHES.slice(0, 2)));
+    const others = ['x', 'y', 'z'].map((text) => payloadRequest([text]));
+    await archive('fork', size, [...BATCHES.slice(0, 2), ...others]);
+    expect(await qed('archive sync --from ~/fork --to ~/a')).toMatchObject({
+      error: { code: 'consistency-mismatch' },
+    });
+    expect(await qed('archive restore --from ~/a -p ~/data')).toMatchObject({ ...OK, size: 4 });
+  }),
+);
+
+it('does not verify a backup if the pending entries are damaged', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 3);
+    const unerased = await readFile(at('a/private/payloads/000/0'));
+    await archive('a', 4);
+    await writeFile(at('a/checkpoint'), noteOf(BATCHES.slice(0, 3)));
+    expect(await qed('archive backup verify --from ~/a')).toMatchObject(OK);
+    await writeFile(at('a/private/payloads/000/0'), unerased);
+    await writeFile(at('a/tile/entries/000.p/4'), 'damaged');
+    expect(await qed('archive backup verify --from ~/a')).toMatchObject(INCOMPLETE);
+  }));
+
+it('does not bring back a payload that a pending entry has erased when it repairs', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('lagging', 3);
+    await archive('a', 3);
+    await archive('a', 4);
+    await cp(at('lagging/checkpoint'), at('a/checkpoint'));
+    await qed('archive sync --from ~/lagging --to ~/a --repair');
+    expect(await readFile(at('a/private/payloads/000/0'), 'latin1')).not.toContain('private');
+  }));
+
+it.each(['backups/new', 'successor'])('detects a rollback that only %s shows', (path) =>
+  withArchives(async ({ at, archive, end, qed }) => {
+    await archive('a', 3);
+    expect(await qed('archive backup create --name old --source ~/a --to ~/a')).toMatchObject(OK);
+    await archive('whole', 4);
+    await end('whole');
+    await cp(at(path === 'successor' ? 'whole/successor' : 'whole/checkpoint'), at(`a/${path}`));
+    const results = [];
+    for (const line of [
+      'archive restore --from ~/a -p ~/data',
+      'archive restore --from ~/a --backup old -p ~/old',
+      'archive backup verify --from ~/a',
+      'archive backup verify old --from ~/a',
+      'archive sync --from ~/a --to ~/copy',
+    ])
+      results.push({ line, ...(await qed(line)) });
+    expect(results).toMatchObject(results.map(({ line }) => ({ line, ...INCOMPLETE })));
+  }),
+);
+
+it('reports to a successor the entries that only a backup shows', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 3);
+    await archive('whole', 4);
+    await cp(at('whole/checkpoint'), at('a/backups/new'));
+    await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
+    await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+    expect(
+      await qed('successor --from ~/a -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new'),
+    ).toMatchObject({ oldSize: 3, missing: 1 });
+  }));
+
+it('does not verify a backup without the checkpoint that shows later erasures', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 3);
+    await qed('archive backup create --name old --source ~/a --to ~/a');
+    for (const name of ['checkpoint', 'next']) await rm(at(`a/${name}`));
+    expect(await qed('archive backup verify old --from ~/a')).toMatchObject(INCOMPLETE);
+  }));
+
+it('does not omit the end of a log from a longer copy, or accept that of another history', () =>
+  withArchives(async ({ at, archive, end, qed }) => {
+    await archive('a', 3);
+    await end('a');
+    await archive('longer', 4);
+    await archive('fork', 3, [...BATCHES.slice(0, 2), payloadRequest(['other'])]);
+    await cp(at('a/successor'), at('fork/successor'));
+    expect([
+      await qed('archive sync --from ~/a --to ~/longer'),
+      await qed('archive sync --from ~/fork --to ~/copy'),
+      await qed('archive restore --from ~/fork -p ~/data'),
+    ]).toMatchObject([FAILED, FAILED, FAILED]);
+  }));
+
+it('audits the pending checkpoint of a mirror', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    await archive('a', 3);
+    const mirror = await buildMirror({ files: openDirectory(at('a')), logger: silent });
+    try {
+      const audit = `audit ${await mirror.listen({ host: '127.0.0.1', port: 0 })} --public-only`;
+      expect(await qed(audit)).toMatchObject(OK);
+      await writeFile(at('a/next'), noteOf(BATCHES));
+      expect(await qed(audit)).toMatchObject(INCOMPLETE);
+    } finally {
+      await mirror.close();
+    }
+  }));
+
+it.each([
+  { later: [], withheld: 0 },
+  { later: [retention({ hold: true })], withheld: 1 },
+  { later: [retention({ hold: true }), retention()], withheld: 0 },
+])('counts $withheld missing payloads past their expiry as held (%#)', ({ later, withheld }) =>
+  withArchives(async ({ at, archive, qed }) => {
+    const batches = [retention({ lifetimeMs: 3_600_000 }), payloadRequest(['evidence']), ...later];
+    await archive('a', 2, batches);
+    await cp(at('a/checkpoint'), at('a/backups/old'));
+    await archive('a', batches.length, batches);
+    await rm(at('a/private/payloads'), { recursive: true });
+    const results = [];
+    for (const line of [
+      'audit ~/a',
+      'archive backup verify --from ~/a',
+      'archive backup verify old --from ~/a',
+      'archive restore --from ~/a --backup old --accept-fork -p ~/data',
+    ])
+      results.push({ line, ...(await qed(line)) });
+    const expected = { exitCode: 2 * withheld, payloads: { withheld, expired: 1 - withheld } };
+    expect(results).toMatchObject(results.map(({ line }) => ({ line, ...expected })));
+  }),
+);
