@@ -167,7 +167,7 @@ const operations = {
   async archive(source) {
     const files = memoryFiles();
     const copy = await createArchiver({ source, files, log, hash }).advance();
-    if (!copy || copy.payloads.withheld > 0) return undefined;
+    if (!copy || copyVerdict(copy, 'payloads').status !== 'verified') return undefined;
     // The copy is judged by its content: erasures are applied after payloads are counted.
     const content = verify(files);
     await expect(content).resolves.toMatchObject({ size: copy.size, payloads: { withheld: 0 } });
