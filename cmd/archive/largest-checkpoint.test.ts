@@ -30,7 +30,7 @@ function fixture(path: string) {
   return {
     at,
     /** Archives the first `size` batches. */
-    async archive(name: string, size: number, batches: readonly BatchInput[] = BATCHES) {
+    archive: async (name: string, size: number, batches: readonly BatchInput[] = BATCHES) => {
       const source = filesOfLog(signedLog(batches.slice(0, size)));
       const files = openDirectory(at(name));
       await createArchiver({ source, files, log: trust.log, hash, now: () => 0 }).advance();
@@ -42,7 +42,7 @@ function fixture(path: string) {
         oldKeys: [keyOfSeed(1)],
         successor: createLogSigner('example.org/new', keyOfSeed(2)).verifier,
       }),
-    async qed(line: string): Promise<object> {
+    qed: async (line: string): Promise<object> => {
       const { out, err, exitCode } = await runCommand(
         (main, given) => {
           const context = { ...given, network: { sleep: () => Promise.resolve() } };

@@ -1,5 +1,5 @@
 // The largest size that an archive shows the log to have signed. `checkpoint` is smaller after an
-// archiver has crashed, or after a rollback. Archivers record the size in `next`, and never lower it.
+// archiver has crashed, or after a rollback. Archivers record it in `next`, which only grows.
 import { QedError } from '../base/errors.ts';
 import { sleep } from '../base/sleep.ts';
 import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';

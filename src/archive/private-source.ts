@@ -41,7 +41,7 @@ export async function* bundlesIn(
     yield eventsIn(source, at, Math.min(to, bundleEnd(at)));
 }
 
-/** The events of these kinds in [size, laterSize), after a backup, each with a source that has it. */
+/** The events of these kinds in [size, laterSize), each with a source that has it. */
 export async function* eventsAfter(
   backup: PrivateSource,
   laterSize: number,

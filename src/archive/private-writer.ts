@@ -33,7 +33,7 @@ export interface PrivateWriter {
   readonly write: (tree: Tree, from: number, counts: PayloadCounts) => Promise<void>;
   /** Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. */
   readonly maintain: (tree: Tree, counts: PayloadCounts) => Promise<void>;
-  /** Copies everything again, and keeps the erasures up to `signedSize`. Resolves with the paths. */
+  /** Copies all again, but keeps erasures up to `signedSize`. Resolves with the written paths. */
   readonly repair: (tree: Tree, signedSize: number) => Promise<readonly string[]>;
 }
 
