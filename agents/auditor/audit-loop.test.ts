@@ -709,6 +709,22 @@ describe('--sample', () => {
     expect([kinds(at), at.tiles]).toEqual([[], []]);
   });
 
+  it('retries a snapshot whose consistency proof is withheld', async () => {
+    const at = world({ rejection: (query) => (query === 'incremental' ? 'busy' : undefined) });
+    const { audit, coverage } = await start(at, { sample: true });
+    await reaches(coverage, last + 1);
+    // The polls in between must not use up the rate limit.
+    await looksOn(at);
+    audit.offer(snapshotOf(2, forkOf(0, [3])), 'gossip');
+    await until(
+      'an outage',
+      () => (at.skewMs += 500) > 0 && kinds(at).includes('outage log: pending proofs busy'),
+    );
+    at.rejection = () => undefined;
+    expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
+    await until('the alert clears', () => at.cleared.includes('outage log: pending proofs'));
+  });
+
   it('proves a rewritten history, also after a restart', async () => {
     const at = world({ size: 11 });
     const { coverage } = await start(at, { sample: true });

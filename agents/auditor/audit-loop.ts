@@ -13,7 +13,7 @@ import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { encodeU64, readU64 } from '../../src/crypto/encoding.ts';
+import { encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
@@ -109,6 +109,8 @@ export function startAudit(options: AuditOptions): Audit {
   const stop = new AbortController();
   const pending = new Map<number, Pending>();
   const inbox: Pending[] = [];
+  /** Snapshots whose comparison lacks a proof. The log could be withholding it to hide a fork. */
+  const unproven = new Map<string, Pending>();
   let wake = new AbortController();
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
@@ -194,11 +196,28 @@ export function startAudit(options: AuditOptions): Audit {
     }
   }
 
-  async function compareNow({ signed, origin }: Pending): Promise<void> {
-    const fits = await attempt('proofs', () => coverage.compare(signed));
-    if (fits === undefined) return;
+  async function compareNow(one: Pending): Promise<void> {
+    if ((await attempt('proofs', () => compare(one, false))) !== undefined) return;
+    if (unproven.size >= PENDING_MAX) dropped += 1;
+    else unproven.set(encodeHex(one.signed.snapshot.historyDigest), one);
+  }
+
+  async function compare({ signed, origin }: Pending, isRetry: boolean): Promise<boolean> {
+    const fits = await coverage.compare(signed, isRetry);
     compared += 1;
     options.onCompared(origin);
+    return fits;
+  }
+
+  /** Has its own alert subject, which other comparisons cannot resolve. */
+  async function retryUnproven(): Promise<void> {
+    await attempt('pending proofs', async () => {
+      for (const [key, one] of unproven) {
+        if (stop.signal.aborted) return;
+        await compare(one, true);
+        unproven.delete(key);
+      }
+    });
   }
 
   async function comparePending(): Promise<void> {
@@ -241,6 +260,7 @@ export function startAudit(options: AuditOptions): Audit {
 
   async function poll(): Promise<void> {
     polledAt = now();
+    if (unproven.size > 0) await retryUnproven();
     const reported = await attempt('head', async () => {
       const signed = await client.latest();
       if (signed !== undefined) checkSignedSnapshot(signed, { log }, primitives);
@@ -341,7 +361,7 @@ export function startAudit(options: AuditOptions): Audit {
       behindEvents: Math.max(0, newest + 1 - coverage.size),
       behindMs: behindMs(),
       compared,
-      waiting: pending.size + inbox.length,
+      waiting: pending.size + inbox.length + unproven.size,
       dropped,
     }),
     async close() {

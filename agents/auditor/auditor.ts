@@ -209,7 +209,13 @@ async function start(
   const snapshots = agent.listen(known, (received) => onGossip(received, audit, stores));
   if (coverage.head) snapshots.recall(coverage.head);
   const stopBackdatingWatch = watchBackdating(
-    { ...watch, reads: client.linearizable, audit, wallClock: options.wallClock ?? Date.now },
+    {
+      ...watch,
+      reads: client.linearizable,
+      audit,
+      newest: () => audit.stats().newest,
+      wallClock: options.wallClock ?? Date.now,
+    },
     onFatal,
   );
   return { coverage, audit, probes, stopBackdatingWatch, stores, limiter };

@@ -3,13 +3,13 @@ import { clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { SKEW_MS } from '../../src/protocol/limits.ts';
-import { createLogClient } from '../runtime/log/log-client.ts';
+import { createLogClient, type LinearizableReads } from '../runtime/log/log-client.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { createBackdatingCheck } from './backdating.ts';
 
 const START = Date.now();
 
-function watch({ app, node }: TestApi, wallClock: () => number) {
+function watch({ app, node }: TestApi, wallClock: () => number, forged: Partial<LinearizableReads> = {}) {
   const source = createSnapshotSource({
     urls: ['http://log'],
     transport: injectTransport(app),
@@ -21,7 +21,8 @@ function watch({ app, node }: TestApi, wallClock: () => number) {
   const check = createBackdatingCheck({
     log: node.identity.signer.verifier,
     primitives: NATIVE,
-    reads: createLogClient(source, Date.now).linearizable,
+    reads: { ...createLogClient(source, Date.now).linearizable, ...forged },
+    newest: () => Math.max(-1, ...offered),
     audit: {
       attempt: (_what, query) => query(),
       offer: ({ snapshot }) => void offered.push(snapshot.version),
@@ -47,7 +48,8 @@ it.each([
     await clientOf(api).add('correct');
     await check();
     expect(codes).toEqual(expected);
-    expect(offered).toEqual([1]);
+    // The latest snapshot and that of the entry: either could be from a fork.
+    expect(offered).toEqual([1, 1]);
   });
 });
 
@@ -65,5 +67,17 @@ it('raises no alert for old entries that a lagging node applies late', async () 
     await linearize();
     await check();
     expect(codes).toEqual([]);
+  });
+});
+
+it('checks new entries even if linearizable reads never show them', async () => {
+  let time = START;
+  await withApi({ now: () => START }, async (api) => {
+    const { check, codes, offered } = watch(api, () => time, { latest: () => Promise.resolve(undefined) });
+    time += SKEW_MS + 1;
+    await check();
+    offered.push((await clientOf(api).add('backdated')).version);
+    await check();
+    expect(codes).toEqual(['entry-backdated']);
   });
 });

@@ -15,6 +15,8 @@ import { type Audit } from './audit-loop.ts';
 export interface BackdatingOptions extends Pick<WatchContext, 'log' | 'primitives' | 'raise'> {
   readonly reads: LinearizableReads;
   readonly audit: Pick<Audit, 'attempt' | 'offer'>;
+  /** The highest signed version from any source, or -1. */
+  readonly newest: () => number;
   readonly wallClock: () => number;
 }
 
@@ -58,10 +60,16 @@ export function createBackdatingCheck(options: BackdatingOptions): () => Promise
     if (isFinal) return;
     // Read before the request, so that a slow response cannot cause an alert.
     const time = wallClock();
+    const knownSize = options.newest() + 1;
     const latest = await reads.latest();
-    if (latest) checkSignedSnapshot(latest, { log }, primitives);
+    if (latest) {
+      checkSignedSnapshot(latest, { log }, primitives);
+      // Otherwise a larger or closed fork would end these checks unnoticed.
+      audit.offer(latest, 'log');
+    }
     const size = (latest?.snapshot.version ?? -1) + 1;
-    if (observed && size > observed.size) await checkFirstAfter(observed);
+    // The log could hide its growth from these reads only.
+    if (observed && Math.max(size, knownSize) > observed.size) await checkFirstAfter(observed);
     observed = { size, time };
     isFinal = isClosed(latest?.snapshot);
   };

@@ -18,8 +18,9 @@ export interface Coverage {
   readonly restMs: number;
   /**
    * True if a snapshot that ends before `size` matches what is verified. Raises an alert otherwise.
+   * Sampling may skip a snapshot, except on a retry.
    */
-  readonly compare: (signed: SignedSnapshot) => Promise<boolean>;
+  readonly compare: (signed: SignedSnapshot, isRetry: boolean) => Promise<boolean>;
   /** Advances one step towards a snapshot beyond `size`. Rejects if the log does not respond. */
   readonly advance: (target: SignedSnapshot) => Promise<Step>;
   /** Picks a logged event for a membership probe. Undefined if there is none. */

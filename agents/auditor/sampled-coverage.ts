@@ -53,8 +53,10 @@ export function openSampledCoverage(options: SampleOptions): Coverage {
     isFull: false,
     rootAt: () => undefined,
     restMs,
-    async compare(signed) {
-      if (now() - comparedAt < restMs) return true;
+    async compare(signed, isRetry) {
+      // Needs no request, so it is not rate-limited.
+      if (signed.snapshot.version === head?.snapshot.version) return join(signed);
+      if (!isRetry && now() - comparedAt < restMs) return true;
       comparedAt = now();
       return join(signed);
     },
