@@ -261,6 +261,9 @@ describe('an audit', () => {
     expect(texts.at(-1)).toBe('The audited history includes 8 snapshots listed by log.');
     const fork = signedLog([...content.slice(0, 5), ...batches(4)]);
     expect(isConvicted(await auditLog(log, { others: others(fork) }))).toBe(true);
+    // An unsigned list from another source says nothing about the audited log.
+    const unsigned = signedLog(content, { seed: 2 });
+    expect((await auditLog(log, { others: others(unsigned) })).status).toBe('incomplete');
   });
 
   it('checks the history of a foreign log only on request', async () => {

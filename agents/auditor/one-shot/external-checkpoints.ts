@@ -153,7 +153,7 @@ export async function findFork(
 /** `rootAt` returns the replayed root at a size, without fetching tiles. */
 export async function comparePublished(
   files: Files,
-  options: CompareOptions,
+  options: CompareOptions & { readonly files: Files },
   rootAt: (size: number) => Uint8Array,
 ): Promise<readonly Check[]> {
   const { tree, log, hash } = options;
@@ -181,7 +181,9 @@ export async function comparePublished(
       from = last.snapshot.version + 1;
     }
   } catch (error) {
-    return [errorCheck('snapshots', error, `the snapshots of ${files.name}`)];
+    const check = errorCheck('snapshots', error, `the snapshots of ${files.name}`);
+    // An invalid list from another source does not implicate the audited log.
+    return [files === options.files ? check : { ...check, status: 'incomplete' }];
   }
   if (compared === 0) return [];
   const message = `The audited history includes ${count(compared, 'snapshot')} listed by ${files.name}.`;
