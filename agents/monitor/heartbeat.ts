@@ -8,6 +8,7 @@
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { quorumTimeOf, type Policy } from '../../src/crypto/policy.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
+import { isClosed as isClosing } from '../../src/protocol/system-events/closing.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
@@ -37,6 +38,8 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
   const startedAt = now();
   let heartbeatAt: number | undefined;
   let size = 0;
+  /** Any holder of the log key can sign a closing, so it counts only with the quorum. */
+  let isClosingCosigned = false;
 
   function beat(at: number): void {
     heartbeatAt = Math.max(at, heartbeatAt ?? at);
@@ -46,7 +49,9 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
     // Cosigning is asynchronous, so the latest cosigned head may lag slightly.
     if (policy === undefined || snapshot.version + 1 < watermarks.sizeBefore(maxLagMs)) return;
     const at = quorumMs(checkpoint, policy, options.primitives);
-    if (at !== undefined) beat(at);
+    if (at === undefined) return;
+    beat(at);
+    isClosingCosigned ||= isClosing(snapshot);
   }
 
   return {
@@ -61,7 +66,7 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
     },
     onPolled,
     watch({ gossips, isClosed }) {
-      const isExpected = !isClosed && (gossips || policy !== undefined || heartbeatAt !== undefined);
+      const isExpected = policy ? !isClosingCosigned : !isClosed && (gossips || heartbeatAt !== undefined);
       const age = now() - (heartbeatAt ?? startedAt);
       const isStale = isExpected && age > maxAgeMs && watermarks.sizeBefore(maxAgeMs) > 0;
       const what = policy === undefined ? 'heartbeat' : 'quorum-cosigned head';

@@ -28,6 +28,7 @@ import { startMonitor, type Monitor } from './monitor.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { closing } from '../../testutils/fixtures/replay-inputs.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
@@ -469,10 +470,11 @@ describe('an outdated snapshot', () => {
 
   const cosigner = witness(5);
   const policy = parsePolicy(`witness w ${cosigner.vkey}\nquorum w\n`);
-  const cosigned = (seconds: number, version = 19): SignedSnapshotJson => {
-    const { snapshot: reported, checkpoint } = parseSignedSnapshot(snapshot(version));
+  const cosigned = (seconds: number, version = 19, of = log): SignedSnapshotJson => {
+    const json = snapshot(version, of);
+    const { snapshot: reported, checkpoint } = parseSignedSnapshot(json);
     const head = { origin: log.trust.log.name, size: version + 1, root: reported.historyDigest };
-    return { ...snapshot(version), checkpoint: addSignatures(checkpoint, cosigner.cosign(head, seconds)) };
+    return { ...json, checkpoint: addSignatures(checkpoint, cosigner.cosign(head, seconds)) };
   };
 
   it('is not reported when a peer relays heads before they are cosigned', async () => {
@@ -506,6 +508,18 @@ describe('an outdated snapshot', () => {
     expect(alertsOf(at)).toEqual(['stale heads head-stale']);
     at.nodes.get('http://a')!.forgeries = (path, truth) =>
       path === '/snapshots/latest' ? cosigned(at.now / 1000) : truth;
+    await until('the end', () => at.cleared.includes('stale heads'));
+  });
+
+  it('of a closed log is accepted only once the quorum has cosigned the closing', async () => {
+    const closed = signedLog([...lumps(1, [3]), closing]);
+    const at = world({ a: { log: closed, size: 4 } });
+    at.policy = policy;
+    await start(at);
+    await pass(at, 70);
+    expect(alertsOf(at)).toEqual(['stale heads head-stale']);
+    at.nodes.get('http://a')!.forgeries = (path, truth) =>
+      path === '/snapshots/latest' ? cosigned(1, 3, closed) : truth;
     await until('the end', () => at.cleared.includes('stale heads'));
   });
 

@@ -190,3 +190,12 @@ function openAlert(note: string, agent: Verifier): unknown {
   expect(header).toBe('qed alert v1');
   return JSON.parse(json!);
 }
+
+it('keeps an alert open through a flood of others that resolve', async () => {
+  const alerts = await start(world(), []);
+  alerts.raise({ kind: 'inconsistent', subject: 'log rules', message: 'invalid batch' });
+  const subjects = Array.from({ length: 1_000 }, (_, i) => `node ${i}`);
+  for (const subject of subjects) alerts.raise({ ...outage, subject });
+  for (const subject of subjects) alerts.clear('outage', subject);
+  expect(alerts.stats().open).toMatchObject({ inconsistent: 1, outage: 0 });
+});

@@ -97,6 +97,8 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
   const queue = await openQueue({ store, prefix: PREFIX, itemsMax: ALERTS_MAX });
   const open = new Map<string, { readonly kind: AlertKind; readonly at: number; repeats: number }>();
   const raised = zeroCounts();
+  /** Evicted alerts count as open until a restart, so that a flood cannot resolve them. */
+  const evicted = zeroCounts();
   const mutex = new Mutex();
 
   const workers = options.urls.map((url) => {
@@ -126,7 +128,11 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
       before.repeats += 1;
       return;
     }
-    if (open.size >= SUBJECTS_MAX) open.clear();
+    if (!before && open.size >= SUBJECTS_MAX) {
+      const [oldest, { kind }] = open.entries().next().value!;
+      open.delete(oldest);
+      evicted[kind] += 1;
+    }
     open.set(key, { kind: input.kind, at: now(), repeats: 0 });
     raised[input.kind] += 1;
     const { name, role } = options;
@@ -141,7 +147,7 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
   }
 
   function countOpen(): Record<AlertKind, number> {
-    const count = zeroCounts();
+    const count = { ...evicted };
     for (const { kind } of open.values()) count[kind] += 1;
     return count;
   }
