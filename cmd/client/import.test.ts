@@ -93,10 +93,16 @@ it('does not report a range of dates as complete without a date rule', () =>
     }
   }));
 
-it('imports an exported event whose label names were too long to list', () =>
+it('reports and imports an event whose label names were too long to list', () =>
   withLog(async (log) => {
     await runCommand(addRules, ['rules', 'set', 'a=/n', 'b=/n', '--endpoint', log.url, '-k', API_KEY]);
     await client(log, `add --label given --event {"n":"${'x'.repeat(150_000)}"}`);
+    for (const command of ['find --label given', 'list', 'tail --label given']) {
+      const { out, err } = await client(log, command);
+      expect(out).toContain('[(label names missing)');
+      expect(out + err).toMatch(/^Not checked: .*label names of 1 large event/m);
+    }
+    expect((await client(log, 'tail --json')).out).toContain('"labelsMissing":true');
     const { out, err, exitCode } = await client(
       log,
       'import',

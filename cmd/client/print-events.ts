@@ -1,6 +1,6 @@
 // How commands show events: a line for each, as text or as JSON.
 import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
+import { lacksLabels, type LoggedEvent } from '../../src/client/logged-event.ts';
 import { KIND, kindName } from '../../src/protocol/entry-kinds.ts';
 
 export function eventLine(event: LoggedEvent): string {
@@ -8,8 +8,10 @@ export function eventLine(event: LoggedEvent): string {
 }
 
 /** Printed before the payload, and quoted, so that a writer cannot imitate them. */
-function attributesOf({ kind, labels = [], tenant, writer }: LoggedEvent): string {
+function attributesOf(event: LoggedEvent): string {
+  const { kind, labels = [], tenant, writer } = event;
   const parts = kind === KIND.client ? labels.map(quoted) : [`qed:${kindName(kind) ?? kind}`];
+  if (lacksLabels(event)) parts.push('(label names missing)');
   if (tenant !== undefined) parts.push(`tenant=${quoted(tenant)}`);
   if (writer !== undefined && writer !== '') parts.push(`writer=${writer}`);
   return `[${parts.join(' ')}]  `;
@@ -60,6 +62,7 @@ export function eventJson({
     payload,
     erasure,
     labels,
+    ...(lacksLabels({ payload, labels }) && { labelsMissing: true }),
     tenant,
     writer,
   };

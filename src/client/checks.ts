@@ -65,6 +65,8 @@ export function conclude(
   if (maxAgeMs === undefined) notChecked.push('freshness');
   else required.push('freshness');
   const payloads = results.find((check) => check.payloads)?.payloads;
+  const missing = payloads?.labelsMissing;
+  if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);
   const unparsed = results.find(({ name }) => name === 'label')?.unparsed;
   const verdict = {
     ...decideVerdict(

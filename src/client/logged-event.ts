@@ -24,7 +24,10 @@ export interface LoggedEvent {
   readonly text: string | undefined;
   readonly payload: PayloadStatus | 'not-requested';
   readonly erasure: Pick<ProvenErasure, 'version' | 'time' | 'writer' | 'reason'> | undefined;
-  /** All label names, or undefined if they are unknown. Names are removed with the payload. */
+  /**
+   * All label names, or undefined if they are unknown.
+   * Names are removed with the payload, and may be omitted for a large one.
+   */
   readonly labels: readonly string[] | undefined;
   /** Undefined for the default tenant, and without a payload. */
   readonly tenant: string | undefined;
@@ -60,11 +63,17 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
   };
 }
 
+/** True if the response omitted the label names of a large payload. */
+export function lacksLabels({ payload, labels }: Pick<LoggedEvent, 'payload' | 'labels'>): boolean {
+  return payload === 'present' && labels === undefined;
+}
+
 export class PayloadTally {
   readonly counts = countPayloads();
 
-  add({ payload }: Pick<LoggedEvent, 'payload'>): void {
-    if (payload !== 'not-requested') this.counts[payload]++;
+  add(event: Pick<LoggedEvent, 'payload' | 'labels'>): void {
+    if (event.payload !== 'not-requested') this.counts[event.payload]++;
+    if (lacksLabels(event)) this.counts.labelsMissing = (this.counts.labelsMissing ?? 0) + 1;
   }
 
   check(): Check {

@@ -31,7 +31,10 @@ import {
 } from './proof.ts';
 
 export type PayloadStatus = 'not-stored' | 'present' | 'erased' | 'expired' | 'withheld';
-export type PayloadCounts = Record<PayloadStatus, number>;
+export interface PayloadCounts extends Record<PayloadStatus, number> {
+  /** Present payloads that came without their label names. Absent if there are none. */
+  labelsMissing?: number;
+}
 
 export interface PayloadClock {
   /** The verifier's clock. */
@@ -75,11 +78,15 @@ function checkErasureTime({ version, time }: Pick<LoggedErasure, 'version' | 'ti
 
 /** Adds the events that have a status to `before`. */
 export function countPayloads(
-  events: readonly Pick<VerifiedEvent, 'status'>[] = [],
+  events: readonly Pick<VerifiedEvent, 'status' | 'labels' | 'decodedHeader'>[] = [],
   before?: PayloadCounts,
 ): PayloadCounts {
   const counts = { 'not-stored': 0, present: 0, erased: 0, expired: 0, withheld: 0, ...before };
-  for (const { status } of events) if (status) counts[status]++;
+  for (const { status, labels, decodedHeader: header } of events) {
+    if (status) counts[status]++;
+    if (status === 'present' && !labels && header && header.given.length + header.derived.length > 0)
+      counts.labelsMissing = (counts.labelsMissing ?? 0) + 1;
+  }
   return counts;
 }
 

@@ -115,7 +115,8 @@ export async function exportVerifiable({
   let [verdict, events] = [UNCHECKED, 0];
   function onVerdict(latest: ClientVerdict): void {
     verdict = latest;
-    events = Object.values<number>(latest.payloads ?? {}).reduce((sum, count) => sum + count, 0);
+    const { labelsMissing: _missing, ...byStatus } = { ...latest.payloads };
+    events = Object.values(byStatus).reduce((sum, count) => sum + count, 0);
     onProgress(events);
   }
   for await (const page of client.export({ label: query.clauses, tenant, from, to, onVerdict })) {
