@@ -1,26 +1,25 @@
 import { BYTES_MAX, CHUNKS_MAX, IN_FLIGHT_MAX, prefetchChunks } from './chunk-prefetch.ts';
-import { HEADERS } from './chunks.ts';
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-function setup(end: number, headerBytes = 1, failsAt = -1) {
+function setup(end: number, chunkBytes = 1, failsAt = -1) {
   const requested: number[] = [];
   const stop = new AbortController();
-  const items = [{ header: new Uint8Array(headerBytes) }];
-  function find(first: number) {
+  const bytes = new Uint8Array(chunkBytes);
+  function get(first: number) {
     requested.push(first);
     return first === failsAt
       ? Promise.reject(new Error('failed'))
-      : Promise.resolve({ path: '', first, items });
+      : Promise.resolve({ bytes, tag: String(first) });
   }
-  return { requested, stop, read: prefetchChunks(HEADERS, find, { end, signal: stop.signal }) };
+  return { requested, stop, read: prefetchChunks(get, { end, signal: stop.signal }) };
 }
 
 it('requests each chunk of a scan once, and reports an error at its position', async () => {
   const { requested, read } = setup(1000, 1, 512);
   await read(0, 600);
   await settle();
-  expect((await read(256, 600)).first).toBe(256);
+  expect((await read(256, 600))?.tag).toBe('256');
   await expect(read(512, 600)).rejects.toThrow('failed');
   expect(requested).toEqual([0, 256, 512, 768]);
 });
@@ -37,4 +36,13 @@ it('prefetches neither for a single bundle nor after the scan', async () => {
   stop.abort();
   await read(256, 1e6);
   expect(requested).toEqual([7, 256]);
+});
+
+it('lets the event loop run before it returns a prefetched chunk', async () => {
+  const { read } = setup(1000);
+  await read(0, 1000);
+  let hasRun = false;
+  setImmediate(() => (hasRun = true));
+  await read(256, 1000);
+  expect(hasRun).toBe(true);
 });

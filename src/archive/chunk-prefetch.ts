@@ -1,6 +1,7 @@
 // Prefetches chunks for a scan, so that the source works while the reader verifies.
+import { type File } from '../storage/archive-files.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
-import { bundleEnd, type Chunk, type ChunkType } from './chunks.ts';
+import { bundleEnd } from './chunks.ts';
 
 export interface Scan {
   /** The version after the last one that will be read. */
@@ -13,13 +14,14 @@ export const IN_FLIGHT_MAX = 6;
 /** Enough for a typical segment of the replay. Requests in flight may exceed the size. */
 export const [CHUNKS_MAX, BYTES_MAX] = [80, 32 * 1024 * 1024];
 
-/** Returns a function that finds the chunk of `from`. Only reads of several bundles prefetch. */
-export function prefetchChunks<Item>(
-  type: ChunkType<Item>,
-  find: (version: number) => Promise<Chunk<Item>>,
+type Fetched = Promise<File | undefined>;
+
+/** Returns a function that gets the chunk at `from`. Only reads of several bundles prefetch. */
+export function prefetchChunks(
+  get: (first: number) => Fetched,
   { end, signal }: Scan,
-): (from: number, to: number) => Promise<Chunk<Item>> {
-  const ahead = new Map<number, { readonly chunk: Promise<Chunk<Item>>; bytes: number }>();
+): (from: number, to: number) => Fetched {
+  const ahead = new Map<number, { readonly chunk: Fetched; bytes: number }>();
   let [next, inFlight] = [0, 0];
 
   const hasRoom = (): boolean =>
@@ -27,13 +29,13 @@ export function prefetchChunks<Item>(
 
   function fill(): void {
     for (; next < end && inFlight < IN_FLIGHT_MAX && !signal.aborted && hasRoom(); next += TILE_WIDTH) {
-      const slot = { chunk: find(next), bytes: 0 };
+      const slot = { chunk: get(next), bytes: 0 };
       ahead.set(next, slot);
       inFlight += 1;
       slot.chunk.then(
-        ({ items = [] }) => {
+        (file) => {
           inFlight -= 1;
-          slot.bytes = items.reduce((sum, item) => sum + type.bytesOf(item), 0);
+          slot.bytes = file?.bytes.length ?? 0;
           fill();
         },
         // The reader gets the error when it reaches the chunk.
@@ -42,14 +44,17 @@ export function prefetchChunks<Item>(
     }
   }
 
-  return (from, to) => {
-    const chunk = ahead.get(from)?.chunk ?? find(from);
+  return async (from, to) => {
+    const prefetched = ahead.get(from)?.chunk;
+    const chunk = prefetched ?? get(from);
     ahead.delete(from);
     if (to > bundleEnd(from)) {
       for (const skipped of ahead.keys()) if (skipped < from) ahead.delete(skipped);
       next = Math.max(next, bundleEnd(from));
       fill();
     }
+    // Without a turn of the event loop, no request would complete until the queue is empty.
+    if (prefetched) await new Promise((resolve) => setImmediate(resolve));
     return chunk;
   };
 }

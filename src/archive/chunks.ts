@@ -8,7 +8,13 @@
 import { ByteWriter, tryDecode, type ByteReader } from '../base/bytes.ts';
 import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { type HeaderItem, type PayloadItem } from '../replay/log-source.ts';
-import { corruptFile, missingFile, type Files, type WritableFiles } from '../storage/archive-files.ts';
+import {
+  corruptFile,
+  missingFile,
+  type File,
+  type Files,
+  type WritableFiles,
+} from '../storage/archive-files.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath, parseTilePath } from '../trees/history/tlog-tiles.ts';
 
@@ -121,15 +127,16 @@ export async function findChunk<Item>(
   files: Files,
   type: ChunkType<Item>,
   version: number,
+  prefetched?: Promise<File | undefined>,
 ): Promise<Chunk<Item>> {
-  async function read(first: number): Promise<Chunk<Item>> {
+  async function read(first: number, fetched?: Promise<File | undefined>): Promise<Chunk<Item>> {
     const path = chunkPath(type, first);
-    const file = await files.get(path);
+    const file = await (fetched ?? files.get(path));
     const items = file && decodeChunk(type, file.bytes, bundleEnd(first) - first);
     if (file && !items) throw corruptFile(files, path, 'malformed chunk');
     return { path, first, items };
   }
-  let chunk = await read(version);
+  let chunk = await read(version, prefetched);
   if (!chunk.items && version > bundleStart(version)) chunk = await read(bundleStart(version));
   while (chunk.items && chunk.first + chunk.items.length <= version)
     chunk = await read(chunk.first + chunk.items.length);

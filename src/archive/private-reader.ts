@@ -5,6 +5,7 @@ import { corruptFile, type Files } from '../storage/archive-files.ts';
 import { prefetchChunks, type Scan } from './chunk-prefetch.ts';
 import {
   bundleEnd,
+  chunkPath,
   encodeChunk,
   findChunk,
   HEADERS,
@@ -31,15 +32,14 @@ export function openPrivateReaders(files: Files, scan?: Scan): PrivateReaders {
     type: ChunkType<Item>,
     onMissing: (from: number, to: number, path: string) => Promise<readonly Item[]>,
   ) {
-    const find = (version: number) => findChunk(files, type, version);
-    const findInScan = scan && prefetchChunks(type, find, scan);
+    const getInScan = scan && prefetchChunks((first) => files.get(chunkPath(type, first)), scan);
     return {
       async items(from: number, to: number) {
-        const { first, items, path } = await (findInScan?.(from, to) ?? find(from));
+        const { first, items, path } = await findChunk(files, type, from, getInScan?.(from, to));
         return items?.slice(from - first, to - first) ?? onMissing(from, Math.min(to, bundleEnd(from)), path);
       },
       corruptionError: async (version: number, reason: string) =>
-        corruptFile(files, (await find(version)).path, reason),
+        corruptFile(files, (await findChunk(files, type, version)).path, reason),
     };
   }
   return {

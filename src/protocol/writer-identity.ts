@@ -22,7 +22,15 @@ export function formatWriter({ credential, range }: Writer): string {
   return range === undefined ? credential : `${credential}@gateway:${range}`;
 }
 
-export function parseWriter(writer: string): Writer | undefined {
+/** Consecutive events mostly have the same writer. */
+let last = { text: '', parsed: parse('') };
+
+export function parseWriter(text: string): Writer | undefined {
+  if (text !== last.text) last = { text, parsed: parse(text) };
+  return last.parsed;
+}
+
+function parse(writer: string): Writer | undefined {
   const match = WRITER.exec(writer);
   if (!match) return undefined;
   const [, credential = '', range] = match;

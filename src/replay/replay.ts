@@ -8,10 +8,10 @@
 // or serves corrupt files throws.
 import { encodeHex } from '../crypto/encoding.ts';
 import { appendEntries, type Appended } from '../trees/history/append.ts';
-import { ENTRY_BYTES } from '../trees/history/entry.ts';
+import { type ValidSystemEvent } from '../state/system-rows.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
 import { buildEvidence, proofsAfter, type EvidenceOptions } from './evidence.ts';
-import { type PayloadItem, type LogSource, type SignedHead } from './log-source.ts';
+import { type HeaderItem, type PayloadItem, type LogSource, type SignedHead } from './log-source.ts';
 import {
   createPayloadCheck,
   type AccountingOptions,
@@ -20,9 +20,16 @@ import {
 } from './payload-rules.ts';
 import { earlierEntry, type Mismatch, type Replica } from './replica.ts';
 import { checkBatches, checkRotations, timeOf, violation, type Violation } from './public-rules.ts';
-import { endOf, fetchSegment, type ReplayBatch, type Segment, type SegmentOptions } from './segments.ts';
+import {
+  endOf,
+  entriesOf,
+  fetchSegment,
+  type ReplayBatch,
+  type Segment,
+  type SegmentOptions,
+} from './segments.ts';
 import { settled } from './tile-reader.ts';
-import { readWellFormed, type ReplayedEvent } from './events.ts';
+import { readEvents, readWellFormed, type ReplayedEvent } from './events.ts';
 import { checkHeaders, configLookup } from './header-rules.ts';
 import { type NewPayload } from '../storage/segments/types.ts';
 import { type Link } from '../protocol/header.ts';
@@ -107,11 +114,10 @@ async function replaySegment(context: SegmentContext): Promise<Progress | Violat
   const checked = await checkEvents(context, invalid?.version ?? segment.to);
   invalid = checked.invalid ?? invalid;
 
-  const eventsOf = (batch: ReplayBatch) =>
-    checked.events.slice(batch.versionFirst - segment.from, endOf(batch) - segment.from);
+  const itemsOf = (from: number, to: number) => checked.items.slice(from - segment.from, to - segment.from);
   const batches = before(invalid).map((batch) => ({
     ...batch,
-    headers: eventsOf(batch).map(({ headerBytes }) => headerBytes),
+    headers: itemsOf(batch.versionFirst, endOf(batch)).map(({ header }) => header),
   }));
   const { systemEvents } = checked;
   signal?.throwIfAborted();
@@ -124,39 +130,45 @@ async function replaySegment(context: SegmentContext): Promise<Progress | Violat
   if (!invalid) return { kind: 'progress', size: segment.to, batches };
   if (!context.evidence) return invalid;
   const proofs = source.tree ?? proofsAfter(into.view, appended);
-  const parts = { ...context.evidence, source, replica: into, segment, events: checked.events, proofs };
+  const events = await readEvents(
+    { items: (from, to) => Promise.resolve(itemsOf(from, to)) },
+    into.view.hash,
+    segment.from,
+    entriesOf(segment, segment.from, checked.items.length),
+  );
+  const parts = { ...context.evidence, source, replica: into, segment, events, proofs };
   return { ...invalid, evidence: await buildEvidence(parts, invalid, mismatch) };
 }
+
+/** Decoded headers are large. In small groups they are collected before the GC must copy them. */
+const GROUP_EVENTS = 1024;
 
 /** Checks headers, system events and payloads before version `to`, and stores the payloads. */
 async function checkEvents(context: SegmentContext, to: number) {
   const { source, into, segment, checkPayloads, now = Date.now } = context;
-  if (!source.headers) return { events: [], systemEvents: [], invalid: undefined };
   const { hash } = into.view;
-  const { from } = segment;
-  const read = await readWellFormed(
-    source.headers,
-    hash,
-    from,
-    segment.entries.subarray(0, (to - from) * ENTRY_BYTES),
-  );
   const timeAt = async (version: number) =>
     timeOf({ entries: await earlierEntry(source, into, segment, version) })!;
-  const { systemEvents, invalid = read.invalid } = await checkHeaders(read.events, into.config, {
-    hash,
-    timeAt,
-    now: now(),
-  });
-  const events = read.events.slice(0, (invalid?.version ?? to) - from);
-  const configAt = configLookup(into.config, systemEvents);
   const { addPayloads } = into;
   const store: OnPage | undefined = addPayloads && ((page, items) => addPayloads(payloadRows(page, items)));
-  const unaccounted = await checkPayloads(
-    events,
-    { tenantSecret: configAt(to).tenantSecret, configAt },
-    store,
-  );
-  return { events, systemEvents, invalid: unaccounted ?? invalid };
+  const items: HeaderItem[] = [];
+  const systemEvents: ValidSystemEvent[] = [];
+  let invalid: Violation | undefined;
+  for (let from = segment.from; source.headers && from < to && !invalid;) {
+    const end = Math.min(to, from - (from % GROUP_EVENTS) + GROUP_EVENTS);
+    const read = await readWellFormed(source.headers, hash, from, entriesOf(segment, from, end - from));
+    const config = systemEvents.at(-1)?.view ?? into.config;
+    const checked = await checkHeaders(read.events, config, { hash, timeAt, now: now() });
+    invalid = checked.invalid ?? read.invalid;
+    const events = read.events.slice(0, (invalid?.version ?? end) - from);
+    const configAt = configLookup(config, checked.systemEvents);
+    const { tenantSecret } = configAt(end);
+    invalid = (await checkPayloads(events, { tenantSecret, configAt }, store)) ?? invalid;
+    for (const { headerBytes, payload } of events) items.push({ header: headerBytes, payload });
+    systemEvents.push(...checked.systemEvents);
+    from = end;
+  }
+  return { items, systemEvents, invalid };
 }
 
 export function payloadRows(events: readonly ReplayedEvent[], items: readonly PayloadItem[]): NewPayload[] {

@@ -8,7 +8,7 @@ import { concatAll, equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { edgeRoot } from '../trees/history/append.ts';
-import { emptyRoot, nodeHash, perfectRoot } from '../trees/history/merkle.ts';
+import { emptyRoot, leafHashesTo, nodeHash, perfectRoot } from '../trees/history/merkle.ts';
 import {
   consistencySpans,
   edgeTile,
@@ -253,6 +253,10 @@ export function unpackBundle(bundle: Uint8Array, width: number): Uint8Array | un
 
 function leavesOf(hash: Hash, entries: readonly Uint8Array[]): Uint8Array {
   const hashes = new Uint8Array(entries.length * DIGEST_BYTES);
+  if (entries.every(({ length }) => length === ENTRY_BYTES)) {
+    leafHashesTo(hash, concatAll(entries), hashes, 0);
+    return hashes;
+  }
   const longest = Math.max(...entries.map(({ length }) => length));
   const input = new Uint8Array(1 + longest);
   for (const [slot, entry] of entries.entries()) {
