@@ -24,7 +24,7 @@ const FRAME_BYTES = 8;
 /** Minimum write size. A write grows up to the maximum while the time budget lasts. */
 const GROUP_BYTES = 8 * 1024 * 1024;
 const GROUP_BYTES_MAX = 4 * GROUP_BYTES;
-const HEAD_BYTES_MAX = 1024 * 1024;
+const PIECE_BYTES_MAX = 1024 * 1024;
 
 const count = z.int().min(0);
 const records = z.strictObject({ count, free: z.int().min(-1), freeCount: count });
@@ -58,19 +58,19 @@ export async function writeImage({ path, head, pieces, files, persist }: ImageTo
   const file = await open(next, 'w', 0o600);
   try {
     const text = JSON.stringify({ ...head, digest: encodeHex(head.digest), order: endianness(), files });
-    let group = [encodeUtf8(MAGIC), ...framed(encodeUtf8(text))];
-    let bytes = 0;
+    // One buffer: a new one for each write would stay resident until the next major collection.
+    const group = Buffer.allocUnsafeSlow(GROUP_BYTES_MAX + PIECE_BYTES_MAX);
+    let end = appendPiece(group, group.write(MAGIC), encodeUtf8(text));
     // Use a large budget: copy-on-write memory grows until the image is complete.
     const budget = new TimeBudget(5);
     for (const piece of pieces) {
-      group.push(...framed(bytesOf(piece)));
-      bytes += piece.byteLength;
-      if (bytes < GROUP_BYTES || (bytes < GROUP_BYTES_MAX && !budget.end())) continue;
-      await writeAll(file, Buffer.concat(group));
-      [group, bytes] = [[], 0];
+      end = appendPiece(group, end, bytesOf(piece));
+      if (end < GROUP_BYTES || (end < GROUP_BYTES_MAX && !budget.end())) continue;
+      await writeAll(file, group.subarray(0, end));
+      end = 0;
       budget.begin();
     }
-    await writeAll(file, Buffer.concat(group));
+    await writeAll(file, group.subarray(0, end));
     await file.datasync();
   } catch (error) {
     // Free the space in case the disk is full.
@@ -83,11 +83,12 @@ export async function writeImage({ path, head, pieces, files, persist }: ImageTo
   await renameDurably(next, path);
 }
 
-function framed(bytes: Uint8Array): [frame: Uint8Array, bytes: Uint8Array] {
-  const frame = new DataView(new ArrayBuffer(FRAME_BYTES));
-  frame.setUint32(0, bytes.length);
-  frame.setUint32(4, crc32(bytes));
-  return [new Uint8Array(frame.buffer), bytes];
+/** Returns the offset after the piece. */
+function appendPiece(group: Buffer, at: number, bytes: Uint8Array): number {
+  group.writeUInt32BE(bytes.length, at);
+  group.writeUInt32BE(crc32(bytes), at + 4);
+  group.set(bytes, at + FRAME_BYTES);
+  return at + FRAME_BYTES + bytes.length;
 }
 
 /** Avoids `writeFile`, which yields to the event loop after every 512 KiB. */
@@ -133,7 +134,7 @@ export function readImage<T>(
     const text = decodeUtf8(title) ?? '';
     if (!/^qed hyper image \d\n$/.test(text)) throw corrupt('unrecognised file format');
     if (text !== MAGIC) return undefined;
-    const head = readHead(readPiece((length) => new Uint8Array(Math.min(length, HEAD_BYTES_MAX))));
+    const head = readHead(readPiece((length) => new Uint8Array(Math.min(length, PIECE_BYTES_MAX))));
     if (head.order !== endianness()) return undefined;
     return take(head, (piece) => void readPiece(() => bytesOf(piece)));
   } finally {

@@ -59,16 +59,19 @@ function memoryByDefault(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity) / 4;
 }
 
+/** The rest of the budget is for copy-on-write during images, and for eviction buffers. */
+const TREES_SHARE = 2 / 3;
+
 const INDEX_DIRECTORY = 'index';
 
-/** Stores both trees under a directory. `memory` is their combined limit in bytes. */
+/** Stores both trees under a directory. `memory` is their combined budget in bytes. */
 export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = TUNING): OpenHyper {
   return async (view, options) => {
     const imaged = new Set(
       [path, join(path, INDEX_DIRECTORY)].filter((one) => existsSync(join(one, 'image'))),
     );
     for (;;) {
-      const trees = new StoredTrees(view, { ...options, path, memory, tuning });
+      const trees = new StoredTrees(view, { ...options, path, memory: TREES_SHARE * memory, tuning });
       try {
         await trees.recover();
         return trees;

@@ -37,7 +37,7 @@ it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED re
       }
       if (copy && random.chance(0.5)) {
         const loaded = new HyperTree(nativeHash, { files, memory });
-        const all = [...pieces, ...copy.pieces];
+        const all = [...pieces, ...Array.from(copy.pieces, (piece) => piece.slice())];
         loaded.load(copy.head, (piece) => piece.set(all.shift()!));
         expect(loaded.root).toEqual(copy.head.digest);
         for (const key of known.slice(0, 20))
@@ -51,7 +51,7 @@ it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED re
       } else if (!copy) {
         copy = tree.copy();
         const first = copy.pieces.next();
-        pieces = random.chance(0.5) && !first.done ? [first.value] : [];
+        pieces = random.chance(0.5) && !first.done ? [first.value.slice()] : [];
         if (pieces.length === 0) copy = undefined;
       }
       const keys = Array.from({ length: 1 + random.below(40) }, () =>
@@ -92,7 +92,7 @@ it.each(['in any order', 'in rising order'])(
     for (let version = 0; version < 60_000; version += 500) {
       if (version % 5_000 === 0) {
         const { head, pieces } = tree.copy();
-        const all = [...pieces];
+        const all = Array.from(pieces, (piece) => piece.slice());
         tree = new HyperTree(nativeHash, { files, memory });
         tree.load(head, (piece) => piece.set(all.shift()!));
       }

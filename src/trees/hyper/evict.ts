@@ -144,7 +144,8 @@ export class Evictor {
     assert(next === end, `${next - begin} evicted leaves found, expected ${written}`);
     this.#settled = { file, count: end };
     coalesceBuckets(this.#trie, start, file);
-    this.#bufferPool.push(new Int32Array(leaves.buffer));
+    // Without a length, a view of a growable buffer is a slower kind of array.
+    this.#bufferPool.push(new Int32Array(leaves.buffer, 0, leaves.buffer.byteLength / 4));
     return written;
   }
 }

@@ -93,7 +93,7 @@ it.each([2_000, 10_000, 1e6])(
       // A crash loses the pending eviction and the batch that followed the start of the image.
       const { head, pieces } = tree.copy();
       update(random, tree, new Map(model), 30);
-      const all = [...pieces];
+      const all = Array.from(pieces, (piece) => piece.slice());
       tree = new HyperTree(nativeHash, options);
       tree.load(head, (piece) => piece.set(all.shift()!));
       parts.length = 0;

@@ -126,23 +126,21 @@ export class Slab {
     this.#saved = Array.from({ length: Math.ceil(this.#copyEnd / PIECE) }, () => undefined);
   }
 
-  /** The next records of the copy, or undefined at its end. */
-  copyNext(): Int32Array<ArrayBuffer> | undefined {
-    const from = this.#copyFrom;
-    const to = Math.min(from + PIECE, this.#copyEnd);
-    if (from === to) {
-      this.#copyEnd = 0;
-      return undefined;
+  /** The pieces of the copy. They share one buffer, so each is valid only until the next. */
+  *pieces(): Generator<Int32Array> {
+    const buffer = new Int32Array(Math.min(PIECE, this.#copyEnd) * this.words);
+    while (this.#copyFrom < this.#copyEnd) {
+      const from = this.#copyFrom;
+      this.#copyFrom = Math.min(from + PIECE, this.#copyEnd);
+      const piece = buffer.subarray(0, (this.#copyFrom - from) * this.words);
+      piece.set(this.chunk(from).subarray(this.at(from), this.at(from) + piece.length));
+      this.#saved[from / PIECE]?.restore(piece);
+      this.#saved[from / PIECE] = undefined;
+      yield piece;
     }
-    const piece = new Int32Array((to - from) * this.words);
-    piece.set(this.chunk(from).subarray(this.at(from), this.at(from) + piece.length));
-    this.#saved[from / PIECE]?.restore(piece);
-    this.#saved[from / PIECE] = undefined;
-    this.#copyFrom = to;
-    return piece;
   }
 
-  /** Loads a copy into an empty slab. `read` fills each piece, in `copyNext` order. */
+  /** Loads a copy into an empty slab. `read` fills each piece, in order. */
   load(head: SlabHeader, read: (piece: Int32Array) => void): void {
     this.#reserve(head.count);
     for (let from = 0; from < head.count; from += PIECE) {

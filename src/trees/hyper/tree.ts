@@ -230,7 +230,10 @@ export class HyperTree {
     return this.#evictor.commit(file, move);
   }
 
-  /** An incremental point-in-time copy. Inserts may continue while it is read. */
+  /**
+   * An incremental point-in-time copy. Inserts may continue while it is read. Each piece is valid
+   * only until the next.
+   */
   copy(): { readonly head: TreeHeader; readonly pieces: Generator<Int32Array> } {
     const trie = this.#trie;
     const head: TreeHeader = {

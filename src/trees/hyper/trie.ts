@@ -177,6 +177,5 @@ export class Trie {
 }
 
 function* piecesOf(all: readonly Slab[]): Generator<Int32Array> {
-  for (const records of all)
-    for (let piece = records.copyNext(); piece; piece = records.copyNext()) yield piece;
+  for (const records of all) yield* records.pieces();
 }
