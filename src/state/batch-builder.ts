@@ -154,8 +154,9 @@ function tenantContext(
   return { id, digestOf, expiresAt: expiresAtOf(view, id, time), rules: effectiveRules(view, id) };
 }
 
+/** With literal zeros, V8 would migrate every object once a decoded link has held a double. */
 function unlinked(digest: Uint8Array): LabelLink {
-  return { labelDigest: digest, position: 0, previous: 0 };
+  return { labelDigest: digest, position: NO_LINK.position, previous: NO_LINK.previous };
 }
 
 function encodeRun(headers: readonly Header[], kind: number): HeaderRun {

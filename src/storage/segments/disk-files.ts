@@ -1,6 +1,6 @@
 // Segment files in a directory, with the WAL's checksum (CRC-32) and Brotli.
-import { promisify } from 'node:util';
-import { brotliCompress, brotliDecompressSync, constants, crc32 } from 'node:zlib';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from 'node:zlib';
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 import { Lru } from '../../base/lru.ts';
@@ -9,7 +9,6 @@ import { type SegmentFiles } from './types.ts';
 
 export const OPEN_FILES_MAX = 64;
 
-const compress = promisify(brotliCompress);
 /** Quality 1 makes audit events a fifth smaller, but takes almost twice the CPU time. */
 const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 0 } };
 /** A typical block fits into one chunk, which avoids a copy. */
@@ -83,7 +82,8 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
       readers.clear();
     },
     checksum: crc32,
-    compress: (bytes) => compress(bytes, COMPRESSION),
+    // Passing a block to the thread pool costs this thread as much as compressing it.
+    compress: (bytes) => nextTurn().then(() => brotliCompressSync(bytes, COMPRESSION)),
     decompress: (bytes) => brotliDecompressSync(bytes, DECOMPRESSION),
   };
 }
