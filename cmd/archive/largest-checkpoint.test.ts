@@ -182,6 +182,16 @@ it('does not omit the end of a log from a longer copy, or accept that of another
     ]).toMatchObject([FAILED, FAILED, FAILED]);
   }));
 
+it('does not succeed with withheld payloads because the source lags', () =>
+  withArchives(async ({ archive, qed }) => {
+    await archive('lagging', 2);
+    await archive('whole', 3);
+    expect(await qed('archive sync --from ~/whole --to ~/a --no-events')).toMatchObject(OK);
+    expect(await qed('archive sync --from ~/lagging --to ~/a')).toMatchObject(INCOMPLETE);
+    expect(await qed('archive sync --from ~/whole --to ~/a')).toMatchObject(OK);
+    expect(await qed('archive sync --from ~/lagging --to ~/a')).toMatchObject(OK);
+  }));
+
 it('audits the pending checkpoint of a mirror', () =>
   withArchives(async ({ at, archive, qed }) => {
     await archive('a', 3);

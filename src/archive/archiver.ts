@@ -61,7 +61,7 @@ export interface Archived {
   readonly note: string;
   /** Covers the versions that this call copied, and earlier payloads that are still withheld. */
   readonly payloads: PayloadCounts;
-  /** Set if the source or the archive shows that the log has signed more, or may have. */
+  /** Set if the log has signed more, or may have, or if withheld payloads were not retried. */
   readonly shortfall: string | undefined;
 }
 
@@ -141,8 +141,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       else if (!hasEnded && last !== done) await requireOpen(source, tree);
     }
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
-    await privateFiles.maintain(tree, payloads);
-    return { ...result, payloads, shortfall };
+    const skipped = await privateFiles.maintain(tree, payloads);
+    return { ...result, payloads, shortfall: shortfall ?? skipped };
   }
 
   /** Records `largest` in `next`, unless that file has another history than the source's tree. */

@@ -1,6 +1,4 @@
 // A backup is a named checkpoint in an archive. All backups share the archive's files.
-import { openCheckpoint } from '../crypto/checkpoint.ts';
-import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { encodeUtf8, concatAll } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type Verifier } from '../crypto/vkey.ts';
@@ -209,7 +207,7 @@ export async function cleanUp({ files, log }: BackupsOptions, now: number): Prom
 
 async function currentSize(files: Files, log: Verifier): Promise<number> {
   const note = await readNote(files, CHECKPOINT);
-  return note === undefined ? 0 : openCheckpoint(note, log, nativeVerify).size;
+  return note === undefined ? 0 : (await openArchivedCheckpoint(files, note, log)).size;
 }
 
 function taken({ name: archive }: Files, name: string): QedError {

@@ -31,8 +31,11 @@ export interface PrivateWriterOptions {
 export interface PrivateWriter {
   /** Copies the tree from version `from`, or earlier if the private files end earlier. */
   readonly write: (tree: Tree, from: number, counts: PayloadCounts) => Promise<void>;
-  /** Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. */
-  readonly maintain: (tree: Tree, counts: PayloadCounts) => Promise<void>;
+  /**
+   * Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. Resolves
+   * with the reason if withheld payloads could not be refetched.
+   */
+  readonly maintain: (tree: Tree, counts: PayloadCounts) => Promise<string | undefined>;
   /** Copies all again, but keeps erasures up to `signedSize`. Resolves with the written paths. */
   readonly repair: (tree: Tree, signedSize: number) => Promise<readonly string[]>;
 }
@@ -73,7 +76,8 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
     },
     async maintain(tree, counts) {
       const started = performance.now();
-      if (started < pausedUntil || retriesOf(known).length + dueGroups(known, now()).length === 0) return;
+      if (started < pausedUntil || retriesOf(known).length + dueGroups(known, now()).length === 0)
+        return undefined;
       const isOver = () => isContinuous === true && performance.now() > started + MAINTENANCE_MS;
       await update(tree, async (context) => {
         // Another archiver is ahead, and this source may lack a hold.
@@ -82,6 +86,9 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         await expire(context, options, isOver);
       });
       if (isContinuous) pausedUntil = started + (1 + PAUSE_FACTOR) * (performance.now() - started);
+      return known.size > tree.size && retriesOf(known).length > 0
+        ? `${files.name} lacks payloads, which cannot be fetched from ${source.name} because it lags`
+        : undefined;
     },
     async repair(tree, signedSize) {
       const paths = new Set<string>();
@@ -148,7 +155,7 @@ function publicOnly(files: Files): PrivateWriter {
           },
         );
     },
-    maintain: () => Promise.resolve(),
+    maintain: () => Promise.resolve(undefined),
     repair: () => Promise.resolve([]),
   };
 }

@@ -7,14 +7,20 @@ import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
-import { CHECKPOINT, readNote } from './signed-notes.ts';
+import { CHECKPOINT, NEXT, readNote } from './signed-notes.ts';
 
 /** The roots of the tree under the newest checkpoint, which the current key must have signed. */
 function currentRoots(files: Files, log: Verifier): RootAt {
   async function open(): Promise<Tree | undefined> {
     const note = await readNote(files, CHECKPOINT);
     if (note === undefined) return undefined;
-    return openTree({ files, hash: nativeHash, checkpoint: openCheckpoint(note, log, nativeVerify) });
+    const treeOf = async (signed: string): Promise<Tree> =>
+      openTree({ files, hash: nativeHash, checkpoint: openCheckpoint(signed, log, nativeVerify) });
+    return treeOf(note).catch(async (error: unknown) => {
+      if (!(error instanceof QedError) || error.code !== 'key-retired') throw error;
+      // An archiver that crashes after writing the rotations leaves a retired `checkpoint`.
+      return treeOf((await readNote(files, NEXT)) ?? '').catch(() => Promise.reject(error));
+    });
   }
   let opened: Promise<Tree | undefined> | undefined;
   return async (size) => {

@@ -17,6 +17,7 @@ import { type Node } from '../../node/node.ts';
 import { openNode } from '../../node/startup/open-node.ts';
 import { readClosure, requireOpen, SUCCESSOR } from '../../archive/successor-file.ts';
 import { missingFile, type WritableFiles } from '../../storage/archive-files.ts';
+import { openArchivedCheckpoint } from '../../archive/retired-key.ts';
 import { readRotations, resolveCurrentKey } from '../../archive/rotations.ts';
 import { openTree } from '../../replay/tile-reader.ts';
 import { FEATURES } from '../index.ts';
@@ -143,12 +144,15 @@ export async function recordSuccessorAfterLoss({
 async function completeArchive(files: WritableFiles, log: Verifier, retries = 3): Promise<Checkpoint> {
   const file = await files.get(CHECKPOINT);
   if (!file) throw missingFile(files, CHECKPOINT);
-  const last = openCheckpoint(textOf(file, CHECKPOINT), log, nativeVerify);
+  const note = textOf(file, CHECKPOINT);
+  const last = await openArchivedCheckpoint(files, note, log);
+  // The log cannot end before a listed rotation, so this rejects a retired key.
+  const unchanged = (): Checkpoint => openCheckpoint(note, log, nativeVerify);
   const tree = await openTree({ files, hash, checkpoint: last });
   // A closed log has named its successor already.
   await requireOpen(files, tree);
   const pending = await readPending(files, log, last.size);
-  if (!pending.checkpoint) return last;
+  if (!pending.checkpoint) return unchanged();
   const source = { ...openPrivateReaders(files), hash, tree };
   const counts = emptyCounts();
   const newer = await openPendingTree(pending, {
@@ -160,7 +164,7 @@ async function completeArchive(files: WritableFiles, log: Verifier, retries = 3)
     requiresErased: true,
   });
   // Gateways redeliver only the events after the end, so it must not cover a missing payload.
-  if (!newer || counts.withheld > 0) return last;
+  if (!newer || counts.withheld > 0) return unchanged();
   await requireOpen(files, newer);
   if (await files.put(CHECKPOINT, encodeUtf8(pending.note), { tag: file.tag })) return pending.checkpoint;
   // A running archiver may have completed `next` itself.

@@ -3,6 +3,7 @@ import { clientOf, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../../base/errors.ts';
+import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { createNodeArchive } from './node-archive.ts';
 
 it('waits for the first published snapshot without reporting a failure', () =>
@@ -28,4 +29,18 @@ it('waits for the first published snapshot without reporting a failure', () =>
     await until('the event is archived', () => archive.size() === 1);
     await archive.close();
     expect(await registry.metrics()).toContain('qed_archive_failures_total 0');
+  }));
+
+it('shows a backup that is newer than the checkpoint to the rollback check', () =>
+  withApi({}, async (api) => {
+    const { node, metrics } = api;
+    const files = memoryFiles();
+    const latest = () => node.reader.latest().signedSnapshot.checkpoint;
+    for (const path of ['checkpoint', 'backups/new']) {
+      await clientOf(api).add(path);
+      files.content.set(path, encodeUtf8(latest()));
+    }
+    const { registry } = metrics;
+    const archive = createNodeArchive({ files, everyMs: 5, node, logger: silent, now: Date.now, registry });
+    expect(await archive.mirror.checkpoint()).toBe(decodeUtf8(files.content.get('backups/new')!));
   }));

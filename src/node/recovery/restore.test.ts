@@ -5,7 +5,7 @@ import { codeOf as codeOfCall } from '../../../testutils/fixtures/error-code.ts'
 import { filesOfLog, memoryFiles, type MemoryFiles } from '../../../testutils/fakes/memory-files.ts';
 import { rotatedLog, retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
-import { signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
@@ -23,6 +23,9 @@ import {
   verifyBackup,
 } from '../../archive/backups.ts';
 import { restore, type RestoreOptions } from './restore.ts';
+import { createLogSigner } from '../../crypto/signer.ts';
+import { recordSuccessorAfterLoss } from '../../features/closing/create-successor.ts';
+import { archiveCheck } from '../../server/recover-preconditions.ts';
 import { TABLES } from '../../features/tables.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
 import { nodeDisk } from '../../storage/disk.ts';
@@ -270,3 +273,40 @@ it.each(['new', 'old'])('reports a pending rotation whose checkpoint the %s key 
     });
   }),
 );
+
+it('restores and ends an archive whose archiver crashed between the rotations and the checkpoint', () =>
+  inDirectory(async (given) => {
+    const { before, forged, files: source } = retiredKeyLogs();
+    const files = memoryFiles();
+    await archiverOf(before, files).advance();
+    const onPut = (path: string) => (path === 'checkpoint' ? 'lost' : undefined);
+    const interrupted = memoryFiles({ content: files.content, onPut });
+    const archiver = createArchiver({ source, files: interrupted, log: trust.log, hash });
+    expect(await codeOf(archiver.advance())).toBe('store-failed');
+    const end = (archive: typeof files) =>
+      recordSuccessorAfterLoss({
+        files: archive,
+        old: trust.log,
+        oldKeys: [keyOfSeed(2)],
+        successor: createLogSigner('example.org/new', keyOfSeed(3)).verifier,
+      });
+
+    const changed = () => memoryFiles({ content: new Map(files.content) });
+    const [stolen, incomplete] = [changed(), changed()];
+    stolen.content.set('checkpoint', encodeUtf8(forged.signedSnapshot(2).checkpoint));
+    incomplete.content.delete('private/headers/000/3');
+    expect(await codeOf(restore({ ...given, files: stolen }))).toBe('retired-key-misused');
+    expect(await codeOf(end(incomplete))).toBe('key-retired');
+
+    expect(await restore({ ...given, files })).toMatchObject({ size: 7, signed: 7 });
+    expect(await end(files)).toMatchObject({ size: 7 });
+  }));
+
+it('makes qed recover require a backup that is newer than the checkpoint', async () => {
+  const { before } = retiredKeyLogs();
+  const files = memoryFiles();
+  await createArchiver({ source: filesOfLog(before, 2), files, log: trust.log, hash }).advance();
+  files.content.set('backups/new', encodeUtf8(before.signedSnapshot(2).checkpoint));
+  const heads = await archiveCheck(files, trust.log).run(new AbortController().signal);
+  expect(heads.at(-1)).toMatchObject({ size: 3 });
+});

@@ -224,7 +224,7 @@ async function readTarget({ files, log, checkpointPath = CHECKPOINT }: RestoreOp
   if (note === undefined) throw missingFile(files, checkpointPath);
   const newest = checkpointPath === CHECKPOINT ? note : await readNote(files, CHECKPOINT);
   const checkpoint = await openArchivedCheckpoint(files, note, log);
-  const laterSize = newest === undefined ? 0 : openCheckpoint(newest, log, nativeVerify).size;
+  const laterSize = newest === undefined ? 0 : (await openArchivedCheckpoint(files, newest, log)).size;
   if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
   return { ...checkpoint, path: checkpointPath, note, laterSize };
 }
