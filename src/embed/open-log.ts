@@ -1,12 +1,14 @@
 // A single-node log inside the calling process. It is the server of `qed start` on loopback ports,
 // behind the verifying client, so it has the same durability, proofs and data directory.
 import { randomBytes } from 'node:crypto';
+import { resolve } from 'node:path';
 import { pino } from 'pino';
 import { QedError } from '../base/errors.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Client } from '../client/index-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { startServer } from '../server/server.ts';
+import { openGuarded } from '../storage/disk.ts';
 
 export interface LogOptions {
   /** The data directory. It is created if it does not exist. */
@@ -34,7 +36,14 @@ const LOOPBACK = { address: { host: '127.0.0.1', port: 0 }, flag: 'openLog', all
 const OPEN_TIMEOUT_MS = 60_000;
 
 /** Resolves when every event that was acknowledged before, even before a crash, is readable. */
-export async function openLog({ path, origin, privateKey, passphrase }: LogOptions): Promise<Log> {
+export async function openLog(options: LogOptions): Promise<Log> {
+  // The application may change its working directory.
+  const path = resolve(options.path);
+  const privateKey = options.privateKey && resolve(options.privateKey);
+  return openGuarded(path, () => startLog({ ...options, path, privateKey }));
+}
+
+async function startLog({ path, origin, privateKey, passphrase }: LogOptions): Promise<Log> {
   // Other users of the machine can reach the ports.
   const apiKey = randomBytes(32).toString('hex');
   const access = { keys: [singleKey(apiKey)], readsNeedKey: true };

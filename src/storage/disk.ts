@@ -8,12 +8,12 @@
 // - After a rejected `sync`, the content of the disk is unknown. Do not repeat the `sync`: it may
 //   succeed although the bytes were lost.
 import fs from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { ClassicLevel } from 'classic-level';
 import { syncDirectory } from '../base/atomic-file.ts';
 import { QedError } from '../base/errors.ts';
 import { storeError } from './level-errors.ts';
+import { openLevel } from './level-open.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 
 export interface DiskFile {
@@ -143,10 +143,7 @@ function nodeFile(fd: number): DiskFile {
 // also works between containers that share a volume, where process ids, start times and abstract
 // sockets would mislead.
 async function lock(path: string): Promise<() => Promise<void>> {
-  const level = new ClassicLevel(path);
-  try {
-    await level.open();
-  } catch (error) {
+  const level = await openLevel(path).catch((error: unknown) => {
     const { code } = storeError(path, error);
     if (code === 'store-locked')
       throw new QedError(code, `${dirname(path)} is in use by this or another process`, {
@@ -158,8 +155,30 @@ async function lock(path: string): Promise<() => Promise<void>> {
       hint: 'Remove the lock files. They contain no data.',
       cause: error,
     });
-  }
+  });
   return () => level.close();
+}
+
+/**
+ * For entry points that applications call, possibly from several threads. `openLevel` cannot see
+ * other threads, and LevelDB releases a kernel lock when it rejects one. Taking this lock first
+ * means that only this one is released, while those on the data remain.
+ */
+export async function openGuarded<Opened extends { readonly close: () => Promise<void> }>(
+  directory: string,
+  open: () => Promise<Opened>,
+): Promise<Opened> {
+  await nodeDisk.makeDirectory(directory).catch((error: unknown) => {
+    throw diskError(`create ${directory}`, error);
+  });
+  const unlock = await lock(join(directory, 'guard'));
+  try {
+    const opened = await open();
+    return { ...opened, close: () => opened.close().finally(unlock) };
+  } catch (error) {
+    await unlock();
+    throw error;
+  }
 }
 
 /**

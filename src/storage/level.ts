@@ -8,8 +8,8 @@
 // - Numbered marks. LevelDB skips corruption in the middle of its write-ahead log and continues. So
 //   each write adds a mark with its own number and deletes the mark of the write before it. If a
 //   write in the middle is missing, two marks remain and the store does not open.
-// - The file FLOOR with the number of the last write at the last opening or clean close. If the
-//   database ends at a lower number, its end was cut off.
+// - The file FLOOR with the number of the last write at the last opening, `raiseFloor` or clean
+//   close. If the database ends at a lower number, its end was cut off.
 //
 // One case cannot be detected from the files alone: the last writes before a kill or power failure
 // may be missing because they were incomplete then, or because they were corrupt later. The caller
@@ -18,12 +18,13 @@ import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { ClassicLevel } from 'classic-level';
+import { type ClassicLevel } from 'classic-level';
 import { fieldOf } from '../base/json.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
 import { QedError } from '../base/errors.ts';
 import { createLifecycle } from './store-lifecycle.ts';
 import { CORRUPT_HINT, storeError } from './level-errors.ts';
+import { openLevel } from './level-open.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 import { checkRange, checkWrites, type Range, type Span, type Store, type Write } from './store.ts';
 import { checkTables } from './sstable-checksums.ts';
@@ -47,6 +48,11 @@ export interface LevelStore extends Store {
    * `store-corrupt` for the first corrupt one.
    */
   readonly verifyDeferred: () => Promise<void>;
+  /**
+   * Records the durable writes in FLOOR, so that their loss is detected even after a crash. Must not
+   * overlap with itself or `close`.
+   */
+  readonly raiseFloor: () => Promise<void>;
 }
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
@@ -75,17 +81,18 @@ const PAUSE_FACTOR = 9;
 /** Opens the database in the directory `path`, and creates it if there is none. */
 export async function openLevelStore(path: string, options: LevelOptions = {}): Promise<LevelStore> {
   const found = await attempt(path, () => inspectDirectory(path));
-  const db: Level = new ClassicLevel(path, {
-    keyEncoding: 'view',
-    valueEncoding: 'view',
-    createIfMissing: found.fresh,
-    // Digests hardly compress, and without compression the check of the tables does not need to
-    // unpack anything.
-    compression: false,
-    cacheSize: options.cacheBytes ?? 64 * 1024 * 1024,
-    writeBufferSize: options.writeBufferBytes ?? 16 * 1024 * 1024,
-  });
-  await attempt(path, () => db.open());
+  const db: Level = await attempt(path, () =>
+    openLevel(path, {
+      keyEncoding: 'view',
+      valueEncoding: 'view',
+      createIfMissing: found.fresh,
+      // Digests hardly compress, and without compression the check of the tables does not need to
+      // unpack anything.
+      compression: false,
+      cacheSize: options.cacheBytes ?? 64 * 1024 * 1024,
+      writeBufferSize: options.writeBufferBytes ?? 16 * 1024 * 1024,
+    }),
+  );
   try {
     const later = options.checkedLater?.map((prefix) => escapeKey(innerKey(prefix))) ?? [];
     const canWait = ({ keys }: Table): boolean =>
@@ -107,6 +114,7 @@ export async function openLevelStore(path: string, options: LevelOptions = {}): 
 function levelStore(db: Level, path: string, lastOnOpening: number, unchecked: readonly Table[]): LevelStore {
   const lifecycle = createLifecycle(`the database at ${path}`);
   let last = lastOnOpening;
+  let floor = lastOnOpening;
   /** True if the last write was not a durable one. */
   let unsynced = false;
   let isClosing = false;
@@ -195,6 +203,15 @@ function levelStore(db: Level, path: string, lastOnOpening: number, unchecked: r
         await verifyTables(db, path, [table]);
         await wait(PAUSE_FACTOR * (performance.now() - since), undefined, { ref: false });
       }
+    },
+    async raiseFloor() {
+      if (unsynced || last === floor) return;
+      const reached = last;
+      // After a failure, for example on a full disk, the older number is still correct.
+      await writeFloor(path, reached).then(
+        () => (floor = reached),
+        () => undefined,
+      );
     },
     close() {
       isClosing = true;

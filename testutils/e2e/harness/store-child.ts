@@ -3,12 +3,14 @@
 //
 // - write PATH: writes batches for ever, and prints the number of each when it is acknowledged
 // - open PATH: opens, checks and closes the store, and prints { last } or { code, message, hint }
+// - guarded PATH: the same, inside `openGuarded` of the parent directory
 // - fill PATH: writes until the disk is full, and prints what happened as JSON. To make room, it
 //   may delete the file `ballast` beside PATH
 import { rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { QedError } from '../../../src/base/errors.ts';
+import { openGuarded } from '../../../src/storage/disk.ts';
 import { openLevelStore } from '../../../src/storage/level.ts';
 import { type Store, type Write } from '../../../src/storage/store.ts';
 import { seededRandom } from '../../fixtures/random.ts';
@@ -89,9 +91,12 @@ async function write(path: string): Promise<void> {
   throw await writeOn(store, (await lastNumbered(store)) + 1, (n) => process.stdout.write(`${n}\n`));
 }
 
-async function open(path: string): Promise<unknown> {
+const guarded = (path: string): Promise<unknown> =>
+  open(path, () => openGuarded(dirname(path), () => openSmall(path)));
+
+async function open(path: string, openStore = openSmall): Promise<unknown> {
   try {
-    const store = await openSmall(path);
+    const store = await openStore(path);
     const last = await lastNumbered(store);
     await store.close();
     return { last };
@@ -122,7 +127,7 @@ function described(error: unknown): unknown {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [mode, path = ''] = process.argv.slice(2);
-  const work = { write, open, fill }[mode ?? ''];
-  if (!work) throw new Error('usage: store-child write|open|fill PATH');
+  const work = { write, open, guarded, fill }[mode ?? ''];
+  if (!work) throw new Error('usage: store-child write|open|guarded|fill PATH');
   console.log(JSON.stringify(await work(path)));
 }
