@@ -2,7 +2,7 @@
 // exactly once, across restarts and outages.
 import { randomBytes } from 'node:crypto';
 import { appendFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve as resolvePath } from 'node:path';
 import { sleep } from '../base/sleep.ts';
 import { gatewayLabel } from '../protocol/labels.ts';
 import { tenantSelector } from '../client/tenants.ts';
@@ -23,6 +23,7 @@ import { formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { keyOf } from '../server/append-routes.ts';
 import { readAll } from '../server/append-bodies.ts';
+import { openGuarded } from '../storage/disk.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { storeError } from '../storage/level-errors.ts';
 import { makeDirectory } from '../base/make-directory.ts';
@@ -50,7 +51,7 @@ export interface GatewayOptions {
   readonly apiKey?: string | undefined;
   /** The tenant of events that name none. Applied when an event is accepted. */
   readonly tenant?: string | undefined;
-  /** If false, only digests, labels and tenants are sent. Default: true. */
+  /** If false, the payload is discarded when an event is accepted. Default: true. */
   readonly sendEvents?: boolean | undefined;
   /** Resumes in a new range if a failed receipt has stopped delivery. */
   readonly abandonRange?: boolean | undefined;
@@ -148,6 +149,8 @@ const PURGE_PAUSE_FACTOR = 9;
 const PURGE_PAUSE_MS = 5_000;
 
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
+  // The application may change its working directory.
+  const directory = resolvePath(options.spool);
   const { range, bytesMax = BYTES_MAX, onEvent = () => undefined } = options;
   if (range !== undefined && (!Number.isInteger(range) || range < 0 || range > RANGE_MAX))
     throw new QedError('bad-request', `the range of a gateway is a number from 0 to ${RANGE_MAX}`);
@@ -166,12 +169,16 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   let failure: QedError | undefined;
   function fail(error: unknown): void {
     if (failure) return;
-    failure = storeError(options.spool, error);
+    failure = storeError(directory, error);
     onEvent({ kind: 'failed', error: failure });
   }
-  await makeDirectory(options.spool);
-  const reserve = await openDiskReserve(options.spool);
-  const store = await openLevelStore(join(options.spool, 'db'), { writeBufferBytes: WRITE_BUFFER_BYTES });
+  await makeDirectory(directory);
+  const reserve = await openDiskReserve(directory);
+  const store = await openGuarded(directory, () =>
+    openLevelStore(join(directory, 'db'), { writeBufferBytes: WRITE_BUFFER_BYTES }),
+  ).catch((error: unknown) => {
+    throw withSpoolHint(error);
+  });
   const spool = await openSpool({
     store,
     hash: nativeHash,
@@ -204,7 +211,6 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     log: createLogClient({
       endpoints: to,
       apiKey: options.apiKey,
-      sendEvents: options.sendEvents ?? true,
       transport: (method, url, headers, body, signal) =>
         send(method, url, headers, body, AbortSignal.any([signal, closing.signal])),
       // Expires all request deadlines on close.
@@ -225,7 +231,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     }),
     onEvent,
     abandonRange: options.abandonRange,
-    storeRejected: (event, offset, reason) => storeRejected(options.spool, event, offset, reason),
+    storeRejected: (event, offset, reason) => storeRejected(directory, event, offset, reason),
   });
   let deliveryFailure: { readonly since: number; readonly error: unknown } | undefined;
   let isDraining = false;
@@ -284,6 +290,8 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       isLast = isClosing();
       await (isLast ? running : reserve.adjust());
       if (failure) return;
+      // The spool has no other record of what it acknowledged.
+      await store.raiseFloor();
       const garbage = spool.state.released.bytes - purgedBytes;
       const startedAt = performance.now();
       if (garbage === 0 || (!isLast && startedAt < nextPurgeAt && garbage < bytesMax / 4)) continue;
@@ -306,6 +314,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     if (error) throw error;
     const events = request.events.map((event) => ({
       ...event,
+      event: options.sendEvents === false ? undefined : event.event,
       tenant: selectTenant(event.tenant ?? defaultTenant),
     }));
     if (events.some(({ tenant }) => tenant !== undefined)) requireApiKey(options);
@@ -361,6 +370,15 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       await spool.close();
     },
   };
+}
+
+/** The store's own hint describes the recovery of a node. */
+function withSpoolHint(error: unknown): unknown {
+  if (!(error instanceof QedError) || error.code !== 'store-corrupt') return error;
+  return new QedError(error.code, error.message, {
+    hint: 'Accepted events may be lost. Keep this spool, and see "Corrupt spool" in docs/guides/gateway.md.',
+    cause: error,
+  });
 }
 
 /** Without a key the log rejects named tenants, which would block all later events. */

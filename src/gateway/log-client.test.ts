@@ -31,7 +31,6 @@ function openLossyClient() {
     sleep,
     trust: () => ({ log: parseVkey(vkey) }),
     pin: () => Promise.resolve(),
-    sendEvents: true,
     follow: undefined,
     onRollback: () => undefined,
     headStore: { load: () => Promise.resolve(undefined), save: () => Promise.resolve() },

@@ -36,8 +36,6 @@ export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'disc
   readonly onRollback: (error: QedError) => void;
   /** Stores verified key rotations. */
   readonly headStore: HeadStore;
-  /** If false, only digests, labels and tenants are sent. */
-  readonly sendEvents: boolean;
   /** Cancels pending requests. */
   readonly signal: AbortSignal;
 }
@@ -70,7 +68,7 @@ interface Connection {
 }
 
 export function createLogClient(options: LogClientOptions): LogClient {
-  const { now, signal, endpoints, apiKey, transport, sleep, sendEvents } = options;
+  const { now, signal, endpoints, apiKey, transport, sleep } = options;
   const shared = { apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
   const credential = readCredential(apiKey, undefined);
   let connection: Connection | undefined;
@@ -125,7 +123,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
     });
     const session = openSession({
       ...shared,
-      sendEvents,
       ...verification(trust),
       endpoints: own,
       primitives,
@@ -201,7 +198,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
           },
         );
       const { caller } = await connect();
-      const items = events.map((event) => itemOf(event, sendEvents));
+      const items = events.map(itemOf);
       const headers = {
         'content-type': 'application/json',
         'qed-gateway': String(range),
@@ -268,9 +265,9 @@ export function createLogClient(options: LogClientOptions): LogClient {
 }
 
 /** Serializes an event for a bulk request. */
-function itemOf({ eventDigest, event, labels, tenant }: SpoolEvent, sendEvents: boolean): string {
+function itemOf({ eventDigest, event, labels, tenant }: SpoolEvent): string {
   const own = { labels: labels.length === 0 ? undefined : labels, tenant };
-  if (!event || !sendEvents) return JSON.stringify({ eventDigest: encodeHex(eventDigest), ...own });
+  if (!event) return JSON.stringify({ eventDigest: encodeHex(eventDigest), ...own });
   if (event.length === 0) return JSON.stringify({ event: '', empty: true, ...own });
   const text = decodeUtf8(event);
   const inText = text === undefined ? undefined : JSON.stringify({ event: text, ...own });

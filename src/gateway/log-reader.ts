@@ -80,7 +80,7 @@ export async function acceptReceipt(
   const tenants = await resolveTenants(session, events);
   const sent = events.map(({ eventDigest, event, labels, tenant }) => ({
     payloadDigest: eventDigest,
-    isPayloadSent: session.sendEvents && event !== undefined,
+    isPayloadSent: event !== undefined,
     labels,
     tenant: tenants.get(tenant),
   }));

@@ -37,7 +37,7 @@ import { type Store, type Write } from '../storage/store.ts';
 export interface SpoolEvent {
   readonly eventDigest: Uint8Array;
   readonly labels: readonly string[];
-  /** Undefined where the application sent only the digest. */
+  /** Undefined if only the digest is logged. */
   readonly event: Uint8Array | undefined;
   /** Undefined for the default tenant. */
   readonly tenant?: string | undefined;

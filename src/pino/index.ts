@@ -37,7 +37,7 @@ export interface PinoTransportOptions extends Pick<ClientOptions, 'endpoints' | 
   readonly directory?: string | undefined;
   /** Maximum spool size. Further lines are dropped and counted. Default: 100 MB. */
   readonly limitBytes?: number | undefined;
-  /** Sends the lines as payloads instead of digests. Default: true. */
+  /** Sends lines as payloads instead of digests, also those spooled earlier. Default: true. */
   readonly sendEvents?: boolean | undefined;
   /** The flush timeout at process exit. Default: 5 s. pino allows 10 s. */
   readonly closeMs?: number | undefined;
