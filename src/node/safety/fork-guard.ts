@@ -197,9 +197,16 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
 }
 
 function waitingFor(names: readonly string[]): QedError {
-  return new QedError('busy', `cannot sign yet: waiting for the latest checkpoint from ${names.join(', ')}`, {
-    hint: `Retry shortly. The wait times out after ${TIMEOUT_MS.noneResponded / 1000} s.`,
-  });
+  const [some, none] = [TIMEOUT_MS.someResponded / 1000, TIMEOUT_MS.noneResponded / 1000];
+  return new QedError(
+    'busy',
+    `cannot sign yet: waiting for the latest checkpoint from ${names.join(', ')} (rollback check, at most ${none} s)`,
+    {
+      hint:
+        'Retry shortly. An auditor that is behind cannot cosign until a node serves it again. ' +
+        `With a second source, such as --archive, the wait is at most ${some} s.`,
+    },
+  );
 }
 
 function rollback(seen: number | 'other', from: string, size: number): QedError {
