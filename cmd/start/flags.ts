@@ -98,7 +98,7 @@ export const startOptions = {
   'etcd-key': { type: 'string', describe: 'Client key for etcd, PEM' },
   'move-log': {
     type: 'boolean',
-    describe: "Migrate this node's log to the given --engine or etcd cluster; use once",
+    describe: "Migrate this node's log to the given --engine; use once",
   },
   'advertise-host': {
     type: 'string',

@@ -54,8 +54,11 @@ itHere(`resumes from node state on request after etcd loses all data`, () =>
     expect(await codeOfPromise(cluster.start('a', on))).toBe('etcd-lost');
     expect(await codeOfPromise(cluster.start('b', on))).toBe('etcd-lost');
 
+    // Only a recovery may continue: b lacks an acknowledged event, and cannot know that.
     const moved = { ...on, isMoved: true };
-    const again = await cluster.start('a', moved);
+    expect(await codeOfPromise(cluster.start('b', moved))).toBe('etcd-lost');
+    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
+    const again = await cluster.start('a', on);
     await untilAdded(again, 'four');
     const other = await cluster.start('b', moved);
     await until('b catches up', () => isReady(other) && has(other, 'three') && has(other, 'four'));
@@ -141,7 +144,7 @@ itHere('continues on an empty etcd after a recovery or a restore, but not with -
   }),
 );
 
-itHere('rejects a node that is ahead of the one that migrated the log', () =>
+itHere('rejects a node that is ahead of the one that was recovered', () =>
   withEtcd(async (cluster, etcd, on) => {
     const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
     await untilAdded(a, 'one');
@@ -152,9 +155,21 @@ itHere('rejects a node that is ahead of the one that migrated the log', () =>
     await etcd.kill();
     etcd.wipe();
     await etcd.start();
+    await recover({ ...on, path: join(cluster.path, 'b'), logKeyPath: join(cluster.path, 'log_key.pem') });
+    await cluster.start('b', on);
+    expect(await codeOfPromise(cluster.start('a', { ...on, isMoved: true }))).toBe('engine-mismatch');
+  }),
+);
+
+itHere('lets no second node continue a log that has left etcd', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    await untilAdded(a, 'one');
+    await cluster.stop(b, a);
+    await untilAdded(await cluster.start('a', { ...on, engine: 'embedded', isMoved: true }), 'two');
     const moved = { ...on, isMoved: true };
-    await cluster.start('b', moved);
-    expect(await codeOfPromise(cluster.start('a', moved))).toBe('engine-mismatch');
+    expect(await codeOfPromise(cluster.start('b', { ...moved, engine: 'embedded' }))).toBe('engine-mismatch');
+    expect(await codeOfPromise(cluster.start('b', moved))).toBe('etcd-lost');
   }),
 );
 

@@ -30,6 +30,8 @@ export interface Epoch {
   readonly base: number;
   /** False once the log has moved to another engine. */
   readonly isOpen: boolean;
+  /** The node that moved the log. Only that node may bootstrap the other engine. */
+  readonly movedBy?: string | undefined;
 }
 
 const MAC_BYTES = 32;
@@ -102,11 +104,12 @@ const epochSchema = z.strictObject({
   id: z.string().regex(/^[0-9a-f]{16}$/),
   base: z.number().int().min(0),
   isOpen: z.boolean(),
+  movedBy: z.string().optional(),
   mac: z.string(),
 });
 
-export function formatEpoch({ id, base, isOpen }: Epoch, mac: MacFunction): string {
-  const content = { format: formatTag('etcd'), id, base, isOpen };
+export function formatEpoch({ id, base, isOpen, movedBy }: Epoch, mac: MacFunction): string {
+  const content = { format: formatTag('etcd'), id, base, isOpen, movedBy };
   return JSON.stringify({ ...content, mac: encodeHex(mac('log', encodeUtf8(JSON.stringify(content)))) });
 }
 
@@ -114,8 +117,8 @@ export function formatEpoch({ id, base, isOpen }: Epoch, mac: MacFunction): stri
 export function parseEpoch(value: Uint8Array, mac: MacFunction): Epoch | undefined {
   const parsed = epochSchema.safeParse(decodeJson(value));
   if (!parsed.success) return undefined;
-  const { id, base, isOpen } = parsed.data;
-  const epoch = { id, base, isOpen };
+  const { id, base, isOpen, movedBy } = parsed.data;
+  const epoch = { id, base, isOpen, movedBy };
   return formatEpoch(epoch, mac) === decodeUtf8(value) ? epoch : undefined;
 }
 

@@ -130,10 +130,14 @@ export function findNodes(
   });
 }
 
-/** Closes the log on etcd, so that no node can add anything. Its records can still be read. */
+/**
+ * Closes the log on etcd, so that no node can add anything. Its records can still be read. Succeeds
+ * for one node only, which may repeat the call after an interruption.
+ */
 export function closeEpoch(
   options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
   { id }: Pick<Epoch, 'id'>,
+  movedBy: string,
 ): Promise<void> {
   const { mac } = options;
   return withClient(options, async (client, keys) => {
@@ -141,8 +145,16 @@ export function closeEpoch(
       const { life: epoch, revision } = await readEpoch(client, keys, mac);
       if (epoch?.id !== id)
         throw new QedError('engine-mismatch', 'cannot close the log in etcd: it was replaced');
-      if (!epoch.isOpen || (await writeEpoch(client, keys, mac, { ...epoch, isOpen: false }, revision)))
-        return;
+      if (epoch.movedBy === movedBy) return;
+      if (!epoch.isOpen)
+        throw new QedError(
+          'engine-mismatch',
+          `cannot migrate the log: ${epoch.movedBy ?? 'another node'} has already moved it off etcd`,
+          {
+            hint: 'Start this node with the --join-addr of that node and --move-log.',
+          },
+        );
+      if (await writeEpoch(client, keys, mac, { ...epoch, isOpen: false, movedBy }, revision)) return;
     }
   });
 }

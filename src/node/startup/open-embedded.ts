@@ -90,7 +90,7 @@ async function leaveEtcd({ path, etcd, identity, self, state }: StartupContext):
   try {
     // Drain first too: a node that cannot read every record must not deactivate the log.
     await drain(log, state);
-    await closeEpoch(target, entered.life);
+    await closeEpoch(target, entered.life, self.nodeId);
     await drain(log, state);
   } finally {
     await log.close();

@@ -110,12 +110,14 @@ async function register(
 ): Promise<Registration> {
   const { path, raftPath, self, identity, state, joinContext, isMoved, now } = context;
   const node = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
-  const canBootstrap = isMoved || (engineOf(path) === undefined && !context.cluster);
+  // A node that was on etcd may lack acknowledged records, so only `recover` continues from it.
+  const canBootstrap = !before && (isMoved || (engineOf(path) === undefined && !context.cluster));
   for (let tries = 1; ; tries++) {
     try {
       const life = await findOpenEpoch(target);
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== state.position) throw restoredCannotJoin(path, 'in etcd');
+      if (!life && before && isMoved) throw notOnEtcd();
       const isFirst = canBootstrap && !life;
       if (isFirst && state.position === 0) context.checkBootstrap();
       const isEmbedded = engineOf(path) === 'embedded' && isMoved;
@@ -136,6 +138,16 @@ async function register(
     }
     await wait(PAUSE_MS, undefined, { signal: joinContext.signal });
   }
+}
+
+function notOnEtcd(): QedError {
+  return new QedError(
+    'etcd-lost',
+    'cannot migrate the log: it is not on this etcd, and this node may lack its last records',
+    {
+      hint: 'Check --etcd-endpoints and --etcd-prefix. To change etcd clusters, move to the embedded engine first. If etcd has lost its data, run qed recover: see docs/guides/recovery.md.',
+    },
+  );
 }
 
 /** Applies all records of the embedded engine. The node must be the only member. */
