@@ -49,8 +49,8 @@ export interface LevelStore extends Store {
    */
   readonly verifyDeferred: () => Promise<void>;
   /**
-   * Records the durable writes in FLOOR, so that their loss is detected even after a crash. Must not
-   * overlap with itself or `close`.
+   * Records the durable writes in FLOOR, so that their loss is detected even after a crash. Must
+   * not overlap with itself or `close`.
    */
   readonly raiseFloor: () => Promise<void>;
 }
