@@ -76,7 +76,7 @@ it('reports the path when locked by another process', async () => {
 
 it.each([
   ['store', (path: string) => openSmall(path).then((store) => () => store.close())],
-  ['lock', nodeDisk.lock],
+  ['lock', (path: string) => nodeDisk.lock(path)],
 ])('rejects a second opening of a %s under any path, and stays locked', (_name, open) =>
   withTempDir(async (directory) => {
     const [path, link] = [join(directory, 'db'), join(directory, 'link')];
