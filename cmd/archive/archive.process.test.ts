@@ -104,7 +104,10 @@ async function survive(
   let size = 0;
   const wholeSize = async (): Promise<number> => {
     if (!(await files.get('checkpoint'))) return 0;
-    return (await verifyBackup({ files, log: trust, hash }, undefined, () => undefined)).size;
+    // A killed archiver can leave an unfinished `next`, which makes the result incomplete.
+    const get: Files['get'] = (name) => (name === 'next' ? Promise.resolve(undefined) : files.get(name));
+    return (await verifyBackup({ files: { ...files, get }, log: trust, hash }, undefined, () => undefined))
+      .size;
   };
   const archive = `archive --from ${log.url} --to ${target} --vkey ${log.vkeyPath}`;
   batchesLeft = BATCHES_PER_RUN;

@@ -4,6 +4,7 @@ import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { add, anyPort, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { sleep } from '../../base/sleep.ts';
 import { verifyBackup } from '../../archive/backups.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 
@@ -40,7 +41,7 @@ it('archives bare digests promptly, also while a follower hangs', () =>
       for (const socket of sockets) socket.destroy();
     }
     const { payloads } = await verifyBackup(
-      { files, hash, log: leader.node.identity.signer.verifier },
+      { files, hash, log: leader.node.identity.signer.verifier, sleep },
       undefined,
       () => undefined,
     );
