@@ -125,7 +125,7 @@ async function startBaseline(processes: Processes, directory: string): Promise<Q
 /** The rows share one growing log, because filling it takes most of the time. */
 async function compareStores(processes: Processes, directory: string, table?: AuditTable): Promise<void> {
   const qed = await startQed(processes, join(directory, 'qed'));
-  const old = wants('audit', 'pages') ? await startBaseline(processes, directory) : undefined;
+  const old = wants('audit', 'pages', 'pages-warm') ? await startBaseline(processes, directory) : undefined;
   const postgres = table?.name ?? 'PostgreSQL';
   const third = Math.ceil(events / 3);
 
@@ -147,14 +147,13 @@ async function compareStores(processes: Processes, directory: string, table?: Au
       count / (await sendAll(store, BULK_CONNECTIONS, [...bulkRequests(store, count)].values()));
     return alternate({ qed: bulk(qed), [postgres]: table && bulk(table) }, 0);
   });
-  await row('pages', async () => {
+  async function comparePages(warmUps: number): Promise<Figure[]> {
     await fill(events, qed, old, table);
-    return alternate({
-      qed: pages(qed, 16),
-      baseline: old && pages(old, 16),
-      [postgres]: table && pages(table, 16),
-    });
-  });
+    const sides = { qed: pages(qed, 16), baseline: old && pages(old, 16) };
+    return alternate({ ...sides, [postgres]: table && pages(table, 16) }, warmUps);
+  }
+  await row('pages', () => comparePages(1));
+  await row('pages-warm', () => comparePages(warmup));
   await old?.stop('SIGKILL');
   await row('writer', async () => {
     await fill(events, qed, table);
@@ -245,7 +244,7 @@ async function compareClusters(processes: Processes, directory: string): Promise
 }
 
 console.log(`${machine}\n${settings}`);
-const tableRows: RowId[] = ['bulk', 'pages', 'writer', 'single', 'disk'];
+const tableRows: RowId[] = ['bulk', 'pages', 'pages-warm', 'writer', 'single', 'disk'];
 const binaries = wants(...tableRows) ? findPostgres() : undefined;
 if (binaries !== undefined)
   await withAuditTable(binaries, (table) =>

@@ -48,7 +48,7 @@ export async function startQed(processes: Processes, path: string, flags: string
   const paths = ['--path', path, '--raftpath', `${path}-raft`];
   const options: StartOptions = {
     env: { QED_API_KEY: API_KEY },
-    ...(build === undefined ? {} : { script: join(build, 'dist/cmd/qed.js') }),
+    ...(build === undefined ? {} : { script: join(build, 'dist/bin/qed.js') }),
   };
   const run = (args: readonly string[]) => processes.start(args, options);
   const url = `http://127.0.0.1:${port}`;

@@ -7,7 +7,7 @@ export type ProgramName = 'qed' | 'log-child' | 'store-child' | 'balloon-child' 
 export function programArgs(name: ProgramName): readonly string[] {
   const bundles = process.env['TEST_PROGRAMS'];
   if (bundles !== undefined) return [join(bundles, `${name}.js`)];
-  if (name === 'qed') return [join(import.meta.dirname, '../../../dist/cmd/qed.js')];
+  if (name === 'qed') return [join(import.meta.dirname, '../../../dist/bin/qed.js')];
   return ['--import', 'tsx', join(import.meta.dirname, `${name}.ts`)];
 }
 
