@@ -10,9 +10,14 @@ import (
 	"time"
 )
 
-// DateLabels returns one clause for the days first to last (YYYY-MM-DD in UTC, inclusive) of a date
-// rule. It selects by the events' own dates, unlike FindOptions.Since and Until.
-func DateLabels(rule, first, last string) ([]string, error) {
+// DateRange is the days First to Last (YYYY-MM-DD in UTC, inclusive) of a date rule. It selects by the
+// events' own dates, unlike FindOptions.Since and Until.
+type DateRange struct{ Rule, First, Last string }
+
+// Labels returns the clause that the range adds to a query, for a [Verifier] of its saved proof.
+// To query a log, use FindOptions.Dates, which also checks the rule.
+func (r DateRange) Labels() ([]string, error) {
+	rule, first, last := r.Rule, r.First, r.Last
 	day, firstErr := time.Parse(time.DateOnly, first)
 	end, lastErr := time.Parse(time.DateOnly, last)
 	if firstErr != nil || lastErr != nil {
@@ -76,7 +81,8 @@ func (c ruleChange) named(name string) (set []string) {
 }
 
 // intervalGap is empty if the same rules of that name apply to the versions first to last.
-func intervalGap(changes []ruleChange, name string, first, last int64) string {
+// With isDate, they must be date rules.
+func intervalGap(changes []ruleChange, name string, isDate bool, first, last int64) string {
 	var current []string
 	start := first
 	for _, change := range changes {
@@ -90,6 +96,9 @@ func intervalGap(changes []ruleChange, name string, first, last int64) string {
 	if start > first {
 		return fmt.Sprintf("rule %q applies only from version %d, so earlier matches may be missing", name, start)
 	}
+	if isDate && slices.ContainsFunc(current, func(rule string) bool { return !strings.HasPrefix(rule, "date ") }) {
+		return fmt.Sprintf("rule %q is not a date rule", name)
+	}
 	return ""
 }
 
@@ -98,16 +107,21 @@ func intervalGap(changes []ruleChange, name string, first, last int64) string {
 type fieldCheck struct {
 	find  func([][]string, FindOptions) (*Found, error)
 	scope FindOptions
+	dates []DateRange
 }
 
 func (c *Client) coverage(ctx context.Context, clauses [][]string, o FindOptions, version int64) (Coverage, error) {
 	names := fieldNames(slices.Concat(clauses...))
-	if len(names) == 0 || c.isLabelBound || o.From > version {
+	if len(o.Dates) > 0 && c.isLabelBound {
+		return Coverage{Gaps: []string{"a label-bound token cannot check date rules"}}, nil
+	}
+	if len(o.Dates) == 0 && (len(names) == 0 || c.isLabelBound || o.From > version) {
 		return Coverage{}, nil
 	}
 	check := fieldCheck{
 		find:  func(clauses [][]string, o FindOptions) (*Found, error) { return c.queryLabels(ctx, clauses, o) },
 		scope: FindOptions{From: o.From, Before: version + 1, Since: o.Since, Until: o.Until, Tenant: o.Tenant, DigestsOnly: true},
+		dates: o.Dates,
 	}
 	if o.Before != 0 {
 		check.scope.Before = min(o.Before, version+1)
@@ -119,10 +133,16 @@ func (c *Client) coverage(ctx context.Context, clauses [][]string, o FindOptions
 	fields := slices.DeleteFunc(names, func(name string) bool {
 		return !slices.ContainsFunc(changes, func(one ruleChange) bool { return len(one.named(name)) > 0 })
 	})
-	if err != nil || len(fields) == 0 {
-		return Coverage{}, err
+	var coverage Coverage
+	if err == nil && len(fields) > 0 && o.From <= version {
+		coverage, err = check.run(clauses, fields, changes)
 	}
-	return check.run(clauses, fields, changes)
+	for _, dates := range o.Dates {
+		if !slices.Contains(fields, dates.Rule) {
+			coverage.Gaps = append(coverage.Gaps, fmt.Sprintf("there is no date rule %q", dates.Rule))
+		}
+	}
+	return coverage, err
 }
 
 // changes includes the rules that the tenant inherited before it had its own.
@@ -158,7 +178,8 @@ func (f fieldCheck) run(clauses [][]string, fields []string, changes []ruleChang
 		ends = append(ends, found.Events[0].Version)
 	}
 	for _, name := range fields {
-		if gap := intervalGap(changes, name, ends[0], ends[1]); gap != "" {
+		isDate := slices.ContainsFunc(f.dates, func(dates DateRange) bool { return dates.Rule == name })
+		if gap := intervalGap(changes, name, isDate, ends[0], ends[1]); gap != "" {
 			c.Gaps = append(c.Gaps, gap)
 		}
 	}

@@ -20,6 +20,8 @@ func TestFields(t *testing.T) {
 			Key, Gap                                string
 			Labels                                  [][]string
 			First, Last, Count, Unparsed, Unindexed int64
+			Dates                                   []DateRange
+			LabelsMissing                           int
 		}
 		Dates []struct {
 			First, Last string
@@ -29,7 +31,7 @@ func TestFields(t *testing.T) {
 	must(t, json.Unmarshal([]byte(log[2]), &cases))
 	for i, c := range cases.Queries {
 		client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: c.Key})
-		found, err := client.Query(context.Background(), c.Labels, FindOptions{From: c.First, Before: c.Last + 1})
+		found, err := client.Query(context.Background(), c.Labels, FindOptions{From: c.First, Before: c.Last + 1, Dates: c.Dates})
 		if c.Gap == "" {
 			must(t, err)
 		} else if CodeOf(err) != "field-incomplete" || !strings.Contains(err.Error(), c.Gap) {
@@ -38,17 +40,27 @@ func TestFields(t *testing.T) {
 		if found.Count != c.Count || found.Coverage.Unparsed != c.Unparsed || found.Coverage.Unindexed != c.Unindexed {
 			t.Errorf("query %d: count %d, %+v", i, found.Count, found.Coverage)
 		}
+		if missing := found.LabelsMissing(); missing != c.LabelsMissing {
+			t.Errorf("query %d: %d events lack label names", i, missing)
+		}
 	}
 	for _, c := range cases.Dates {
-		if labels, err := DateLabels("d", c.First, c.Last); !slices.Equal(labels, c.Labels) {
+		if labels, err := (DateRange{"d", c.First, c.Last}).Labels(); !slices.Equal(labels, c.Labels) {
 			t.Errorf("from %s: %v, %v", c.First, labels, err)
 		}
 	}
 }
 
+func TestSavedProofRejectsDates(t *testing.T) {
+	_, err := Verifier{}.Query(nil, nil, FindOptions{Dates: []DateRange{{"d", "2024-01-01", "2024-01-01"}}})
+	if CodeOf(err) != "bad-request" || !strings.Contains(err.Error(), "date rules") {
+		t.Error(err)
+	}
+}
+
 func TestInvalidDates(t *testing.T) {
 	for _, first := range []string{"2023-02-29", "2025-01-01", "1900-01-01"} {
-		if _, err := DateLabels("d", first, "2024-01-01"); err == nil {
+		if _, err := (DateRange{"d", first, "2024-01-01"}).Labels(); err == nil {
 			t.Errorf("%s is accepted", first)
 		}
 	}

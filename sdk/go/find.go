@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 )
 
@@ -15,6 +16,8 @@ type FindOptions struct {
 	Before int64
 	// Since and Until are inclusive bounds on the log's time, in whole milliseconds.
 	Since, Until time.Time
+	// Dates bound the events' own dates. The result is incomplete unless each names a date rule.
+	Dates []DateRange
 	// Ascending returns the oldest event first. The default is the newest first.
 	Ascending bool
 	// Limit is the maximum number of events. 0 means no limit.
@@ -70,6 +73,16 @@ type Found struct {
 	Proof json.RawMessage
 }
 
+// LabelsMissing counts the Events whose label names the log omitted: see [LoggedEvent.LabelsMissing].
+func (f *Found) LabelsMissing() (count int) {
+	for _, event := range f.Events {
+		if event.LabelsMissing() {
+			count++
+		}
+	}
+	return count
+}
+
 // Find returns the events with a label, or for qed:<type> the system events of that type, and
 // verifies that none is omitted.
 //
@@ -85,6 +98,13 @@ func (c *Client) Find(ctx context.Context, label string, options FindOptions) (*
 func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOptions) (*Found, error) {
 	if options.KeepProof && options.DigestsOnly {
 		return nil, fail("bad-request", "a saved proof requires payloads")
+	}
+	for _, dates := range options.Dates {
+		labels, err := dates.Labels()
+		if err != nil {
+			return nil, err
+		}
+		clauses = append(slices.Clip(clauses), labels)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()

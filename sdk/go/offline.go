@@ -183,8 +183,11 @@ func (v Verifier) Find(proof []byte, label string, options FindOptions) (*Found,
 }
 
 // Query runs Client.Query on the pages of a saved proof. The clauses and options must be those with
-// which the proof was saved.
+// which the proof was saved. The proof covers labels only, so Dates must be given as further clauses.
 func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (*Found, error) {
+	if len(options.Dates) > 0 {
+		return nil, fail("bad-request", "a saved proof cannot verify date rules: add DateRange.Labels to the clauses")
+	}
 	run, err := newQueryRun(clauses, options, func(tenant Tenant) (keyedTenant, error) { return tenant.or(v.Tenant).withKey() })
 	if err != nil {
 		return nil, err

@@ -95,6 +95,17 @@ it('covers a range of dates with days and whole months', () => {
   expect(() => dateLabels('d', '2023-02-29')).toThrow('not a day');
 });
 
+it('is incomplete if a date rule is required but no rules are read', async () => {
+  await client.add({ a: 1 });
+  for (const [rule, byField] of [
+    ['not a name', true],
+    ['d', false],
+  ] as const) {
+    const found = await find([dateLabels(rule, '2024-01-01')], { dateRules: [rule], byField });
+    expect(found.status).toBe('incomplete');
+  }
+});
+
 it.each([undefined, 'acme'])('needs one request without rules, in tenant %s', async (tenant) => {
   await client.add({ a: 1 }, { tenant });
   queries = 0;

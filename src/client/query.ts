@@ -237,6 +237,11 @@ export class QueryRun {
   check(): Check {
     const check = this.#labelCheck();
     if (this.#fields) return this.#fields.qualify(check);
+    const [dateRule] = this.#query.dateRules ?? [];
+    if (dateRule !== undefined) {
+      const message = `${check.message}; the date rule "${dateRule}" was not checked`;
+      return { ...check, status: 'incomplete', message };
+    }
     if (fieldNames(this.#query.clauses.flat()).length === 0) return check;
     return { ...check, message: `${check.message}; label rules were not checked` };
   }

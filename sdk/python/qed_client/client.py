@@ -316,10 +316,10 @@ class Client:
         interval = Interval(first, last, to_ms(since), to_ms(until))
         resolved = self._resolve(tenant, deadline) if has_tenant(clauses) else None
         query = Query(clauses, resolved, interval, order, limit, payloads)
-        if self._is_label_bound:
-            return self._session.find(query, deadline, keep_proof)
         return find_by_field(
-            query, lambda one: self._session.search(one, deadline, keep_proof and one is query)
+            query,
+            lambda one: self._session.search(one, deadline, keep_proof and one is query),
+            self._is_label_bound,
         )
 
     def events(self, first: int, last: int, *, detail: Detail = "payloads") -> Found:

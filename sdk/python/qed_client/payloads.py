@@ -67,6 +67,11 @@ class LoggedEvent:
     expires_at: datetime | None = None
     erasure: Erasure | None = None
 
+    @property
+    def labels_missing(self) -> bool:
+        """True if the response omitted the label names, which is allowed for a large payload."""
+        return self.status == "present" and self.labels is None
+
 
 @dataclass(frozen=True, slots=True)
 class Context:

@@ -78,6 +78,11 @@ class Found:
         """The number of events with each payload status."""
         return Counter(event.status for event in self.events)
 
+    @property
+    def labels_missing(self) -> int:
+        """The number of large events whose label names the response omitted."""
+        return sum(event.labels_missing for event in self.events)
+
 
 def require_payloads(found: Found) -> Found:
     if withheld := found.payloads["withheld"]:

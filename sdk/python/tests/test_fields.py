@@ -19,14 +19,19 @@ class FieldsTest(unittest.TestCase):
         cases = json.loads(text)
         for case in cases["queries"]:
             client, gap = Client(url, vkey=vkey, api_key=case["key"]), ""
+            labels = case["labels"] + [
+                date_labels(one["rule"], *map(date.fromisoformat, (one["first"], one["last"])))
+                for one in case["dates"]
+            ]
             try:
-                found = client.find(case["labels"], first=case["first"], last=case["last"])
+                found = client.find(labels, first=case["first"], last=case["last"])
             except IncompleteError as error:
                 self.assertEqual(error.code, "field-incomplete")
                 found, gap = error.result, error.message
             self.assertRegex(gap, case["gap"] or "^$", case)
             counts = found.count, found.coverage.unparsed, found.coverage.unindexed
             self.assertEqual(counts, (case["count"], case["unparsed"], case["unindexed"]), case)
+            self.assertEqual(found.labels_missing, case["labelsMissing"], case)
         for case in cases["dates"]:
             first, last = date.fromisoformat(case["first"]), date.fromisoformat(case["last"])
             self.assertEqual(date_labels("d", first, last), case["labels"])
