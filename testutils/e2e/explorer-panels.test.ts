@@ -11,6 +11,36 @@ import { describeInBrowser, findA11yViolations, waitForText, withBuiltPages } fr
 const [START, HOUR] = [Date.UTC(2026, 2, 1), 3_600_000];
 
 describeInBrowser((browserPath) => {
+  it('does not show an event whose label names are missing as unlabelled', async () => {
+    const options = { storeEvents: true, console: await withBuiltPages((folder) => readConsole(folder)) };
+    await withTestServer(async ({ url, vkey }) => {
+      await withPageAt(browserPath, 'about:blank', async (page) => {
+        const rules = ['a', 'b'].map((name) => ({ name, pointer: '/n', type: 'value' }));
+        const headers = { 'api-key': API_KEY };
+        await page.request.post(`${url}/rules`, { headers, data: { rules }, failOnStatusCode: true });
+        const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+        await client.add({}, { labels: ['actor:alice'] });
+        await client.add({});
+        const { version } = await client.add({ n: 'x'.repeat(150_000) }, { labels: ['actor:bob'] });
+
+        await page.goto(`${url}/#/?event=${version}`);
+        await page.getByLabel('API key').fill(API_KEY);
+        await page.keyboard.press('Enter');
+        await waitForText(page, '1 large event without label names');
+        await page.locator('.detail').getByText('their names are missing').waitFor();
+        const rows = page.locator('tr[data-version]');
+        expect(await rows.locator('.value').allInnerTexts()).toEqual(['(unknown)', '', 'alice']);
+        expect(await rows.locator('.badge').allInnerTexts()).toEqual(['Label names missing']);
+        await page.getByRole('button', { name: 'Export' }).click();
+        const [file] = await Promise.all([
+          page.waitForEvent('download'),
+          page.getByRole('button', { name: 'CSV' }).click(),
+        ]);
+        expect((await readFile(await file.path(), 'utf8')).match(/\(label names missing\)/g)).toHaveLength(2);
+      });
+    }, options);
+  });
+
   it('zooms, explains missing payloads, and exports only what it has verified', async () => {
     let now = START;
     const options = {

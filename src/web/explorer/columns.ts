@@ -1,5 +1,5 @@
 // Table columns. A column is a label name such as `actor`, or a JSON pointer such as `/user/ip`.
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { lacksLabels, type LoggedEvent } from '../../client/logged-event.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { compilePointers, scanJson } from '../../protocol/label-rules/scanner.ts';
 import { nameOf } from './query.ts';
@@ -64,6 +64,18 @@ export interface CellValue {
   /** The label that filters by this value. Fields are not indexed, so they have none. */
   readonly label?: string;
 }
+
+/** The cell as text, for exports. */
+export function textOf(event: LoggedEvent, column: string): string {
+  if (isUnknown(event, column)) return '(label names missing)';
+  return cellOf(event, column)
+    .map(({ text }) => text)
+    .join(', ');
+}
+
+/** An empty cell would claim that the event has no such label. */
+export const isUnknown = (event: LoggedEvent, column: string): boolean =>
+  lacksLabels(event) && !isField(column);
 
 /** Fields are read by the scanner of the label rules, so both show the same value. */
 export function cellOf({ labels = [], event }: LoggedEvent, column: string): readonly CellValue[] {

@@ -5,7 +5,7 @@ import { QedError } from '../../base/errors.ts';
 import { type Client } from '../../client/client.ts';
 import { FailureListener, needsKey } from '../console/components.tsx';
 import { type LogHeadState } from '../console/hooks.tsx';
-import { cellOf, titleOf } from './columns.ts';
+import { textOf, titleOf } from './columns.ts';
 import { ExportMenu } from './export/export-menu.tsx';
 import { Histogram } from './histogram/histogram.tsx';
 import { OpenEvent } from './open-event.tsx';
@@ -108,10 +108,7 @@ export function Explorer(props: ExplorerProps) {
                   onVerdict={loaded.onVerdict}
                   columns={columns.map((column) => ({
                     title: titleOf(column),
-                    valueOf: (event) =>
-                      cellOf(event, column)
-                        .map(({ text }) => text)
-                        .join(', '),
+                    valueOf: (event) => textOf(event, column),
                   }))}
                 />
               )}

@@ -1,6 +1,7 @@
 // The words of the verdict line. The status comes from the client's verdict or from its error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
+import { lacksLabels } from '../../client/logged-event.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { formatInstant } from './instant.ts';
@@ -48,10 +49,12 @@ export function summarize(
   const today = formatInstant(now, utc).slice(0, 'YYYY-MM-DD '.length);
   // An empty result does not prove that no payload mentions the text.
   const isLabelAbsent = rows.length === 0 && !query.clauses.flat().every(isSystem);
+  const unnamed = rows.filter(lacksLabels).length;
   const parts = [
     ...(rows.length === 0 ? [] : [`${rows.length === count ? 'all' : part} verified`]),
     `none missing up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
     ...(unparsed > 0 ? [`at least ${formatCount(unparsed, 'non-JSON event')} not searched`] : []),
+    ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
     ...(isLabelAbsent ? ['only exact labels were searched, not payloads'] : []),
   ];
   return { status: 'verified', title: total + subject, text: parts.join(', ') };

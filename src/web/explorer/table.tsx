@@ -1,8 +1,8 @@
 // The result table. All rows have one height, and only those near the viewport are in the DOM.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { lacksLabels, type LoggedEvent } from '../../client/logged-event.ts';
 import { Content } from '../console/content.tsx';
-import { cellOf, titleOf, widthOf } from './columns.ts';
+import { cellOf, isUnknown, titleOf, widthOf } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { type Direction, type Results } from './results.ts';
 import { formatTimestamp, zoneName } from './time.ts';
@@ -200,6 +200,7 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFilte
       </td>
       {cells.map((values, i) => (
         <td key={columns[i]} class="value" data-missing={i === 0 ? MISSING[payload] : undefined}>
+          {isUnknown(event, columns[i]!) && <span class="quiet">(unknown)</span>}
           {values.map(({ text, label }) =>
             label === undefined || !onFilter ? (
               <bdi title={text.slice(0, VALUE_CHARS)}>{revealControls(text.slice(0, VALUE_CHARS))}</bdi>
@@ -221,6 +222,7 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFilte
       ))}
       <td class="writer">{writer === '' ? 'no key' : writer}</td>
       <td class="payload">
+        {lacksLabels(event) && <span class="badge">Label names missing</span>}
         <Content event={event} />
       </td>
     </tr>

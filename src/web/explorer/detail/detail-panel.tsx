@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type ClientVerdict } from '../../../client/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { lacksLabels, type LoggedEvent } from '../../../client/logged-event.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
 import { Checks, ErrorNotice, saveAs } from '../../console/components.tsx';
@@ -80,6 +80,15 @@ function Panel({ client, query, event: row, permalink, utc = true, onFilter, onV
         </button>
         {permalink !== undefined && <a href={permalink}>Permalink</a>}
       </div>
+      {lacksLabels(event) && (
+        <>
+          <h3>Labels</h3>
+          <p class="quiet">
+            This event has labels, but their names are missing: the log may omit them for a large event.
+            Searches by label still find it.
+          </p>
+        </>
+      )}
       {labels.length > 0 && (
         <>
           <h3>Labels</h3>

@@ -4,7 +4,7 @@ import { QedError } from '../../../base/errors.ts';
 import { UNCHECKED, type ClientVerdict } from '../../../client/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { formatCsvRow } from '../../../client/csv.ts';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { lacksLabels, type LoggedEvent } from '../../../client/logged-event.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
 import { findOptionsOf, type ExplorerQuery } from '../query.ts';
 
@@ -81,7 +81,7 @@ export async function exportCsv({
     rows.add(
       formatCsvRow([
         ...[version, new Date(time).toJSON(), ...columns.map(({ valueOf }) => valueOf(event)), writer],
-        ...[labels && JSON.stringify(labels), payload, text],
+        ...[lacksLabels(event) ? '(label names missing)' : labels && JSON.stringify(labels), payload, text],
         ...[text === undefined && bytes ? encodeBase64(bytes) : undefined, encodeHex(eventDigest)],
       ]),
     );
