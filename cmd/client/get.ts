@@ -31,7 +31,7 @@ export const get: Command<typeof options> = {
     const connection = await connect(flags, context);
     const { client, close } = connection;
     try {
-      const found = await client.snapshot(version, flags);
+      const found = await client.snapshot(version, { linearizable: flags.linearizable });
       const { verified, verdict } = found;
       if (flags.json)
         context.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));

@@ -10,12 +10,13 @@ import { startTimer } from '../base/timer.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
 import { type LogEnd } from '../protocol/proofs/succession.ts';
-import { type Primitives, type Trust } from '../protocol/proofs/verify.ts';
+import { checkTrust, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { portableVerify } from '../crypto/ed25519.ts';
 import { portableHash } from '../crypto/hash.ts';
 import { createLogKey } from '../crypto/log-key.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import {
   add,
   addBulk,
@@ -64,6 +65,7 @@ import {
   type EventFound,
   type Selection,
 } from './list.ts';
+import * as NAMES from './option-names.ts';
 import { type ReadFrom } from './node-pool.ts';
 import { linearizableSession, tenantName, type Content, type Session, type TenantOption } from './session.ts';
 import { fetchLogEnd } from './successor.ts';
@@ -183,37 +185,76 @@ export interface Client {
   readonly head: () => Promise<SignedSnapshotJson | undefined>;
 }
 
+/** Also accepted by `openSeries`. */
+export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
+  endpoints: true,
+  discover: true,
+  readFrom: true,
+  apiKey: true,
+  trust: true,
+  onRotated: true,
+  onEvidence: true,
+  maxAgeMs: true,
+  deadlineMs: true,
+  attemptMs: true,
+  sendEvents: true,
+  tenant: true,
+  writer: true,
+  payloadsAsOf: true,
+  coalesce: true,
+  defer: true,
+  primitives: true,
+  transport: true,
+  now: true,
+  random: true,
+  sleep: true,
+};
+
 export function createClient(options: ClientOptions): Client {
-  const session = openSession(options);
+  const known = rejectUnknownOptions;
+  const session = openSession(known('createClient', options, { ...SHARED_OPTIONS, headStore: true }));
   const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
     linearizable ? linearizableSession(session) : session;
   return {
-    add: (one, addOptions) => add(session, one, addOptions),
-    addBulk: (events, addOptions) => addBulk(session, events, addOptions),
-    addDigests: (eventDigests, addOptions) => addDigests(session, eventDigests, addOptions),
-    membership: (query, readOptions) => membership(reading(readOptions), query, readOptions),
-    memberships: (events, readOptions) => memberships(reading(readOptions), events, readOptions),
-    find: (query, findOptions) => find(reading(findOptions), query, findOptions),
-    list: (listOptions = {}) =>
-      (isSelective(session, listOptions) ? listSelected : list)(reading(listOptions), listOptions),
-    export: (exportOptions = {}) =>
-      (isSelective(session, exportOptions) ? exportQuery : exportRange)(
-        reading(exportOptions),
-        exportOptions,
+    add: async (one, given) => add(session, one, known('add', given, NAMES.ADD)),
+    addBulk: async (events, given) => addBulk(session, events, known('addBulk', given, NAMES.BULK)),
+    addDigests: async (digests, given) =>
+      addDigests(session, digests, known('addDigests', given, NAMES.BULK)),
+    membership: async (query, given) =>
+      membership(reading(given), query, known('membership', given, NAMES.TENANT_READ)),
+    memberships: async (events, given) =>
+      memberships(reading(given), events, known('memberships', given, NAMES.TENANT_READ)),
+    find: (query, given) => find(reading(given), query, known('find', given, NAMES.FIND)),
+    list: (given = {}) =>
+      (isSelective(session, given) ? listSelected : list)(reading(given), known('list', given, NAMES.LIST)),
+    export: (given = {}) =>
+      (isSelective(session, given) ? exportQuery : exportRange)(
+        reading(given),
+        known('export', given, NAMES.EXPORT),
       ),
-    follow: (followOptions = {}) =>
-      (isSelective(session, followOptions) ? followSelected : follow)(session, followOptions),
-    incremental: (start, end, readOptions) => incremental(reading(readOptions), start, end),
-    snapshot: (version, readOptions) => snapshot(reading(readOptions), version),
-    event: (version, readOptions = {}) =>
-      (isSelective(session, readOptions) ? selectedEvent : event)(reading(readOptions), version, readOptions),
+    follow: (given = {}) =>
+      (isSelective(session, given) ? followSelected : follow)(session, known('follow', given, NAMES.FOLLOW)),
+    incremental: async (start, end, given) =>
+      incremental(reading(known('incremental', given, NAMES.READ)), start, end),
+    snapshot: async (version, given) => snapshot(reading(known('snapshot', given, NAMES.READ)), version),
+    event: async (version, given = {}) =>
+      (isSelective(session, given) ? selectedEvent : event)(
+        reading(given),
+        version,
+        known('event', given, NAMES.EVENT),
+      ),
     end: () => fetchLogEnd(session),
     tenantKey: async (name) => ({ name, key: (await session.resolveTenant(name))!.key }),
     tenant: tenantName(session.tenant),
     suggestLabels: (text, suggestOptions) => suggestLabels(session, text, suggestOptions),
     suggestTenants: (text, suggestOptions) => suggestTenants(session, text, suggestOptions),
     info: () => info(session),
-    createViewerToken: (tokenOptions) => createViewerToken(session, options.endpoints[0]!, tokenOptions),
+    createViewerToken: async (given) =>
+      createViewerToken(
+        session,
+        options.endpoints[0]!,
+        known('createViewerToken', given, NAMES.VIEWER_TOKEN),
+      ),
     checkpoint: () => checkpoint(session),
     health: () => health(session),
     trust: session.trust,
@@ -275,7 +316,7 @@ export function openSession(options: ClientOptions): Session {
 function readTrust(trust: Trust | string | undefined): Trust | undefined {
   if (trust === 'none') return undefined;
   if (trust !== undefined && trust !== '')
-    return typeof trust === 'string' ? { log: parseVkey(trust) } : trust;
+    return typeof trust === 'string' ? { log: parseVkey(trust) } : checkTrust(trust);
   throw new QedError('vkey-unknown', 'createClient requires the trust option', {
     hint: "Set trust to the log's vkey, which qed start prints. With trust: 'none', responses are not verified.",
   });

@@ -1,5 +1,5 @@
 // What a verified file proves about the caller's request. Uncovered parts are incomplete.
-import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type VerifiedMembership, type VerifiedSnapshot } from '../protocol/proofs/verify.ts';
 import { type Tenant } from '../protocol/tenant.ts';
@@ -37,23 +37,23 @@ export type FileContent =
   | ({ readonly kind: 'export' } & VerifiedExport)
   | ({ readonly kind: 'tlog-proof'; readonly eventDigest: Uint8Array } & VerifiedTlogProof);
 
+const OPTIONS: OptionNames<BundleQuery> = {
+  eventDigest: true,
+  version: true,
+  label: true,
+  tenant: true,
+  dateRules: true,
+  payloadsAsOf: true,
+  now: true,
+};
+
 /** The checks that the caller requires of a file, whatever the file contains. */
-export function requestedChecks({
-  eventDigest,
-  version,
-  label,
-  tenant,
-  payloadsAsOf,
-  now: _now,
-  dateRules: _dateRules,
-  ...others
-}: BundleQuery): readonly CheckName[] {
-  // JavaScript callers are not type-checked, and an ignored `event` would accept any event's proof.
-  const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
-    throw new QedError('bad-request', `cannot verify the file: unknown option ${JSON.stringify(unknown)}`, {
-      hint: 'Specify the expected content as eventDigest, version, label or tenant.',
-    });
+export function requestedChecks(request: BundleQuery): readonly CheckName[] {
+  const { eventDigest, version, label, tenant, payloadsAsOf } = rejectUnknownOptions(
+    'cannot verify the file',
+    request,
+    OPTIONS,
+  );
   const names: CheckName[] = [];
   if (eventDigest !== undefined || version !== undefined) names.push('event');
   if (label !== undefined) names.push('label');

@@ -11,6 +11,7 @@ import {
 import { checkMembership, verifyIncremental } from '../protocol/proofs/verify.ts';
 import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
 import { type ApiRequest } from './request-retry.ts';
 import { conclude, consistencyCheck, membershipCheck, type Check, type Checked, passed } from './checks.ts';
@@ -103,6 +104,7 @@ export async function membership(
 ): Promise<Membership> {
   const { hash } = session.primitives;
   const target = typeof query === 'string' || ArrayBuffer.isView(query) ? { event: query } : query;
+  rejectUnknownOptions('membership', target, { event: true, eventDigest: true, version: true });
   const eventDigest = 'eventDigest' in target ? target.eventDigest : hash.digest(bytesOf(target.event));
   checkDigest(eventDigest);
   return fetchMembership(
@@ -252,6 +254,7 @@ export async function memberships(
   options: TenantReadOptions = {},
 ): Promise<Memberships> {
   const { hash } = session.primitives;
+  if ('eventDigests' in requested) rejectUnknownOptions('memberships', requested, { eventDigests: true });
   const digests =
     'eventDigests' in requested
       ? requested.eventDigests

@@ -17,9 +17,10 @@ import { type Trust } from '../protocol/proofs/verify.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { type Membership } from './proof-requests.ts';
 import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
-import { createClient, isBaseUrl, type Client, type ClientOptions } from './client.ts';
+import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
 import { requirePassed } from './checks.ts';
 import { type FindOptions } from './find.ts';
 import { type HeadStore } from './verified-head.ts';
@@ -89,7 +90,7 @@ export interface SeriesEvent extends LoggedEvent {
 }
 
 export type EventQuery = { readonly event: Content } | { readonly eventDigest: Uint8Array };
-export type SeriesFindOptions = Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField'>;
+export type SeriesFindOptions = Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField' | 'dateRules'>;
 
 export interface Series {
   /** All logs, the oldest first. Throws if one of them cannot be reached. */
@@ -102,6 +103,19 @@ export interface Series {
 
 /** Stops an attacker from serving an endless chain of successors. */
 const LOGS_MAX = 100;
+const OPTIONS: OptionNames<SeriesOptions> = {
+  ...SHARED_OPTIONS,
+  policies: true,
+  acceptLoss: true,
+  findByName: true,
+  headStoreOf: true,
+};
+const FIND_OPTIONS: OptionNames<SeriesFindOptions> = {
+  limit: true,
+  digestsOnly: true,
+  byField: true,
+  dateRules: true,
+};
 
 export function openSeries(options: SeriesOptions): Series {
   const {
@@ -112,7 +126,7 @@ export function openSeries(options: SeriesOptions): Series {
     acceptLoss = false,
     findByName = false,
     ...shared
-  } = options;
+  } = rejectUnknownOptions('openSeries', options, OPTIONS);
   const transport = options.transport ?? fetchTransport();
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
   const known: SeriesLog[] = [];
@@ -252,7 +266,8 @@ export function openSeries(options: SeriesOptions): Series {
     return { exists: false, logs: all, time, lost };
   }
 
-  async function* find(label: LabelQuery, { limit = Infinity, ...rest }: SeriesFindOptions = {}) {
+  async function* find(label: LabelQuery, given: SeriesFindOptions = {}) {
+    const { limit = Infinity, ...rest } = rejectUnknownOptions('find', given, FIND_OPTIONS);
     let left = limit;
     for (const log of (await logs()).toReversed()) {
       const { origin, client, end } = log;

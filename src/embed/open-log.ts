@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { pino } from 'pino';
 import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Client } from '../client/index-node.ts';
 import { singleKey } from '../http/auth.ts';
@@ -31,12 +32,14 @@ export interface Log extends Pick<
   readonly close: () => Promise<void>;
 }
 
+const OPTIONS: OptionNames<LogOptions> = { path: true, origin: true, privateKey: true, passphrase: true };
 const LOOPBACK = { address: { host: '127.0.0.1', port: 0 }, flag: 'openLog', allowPortFallback: false };
 /** Bounds the replay after a crash, and the wait for a quorum that a cluster member never gets. */
 const OPEN_TIMEOUT_MS = 60_000;
 
 /** Resolves when every event that was acknowledged before, even before a crash, is readable. */
 export async function openLog(options: LogOptions): Promise<Log> {
+  rejectUnknownOptions('openLog', options, OPTIONS);
   // The application may change its working directory.
   const path = resolve(options.path);
   const privateKey = options.privateKey && resolve(options.privateKey);

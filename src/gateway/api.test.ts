@@ -26,15 +26,19 @@ interface Opened {
 
 async function withGateway(
   work: (opened: Opened) => Promise<void>,
-  options: Partial<GatewayOptions> & {
+  {
+    storeEvents = true,
+    proxy,
+    ...options
+  }: Partial<GatewayOptions> & {
     readonly storeEvents?: boolean;
     readonly proxy?: (log: Transport) => Transport;
   } = {},
 ): Promise<void> {
   await withTempDir(async (spool) => {
-    const log = await openTestApi({ storeEvents: options.storeEvents ?? true });
+    const log = await openTestApi({ storeEvents });
     const direct = injectTransport(log.app);
-    const reach = options.proxy?.(direct) ?? direct;
+    const reach = proxy?.(direct) ?? direct;
     const opened = { log, isAway: false, spool, events: [] as string[] };
     const gateway = await createGateway({
       to: ['http://log'],

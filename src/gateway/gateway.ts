@@ -8,7 +8,7 @@ import { gatewayLabel } from '../protocol/labels.ts';
 import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { RANGE_MAX } from '../protocol/writer-identity.ts';
-import { type Trust } from '../protocol/proofs/verify.ts';
+import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
 import { syncDirectory } from '../base/atomic-file.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
@@ -20,6 +20,7 @@ import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { keyOf } from '../server/append-routes.ts';
 import { readAll } from '../server/append-bodies.ts';
@@ -75,6 +76,25 @@ export interface GatewayOptions {
   readonly transport?: Transport | undefined;
   readonly onEvent?: ((event: GatewayEvent) => void) | undefined;
 }
+
+const OPTIONS: OptionNames<GatewayOptions> = {
+  to: true,
+  spool: true,
+  range: true,
+  apiKey: true,
+  tenant: true,
+  sendEvents: true,
+  abandonRange: true,
+  trust: true,
+  follow: true,
+  acceptLoss: true,
+  forgetRotations: true,
+  policies: true,
+  bytesMax: true,
+  ca: true,
+  transport: true,
+  onEvent: true,
+};
 
 export type GatewayEvent =
   | DeliveryEvent
@@ -149,6 +169,8 @@ const PURGE_PAUSE_FACTOR = 9;
 const PURGE_PAUSE_MS = 5_000;
 
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
+  rejectUnknownOptions('createGateway', options, OPTIONS);
+  if (typeof options.trust === 'object') checkTrust(options.trust);
   // The application may change its working directory.
   const directory = resolvePath(options.spool);
   const { range, bytesMax = BYTES_MAX, onEvent = () => undefined } = options;

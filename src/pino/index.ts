@@ -16,6 +16,7 @@ import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { fieldOf, itemsOf } from '../base/json.ts';
 import { waitAtMost } from '../base/clock.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { sleep } from '../base/sleep.ts';
 import { backoffMs } from '../base/retry.ts';
 import { checkGivenLabels, LABELS_MAX } from '../protocol/labels.ts';
@@ -43,6 +44,19 @@ export interface PinoTransportOptions extends Pick<ClientOptions, 'endpoints' | 
   readonly closeMs?: number | undefined;
 }
 
+const OPTIONS: OptionNames<PinoTransportOptions> = {
+  endpoints: true,
+  apiKey: true,
+  transport: true,
+  trust: true,
+  tenant: true,
+  directory: true,
+  limitBytes: true,
+  sendEvents: true,
+  closeMs: true,
+};
+/** pino adds these to the options of a transport. */
+const PINO_OPTIONS = { $context: true, pinoWillSendConfig: true, levels: true, dedupe: true } as const;
 const DIRECTORY = './qed-pino';
 const LIMIT_BYTES = 100_000_000;
 const CLOSE_MS = 5_000;
@@ -55,6 +69,7 @@ const DEADLINE_MS = 10_000;
 const BACKOFF = { initialMs: 250, maxMs: 15_000 };
 
 export default function transport(options: PinoTransportOptions): Writable {
+  rejectUnknownOptions('qed/pino', options, { ...OPTIONS, ...PINO_OPTIONS });
   const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS } = options;
   const append = createAppend(options);
   const directory = directoryOf(options);

@@ -113,7 +113,8 @@ it('records the number of lines dropped while the spool was full', async () => {
       stream.write('{"number":50}\n');
       await new Promise<void>((resolve) => stream.end(resolve));
       const texts: string[] = [];
-      for await (const { text } of createClient(options).list()) texts.push(text!);
+      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+      for await (const { text } of client.list()) texts.push(text!);
       const kept = texts.length - 2;
       expect(texts.slice(0, kept)).toEqual(upTo(kept).map((number) => `{"number":${number}}`));
       expect(texts[kept]).toContain(`${50 - kept} lines are missing here`);

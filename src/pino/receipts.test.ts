@@ -14,17 +14,18 @@ let proxy: Transport | undefined;
 
 afterEach(() => void (proxy = undefined));
 
-const optionsOf = ({ url, vkey, directory }: TestServer) => ({
-  endpoints: [url],
-  trust: vkey,
-  apiKey: API_KEY,
-  directory,
-});
+const optionsOf = ({ url, vkey }: TestServer) => ({ endpoints: [url], trust: vkey, apiKey: API_KEY });
 
 function run(log: TestServer, text: string, options: Partial<PinoTransportOptions> = {}): Promise<void> {
   return new Promise(
     (resolve) =>
-      void transport({ ...optionsOf(log), closeMs: 60_000, transport: proxy, ...options }).end(text, resolve),
+      void transport({
+        ...optionsOf(log),
+        directory: log.directory,
+        closeMs: 60_000,
+        transport: proxy,
+        ...options,
+      }).end(text, resolve),
   );
 }
 

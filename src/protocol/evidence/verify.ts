@@ -42,6 +42,7 @@ import { openRotations } from '../system-events/rotation.ts';
 import {
   checkMembership,
   checkSignedSnapshot,
+  checkTrust,
   verifyMembership,
   type Primitives,
   type Trust,
@@ -62,9 +63,10 @@ const PORTABLE: Primitives = { hash: portableHash, verify: portableVerify };
 /** Throws if the document is malformed, is not signed by the log, or does not support its claim. */
 export function verifyEvidence(
   json: unknown,
-  { log, policy }: Trust,
+  trust: Trust,
   primitives: Primitives = PORTABLE,
 ): CheckedEvidence {
+  const { log, policy } = checkTrust(trust);
   const { rotations = [], ...evidence } = parseEvidence(json);
   const current = keyAfter(log, openRotations({ rotations }, primitives.verify));
   // A misused key can sign any size, so the version of its rotation does not matter here.

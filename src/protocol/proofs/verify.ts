@@ -5,6 +5,7 @@
 // Each function returns what is proven or throws a QedError: of kind `verification`, or
 // `cosignatures-missing` or `key-retired` when the input cannot be checked. No input causes any
 // other exception.
+import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
@@ -33,6 +34,11 @@ export interface Trust {
   /** The cosignatures that a checkpoint needs besides the log's own signature. By default none. */
   readonly policy?: Policy | undefined;
 }
+
+const TRUST_OPTIONS: OptionNames<Trust> = { log: true, policy: true };
+const QUERY_OPTIONS: OptionNames<MembershipQuery> = { eventDigest: true, version: true };
+
+export const checkTrust = (trust: Trust): Trust => rejectUnknownOptions('trust', trust, TRUST_OPTIONS);
 
 /**
  * Functions for hashing and checking signatures. The defaults are portable; callers can pass native
@@ -77,7 +83,7 @@ export function verifyMembership(
   trust: Trust,
   primitives = PORTABLE,
 ): VerifiedMembership {
-  checkQuery(query);
+  checkQuery(rejectUnknownOptions('verifyMembership', query, QUERY_OPTIONS));
   const { proof, signedSnapshot } = parseMembership(json);
   const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);
   checkMembership(proof, query.eventDigest, verified.snapshot, primitives.hash);
@@ -150,7 +156,8 @@ export function isCurrent(signed: SignedSnapshot, log: Verifier, primitives: Pri
 }
 
 /** Checks the cosignatures that the policy requires. Without a policy, none are needed. */
-export function checkCosignatures(checkpoint: string, { policy }: Trust, verify: Verify): QuorumResult {
+export function checkCosignatures(checkpoint: string, trust: Trust, verify: Verify): QuorumResult {
+  const { policy } = checkTrust(trust);
   return policy ? checkPolicy(checkpoint, policy, verify) : { cosignatures: [], quorumTime: null };
 }
 

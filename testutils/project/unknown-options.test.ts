@@ -1,0 +1,55 @@
+// Every public entry point must reject an option that it would otherwise ignore.
+import * as qed from '../../src/client/index-node.ts';
+import { createGateway, openLog } from '../../src/index.ts';
+import pinoTransport from '../../src/pino/index.ts';
+import { logTransport } from '../fakes/log-transport.ts';
+
+const { trust, transport } = logTransport();
+const [vkey, endpoints] = [qed.formatVkey(trust.log), ['http://log.example']];
+const options = { endpoints, trust: vkey, transport };
+const client = qed.createClient(options);
+const series = qed.openSeries(options);
+const eventDigest = new Uint8Array(32);
+/** Spreading it passes the type checker, like a JavaScript caller. */
+const extra: object = { policie: undefined };
+const wrong = { ...trust, ...extra };
+/** No directory can be created here. */
+const path = '/dev/null/unused';
+
+beforeAll(() => client.add('event'));
+
+it.each<[string, () => unknown]>([
+  ['createClient', () => qed.createClient({ ...options, ...extra })],
+  ['the trust of createClient', () => qed.createClient({ ...options, trust: wrong })],
+  ['add', () => client.add('event', extra)],
+  ['addBulk', () => client.addBulk(['event'], extra)],
+  ['addDigests', () => client.addDigests([eventDigest], extra)],
+  ['membership', () => client.membership('event', extra)],
+  ['the query of membership', () => client.membership({ eventDigest, ...extra })],
+  ['memberships', () => client.memberships(['event'], extra)],
+  ['the query of memberships', () => client.memberships({ eventDigests: [eventDigest], ...extra })],
+  ['find', () => client.find('label', extra)],
+  ['list', () => client.list(extra)],
+  ['export', () => client.export(extra)],
+  ['follow', () => client.follow(extra)],
+  ['incremental', () => client.incremental(0, 0, extra)],
+  ['snapshot', () => client.snapshot(0, extra)],
+  ['event', () => client.event(0, extra)],
+  ['createViewerToken', () => client.createViewerToken(extra)],
+  ['openSeries', () => qed.openSeries({ ...options, ...extra })],
+  ['find in a series', () => series.find('label', extra).next()],
+  ['openLog', () => openLog({ path, ...extra })],
+  ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
+  ['the trust of createGateway', () => createGateway({ to: endpoints, spool: path, trust: wrong })],
+  ['the pino transport', () => pinoTransport({ ...options, directory: path, ...extra })],
+  ['verifyMembership', () => qed.verifyMembership({}, { eventDigest, ...extra }, trust)],
+  ['verifyEvidence', () => qed.verifyEvidence({}, wrong)],
+  ['the trust of verifySignedSnapshot', async () => qed.verifySignedSnapshot(await client.head(), wrong)],
+  [
+    'the trust of verifyBundle',
+    async () =>
+      qed.verifyBundle(qed.formatMembershipBundle(await client.membership('event'), vkey), {}, wrong),
+  ],
+])('%s rejects an unknown option', async (_, call) => {
+  await expect(Promise.resolve().then(call)).rejects.toThrow('unknown option "policie"');
+});
