@@ -92,7 +92,7 @@ const successor: Command<typeof options> = {
       `It continues after ${end.size} entries of ${old.name}.`,
       ...(missing > 0
         ? [
-            `ATTENTION: the old log has signed ${missing} more, which its archive lacks in whole or in part. Repeat any holds, erasures and revocations among them.`,
+            `ATTENTION: the old log has signed ${missing} more, which the successor does not cover. Repeat any holds, erasures and revocations among them.`,
           ]
         : []),
       ...(isNextCorrupt
@@ -137,7 +137,7 @@ async function readOldLog(
   end: LogEnd,
   { network }: ProcessContext,
 ): Promise<OldLog> {
-  const { readPending } = await import('../src/archive/largest-checkpoint.ts');
+  const { largestIn, readAllRecords } = await import('../src/archive/largest-checkpoint.ts');
   const { resolveCurrentKey } = await import('../src/archive/rotations.ts');
   const { openPrivateReaders } = await import('../src/archive/private-reader.ts');
   const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
@@ -150,7 +150,7 @@ async function readOldLog(
     const files = await openFiles(target, '--from', flags, network);
     try {
       if (end.closedAt === null) {
-        const pending = await readPending(files, await resolveCurrentKey(files, old), end.size);
+        const pending = largestIn(await readAllRecords(files), await resolveCurrentKey(files, old));
         missing = Math.max(missing, pending.size - end.size);
         isNextCorrupt ||= pending.isCorrupt === true;
       }

@@ -132,8 +132,8 @@ const remove: Command<typeof options> = {
         await mgmtRequest(flags, context, `/backups/${encodeURIComponent(name)}/delete`, {}),
       );
     else
-      await inArchive(flags, context, async ({ files }) =>
-        (await import('../../src/archive/backups.ts')).deleteBackup(files, name),
+      await inArchive(flags, context, async (location) =>
+        (await import('../../src/archive/backups.ts')).deleteBackup(location, name),
       );
     print(context, flags.json, { deleted: name }, `backup ${name} is deleted`);
   },

@@ -1,5 +1,5 @@
 // No command succeeds on an archive that is known to lack entries, or forgets that it does.
-import { cp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
@@ -229,3 +229,120 @@ it.each([
     expect(results).toMatchObject(results.map(({ line }) => ({ line, ...expected })));
   }),
 );
+
+describe('evidence', () => {
+  const FORK = [...BATCHES.slice(0, 2), ...['x', 'y'].map((text) => payloadRequest([text]))];
+
+  async function exitCodes(qed: (line: string) => Promise<object>, lines: readonly string[]) {
+    const codes: unknown[] = [];
+    for (const line of lines) codes.push(Reflect.get(await qed(line), 'exitCode'));
+    return codes;
+  }
+
+  it.each([
+    ['next', 'corrupt content', 'private text'],
+    ['next', 'an unknown key', noteOf(BATCHES, { seed: 5 })],
+    ['backups/new', 'an unknown key', noteOf(BATCHES, { seed: 5 })],
+    ['successor', 'a later end', undefined],
+  ])('in %s with %s reaches a copy, which a whole source completes', (path, _name, content) =>
+    withArchives(async ({ at, archive, end, qed }) => {
+      await archive('a', 3);
+      await archive('lagging', 3);
+      await archive('whole', 4);
+      await end('whole');
+      await mkdir(at('a/backups'));
+      await writeFile(at(`a/${path}`), content ?? (await readFile(at('whole/successor'))));
+      expect(
+        await exitCodes(qed, [
+          'archive sync --from ~/a --to ~/copy',
+          'archive restore --from ~/copy -p ~/data',
+          'archive sync --from ~/lagging --to ~/a',
+          'archive backup verify --from ~/a --no-events',
+          'archive backup verify --from ~/a --public-only',
+        ]),
+      ).toEqual([2, 2, 2, 2, 2]);
+      expect(await readFile(at('copy/next'), 'utf8')).not.toContain('private');
+      const repair = content === 'private text' ? ' --repair' : '';
+      expect(await qed(`archive sync --from ~/whole --to ~/copy${repair}`)).toMatchObject(OK);
+      expect(await qed('archive backup verify --from ~/copy')).toMatchObject(OK);
+    }),
+  );
+
+  it('that is unverified does not replace a pending checkpoint', () =>
+    withArchives(async ({ at, archive, qed }) => {
+      await archive('a', 3);
+      await writeFile(at('a/next'), '');
+      await archive('copy', 3);
+      await archive('copy', 4);
+      await cp(at('a/checkpoint'), at('copy/checkpoint'));
+      await qed('archive sync --from ~/a --to ~/copy');
+      expect(await qed('archive restore --from ~/copy -p ~/data')).toMatchObject({ ...OK, size: 4 });
+    }));
+
+  it('of a rollback cannot be deleted until the archive has caught up', () =>
+    withArchives(async ({ at, archive, qed }) => {
+      await archive('a', 3);
+      await archive('whole', 4);
+      await cp(at('whole/checkpoint'), at('a/backups/new'));
+      await writeFile(at('a/backups/corrupt'), 'corrupt');
+      expect(await qed('archive backup delete new --from ~/a')).toMatchObject({
+        error: { code: 'head-rollback' },
+      });
+      expect(
+        await exitCodes(qed, [
+          'archive backup delete corrupt --from ~/a',
+          'archive sync --from ~/whole --to ~/a',
+          'archive backup delete new --from ~/a',
+        ]),
+      ).toEqual([0, 0, 0]);
+    }));
+
+  it.each(['next', 'backups/other'])('of a fork in %s fails, although it is not larger', (path) =>
+    withArchives(async ({ at, archive, qed }) => {
+      await archive('a', 4);
+      await archive('whole', 4);
+      await archive('fork', 3, FORK);
+      await cp(at('fork/checkpoint'), at(`a/${path}`));
+      const lines = [
+        'archive restore --from ~/a -p ~/data',
+        'archive backup verify --from ~/a',
+        'archive sync --from ~/a --to ~/copy',
+        'archive sync --from ~/whole --to ~/a',
+        ...(path === 'next' ? [] : ['archive backup delete other --from ~/a']),
+      ];
+      expect(await exitCodes(qed, lines)).toEqual(lines.map(() => 1));
+    }),
+  );
+
+  it('of a fork in checkpoint fails a backup of the same size', () =>
+    withArchives(async ({ at, archive, qed }) => {
+      await archive('a', 4);
+      await cp(at('a/checkpoint'), at('a/backups/old'));
+      await writeFile(at('a/checkpoint'), noteOf(FORK));
+      const lines = [
+        'archive backup verify old --from ~/a',
+        'archive restore --from ~/a --backup old -p ~/data',
+      ];
+      expect(await exitCodes(qed, lines)).toEqual([1, 1]);
+    }));
+
+  it('of entries beyond the end of the log is reported', () =>
+    withArchives(async ({ at, archive, end, qed }) => {
+      await archive('ended', 3);
+      await end('ended');
+      await archive('whole', 4);
+      await archive('a', 3);
+      await archive('a', 4);
+      await cp(at('ended/successor'), at('a/successor'));
+      await rm(at('a/next'));
+      await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+      const successor = await qed('successor --from ~/a -y ~/new.pem -p ~/new');
+      const codes = await exitCodes(qed, [
+        'archive restore --from ~/a -p ~/data',
+        'archive backup verify --from ~/a',
+        'archive backup verify --from ~/a --public-only',
+        'archive sync --from ~/whole --to ~/a',
+      ]);
+      expect({ ...successor, codes }).toMatchObject({ missing: 1, codes: [2, 2, 2, 1] });
+    }));
+});

@@ -124,7 +124,9 @@ export const restoreCommand: Command<typeof options> = {
           code: 'note-malformed',
           message: `The file next in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
         });
-      if (mode === 'closed' && !end)
+      if (restored.excess !== undefined)
+        checks.push({ name: 'end', status: 'incomplete', message: `${restored.excess}.` });
+      else if (mode === 'closed' && !end)
         checks.push({
           name: 'end',
           status: 'incomplete',

@@ -12,7 +12,8 @@ import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../base/errors.ts';
 import { edgeTile, levelsAt, TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath } from '../trees/history/tlog-tiles.ts';
-import { copyClosure, requireOpen, SUCCESSOR } from './successor-file.ts';
+import { type LogEnd } from '../protocol/proofs/succession.ts';
+import { checkEndRoot, checkWithinEnd, copyClosure, readClosure, requireOpen } from './successor-file.ts';
 import { type File, type Files } from '../storage/archive-files.ts';
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { openRotationCopy, type RotationCopy } from './rotation-copy.ts';
@@ -21,6 +22,8 @@ import { openTree, widthAt, type Tree } from '../replay/tile-reader.ts';
 import { type PayloadCounts, emptyCounts } from '../replay/payload-rules.ts';
 import { CHECKPOINT, NEXT, readNote, textOf } from './signed-notes.ts';
 import {
+  checkRecords,
+  copyUnverified,
   largestIn,
   largestOf,
   raiseNext,
@@ -99,8 +102,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   let sizeSeen = 0;
   /** The last processed `checkpoint` and `next` of the source, and the result. */
   let done: Pass | undefined;
-  /** True once the archive has a successor file. */
-  let hasEnded = false;
+  /** Set once the archive has a successor file. */
+  let ownEnd: LogEnd | undefined;
   const privateFiles = createPrivateWriter(options, () => log);
   /** Serialises operations, which share the cached archive state. */
   const mutex = new Mutex();
@@ -122,23 +125,29 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       if (target.size === 0) return undefined;
       if (!isClaimed) await claim();
       isClaimed = true;
-      const stored = largestIn(await readRecords(files, !done), log);
+      const ownRecords = await readRecords(files, !done);
+      const stored = largestIn(ownRecords, log);
       const offered = largestIn(records, log);
       const tree = await openTree({ files: source, hash, checkpoint: target });
+      await checkRecords(source, records, log, tree);
+      await checkRecords(files, ownRecords, log, tree);
       const verified = [stored, offered].filter(({ checkpoint }) => checkpoint);
       const largest = largestOf([{ ...target, checkpoint: target }, ...verified]);
       const result = await syncTo(target, largest, tree, rotations, payloads);
+      await copyUnverified(files, log, offered, result.size);
       last = { note, next, tree, result };
       shortfall =
         shortfallOf(source, offered, result.size) ??
         shortfallOf(files, isLeader ? { ...stored, isCorrupt: false } : stored, result.size);
     }
     const { tree, result } = last;
-    if (!hasEnded || last !== done) {
-      const end = await copyClosure(source, files, log, parseCheckpoint(parseNote(result.note).text));
-      hasEnded ||= end?.size === result.size;
-      if (end) shortfall ??= shortfallOf(source, { size: end.size, note: '' }, result.size);
-      else if (!hasEnded && last !== done) await requireOpen(source, tree);
+    if (!ownEnd || last !== done) {
+      const head = parseCheckpoint(parseNote(result.note).text);
+      const end = await copyClosure(source, files, log, head, isLeader);
+      if (end?.size === result.size) ownEnd = end;
+      const known = end ?? ownEnd;
+      if (known) shortfall ??= shortfallOf(end ? source : files, { size: known.size, note: '' }, result.size);
+      else if (last !== done) await requireOpen(source, tree);
     }
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
     const skipped = await privateFiles.maintain(tree, payloads);
@@ -176,8 +185,9 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     let from: number | undefined;
     for (;;) {
       // At every step: `qed successor --lost-key` can end the archive while this archiver runs.
-      hasEnded ||= (await files.get(SUCCESSOR)) !== undefined;
+      ownEnd ??= await readClosure(files, log);
       const current = await readCurrent();
+      if (ownEnd) checkWithinEnd(files, ownEnd, current);
       from ??= current.size;
       if (current.size >= target.size) {
         // The archive's checkpoint may have a retired key only if it is a prefix of the target.
@@ -192,10 +202,11 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         if (!(await replace(current.file, target.note))) continue;
         return { from, size: target.size, note: target.note };
       }
-      if (hasEnded)
+      if (ownEnd && target.size > ownEnd.size)
         throw new QedError('archive-foreign', `cannot append to ${files.name}: ${log.name} has a successor`, {
           hint: 'See the "successor" file in the archive.',
         });
+      if (ownEnd) checkEndRoot(files, ownEnd, target);
       if (!equalBytes(await tree.rootAt(current.size), current.root) && current.size > 0) throw forkError();
       await recordLargest(largest, tree);
       const next = await nextStop(current.size, target, tree);

@@ -11,11 +11,17 @@ import { openArchivedCheckpoint } from './retired-key.ts';
 import { verifyTiles } from '../replay/verify-tiles.ts';
 import { missingFile, type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { openTree, widthAt } from '../replay/tile-reader.ts';
-import { verifyClosure } from './successor-file.ts';
+import { excessOf, verifyClosure } from './successor-file.ts';
 import { createRotationCheck, resolveCurrentKey, readRotations } from './rotations.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { checkPendingEntries } from './pending-checkpoint.ts';
-import { readPending, waitForArchiver } from './largest-checkpoint.ts';
+import {
+  checkRecords,
+  largestIn,
+  readAllRecords,
+  readPending,
+  waitForArchiver,
+} from './largest-checkpoint.ts';
 import { recountHeld, withPolicy } from './holds.ts';
 import { EMPTY_VIEW } from '../protocol/system-events/index.ts';
 import { type PayloadCounts, emptyCounts } from '../replay/payload-rules.ts';
@@ -111,11 +117,28 @@ async function describe({ files, log, hash }: BackupsOptions, name: string, note
   return { name, size, time: decodeEntry(entries.at(-1)!)?.time, note };
 }
 
-/** Deletes only the named checkpoint, because tiles are shared. */
-export async function deleteBackup(files: WritableFiles, name: string): Promise<void> {
+/** Deletes only the named checkpoint, because tiles are shared. Keeps evidence of tampering. */
+export async function deleteBackup({ files, log: known, hash }: BackupsOptions, name: string): Promise<void> {
   const path = backupPath(name);
   await checkArchiveFormat(files);
-  if (!(await files.get(path))) throw unknown(files, name);
+  const file = await files.get(path);
+  if (!file) throw unknown(files, name);
+  const log = await resolveCurrentKey(files, known);
+  const records = new Map([[path, file]]);
+  const { size } = largestIn(records, log);
+  if (size > 0) {
+    const note = await readNote(files, CHECKPOINT);
+    const checkpoint = note === undefined ? undefined : await openArchivedCheckpoint(files, note, log);
+    if (!checkpoint || checkpoint.size < size)
+      throw new QedError(
+        'head-rollback',
+        `cannot delete backup ${name}: it has ${size} entries, but ${files.name} has only ${checkpoint?.size ?? 0}`,
+        {
+          hint: 'The backup is evidence of a rollback. Run qed archive sync from a source that has the whole log.',
+        },
+      );
+    await checkRecords(files, records, log, await openTree({ files, hash, checkpoint }));
+  }
   await files.remove(path);
 }
 
@@ -141,7 +164,7 @@ async function verifyCopy(
   const checkpoint = await openArchivedCheckpoint(files, note, log);
   // Read first, so that the later steps of a running archiver are not required.
   const pending = await readPending(files, log, checkpoint.size);
-  if (sleep && scope === 'payloads') await waitForArchiver(files, log, pending.size, sleep);
+  if (sleep) await waitForArchiver(files, log, pending.size, sleep);
   const laterSize = await currentSize(files, log);
   const tree = await openTree({ files, hash, checkpoint, laterSize });
   let view = EMPTY_VIEW;
@@ -168,21 +191,27 @@ async function verifyCopy(
     onProgress?.(from + bundle.entries.length, tree.size);
   }
   const end = await verifyClosure(files, log, tree);
-  if (scope !== 'payloads') return { size: tree.size, payloads: counts };
+  await checkRecords(files, await readAllRecords(files), log, tree);
+  const excess = excessOf(files, end, Math.max(tree.size, laterSize));
+  if (excess !== undefined)
+    throw new QedError('busy', `cannot confirm the end of the log: ${excess}`, {
+      hint: 'Keep this archive: it has events that readers of the successor never see.',
+    });
   // Erasures and holds also apply to the backups before them.
   if (laterSize < tree.size)
     throw new QedError(
       'busy',
-      `cannot confirm the later erasures and holds: ${CHECKPOINT} of ${files.name} is missing or older than the backup`,
+      `cannot confirm the later entries: ${CHECKPOINT} of ${files.name} is missing or older than the backup`,
       { hint: 'Run qed archive sync, then retry.' },
     );
-  for await (const [newest, event] of eventsAfter(source, laterSize, [KIND.erasure, KIND.retention])) {
+  const kinds = scope === 'payloads' ? [KIND.erasure, KIND.retention] : [];
+  for await (const [newest, event] of eventsAfter(source, laterSize, kinds)) {
     onEvent(event);
     await checkErased(newest, event);
   }
-  // Nothing can follow a closing entry.
-  if (!end || end.closedAt === null || end.size > laterSize)
-    await checkPendingEntries(pending, { files, log, source, from: laterSize, onEvent });
+  // Nothing can follow a closing entry, so a corrupt `next` then hides nothing.
+  if (!end || end.closedAt === null || pending.size > laterSize)
+    await checkPendingEntries(pending, { files, log, source, from: laterSize, kinds, onEvent });
   await recountHeld(source, { view: { ...view, tenantSecret }, counts, from: 0, time: now() });
   return { size: tree.size, payloads: counts };
 }

@@ -4,9 +4,10 @@ import { QedError } from '../base/errors.ts';
 import { sleep } from '../base/sleep.ts';
 import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { parseNote } from '../crypto/note.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { type Tree } from '../replay/tile-reader.ts';
 import { type File, type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from './rotations.ts';
 import { backupPaths, CHECKPOINT, NEXT } from './signed-notes.ts';
@@ -35,9 +36,28 @@ export async function readRecords(files: Files, withBackups = true): Promise<Rec
   return records;
 }
 
+/** Includes `checkpoint`, for comparisons with a backup or the end of the log. */
+export async function readAllRecords(files: Files): Promise<Records> {
+  return new Map(await readRecords(files)).set(CHECKPOINT, await files.get(CHECKPOINT));
+}
+
 export function largestIn(records: Records, log: Verifier): Largest {
   const all = [...records].map(([path, file]) => openFile(file, path, log));
   return { ...largestOf(all), isCorrupt: all.some(({ isCorrupt }) => isCorrupt) };
+}
+
+/** Throws if a record that is no larger than `tree` is from another history. */
+export async function checkRecords(files: Files, records: Records, log: Verifier, tree: Tree): Promise<void> {
+  for (const [path, file] of records) {
+    const { checkpoint } = openFile(file, path, log);
+    if (!checkpoint || checkpoint.size === 0 || checkpoint.size > tree.size) continue;
+    if (equalBytes(await tree.rootAt(checkpoint.size), checkpoint.root)) continue;
+    throw new QedError(
+      'consistency-mismatch',
+      `${path} of ${files.name} and the checkpoint of size ${tree.size} have conflicting histories, both signed by the key of ${log.name}`,
+      { hint: 'Keep both checkpoints: together they are evidence.' },
+    );
+  }
 }
 
 export function largestOf(all: readonly Largest[]): Largest {
@@ -74,7 +94,7 @@ interface RaiseOptions {
   readonly replacesCorrupt: boolean;
 }
 
-/** The only writer of `next`. Keeps a file that is at least as large. */
+/** Keeps a file that is at least as large. */
 export async function raiseNext(
   { files, log, checkStored, replacesCorrupt }: RaiseOptions,
   offered: Largest,
@@ -85,6 +105,28 @@ export async function raiseNext(
     if (stored.checkpoint) await checkStored(stored.checkpoint);
     if (stored.isCorrupt ? !replacesCorrupt : !exceeds(offered, stored)) return;
     if (await files.put(NEXT, encodeUtf8(offered.note), file ? { tag: file.tag } : 'new')) return;
+  }
+}
+
+/**
+ * Copies a source's unverifiable record that the log may have signed more than `archived` entries.
+ * It never replaces a pending checkpoint, which may be restorable.
+ */
+export async function copyUnverified(
+  files: WritableFiles,
+  log: Verifier,
+  offered: Largest,
+  archived: number,
+): Promise<void> {
+  const isLarger = offered.size > archived;
+  if (isLarger ? offered.checkpoint : !offered.isCorrupt) return;
+  // An empty file is corrupt too, and publishes no arbitrary content.
+  const bytes = encodeUtf8(isLarger ? offered.note : '');
+  for (;;) {
+    const file = await files.get(NEXT);
+    const stored = openFile(file, NEXT, log);
+    if (stored.isCorrupt || stored.size > archived) return;
+    if (await files.put(NEXT, bytes, file ? { tag: file.tag } : 'new')) return;
   }
 }
 
@@ -100,8 +142,8 @@ function openFile(file: File | undefined, path: string, log: Verifier): Largest 
     return { size: checkpoint.size, note, checkpoint };
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
-    // An unknown key may be the log's new one, because the archiver writes the rotations last.
-    const counts = error.code === 'key-retired' || (error.code === 'note-unsigned' && path === NEXT);
+    // An unknown key may be the log's new one, if the rotations are unwritten or were rolled back.
+    const counts = error.code === 'key-retired' || (error.code === 'note-unsigned' && path !== CHECKPOINT);
     const size = counts ? declaredSize(note, log) : 0;
     return size > 0 ? { size, note } : { ...NOTHING, isCorrupt: path === NEXT };
   }

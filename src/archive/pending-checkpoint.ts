@@ -65,7 +65,8 @@ interface PendingCheckOptions {
   readonly source: PrivateSource;
   /** The size of `checkpoint`, up to which the caller has checked the entries. */
   readonly from: number;
-  /** Receives the pending erasures and retention policies. */
+  /** The kinds of the pending events to read. Without any, only the tiles are required. */
+  readonly kinds: readonly number[];
   readonly onEvent: (event: ReplayedEvent) => void;
 }
 
@@ -75,16 +76,15 @@ interface PendingCheckOptions {
  */
 export async function checkPendingEntries(
   { size, isCorrupt }: Largest,
-  { files, log, source, from, onEvent }: PendingCheckOptions,
+  { files, log, source, from, kinds, onEvent }: PendingCheckOptions,
 ): Promise<void> {
   const unfinished = (reason: string): QedError =>
-    new QedError('busy', `cannot confirm the latest erasures and holds in ${files.name}: ${reason}`, {
+    new QedError('busy', `cannot confirm the latest entries in ${files.name}: ${reason}`, {
       hint: 'Run qed archive sync --repair from a source that has the whole log, then retry.',
     });
   if (isCorrupt) throw unfinished(`the file ${NEXT} is corrupt`);
   const newestTree = () => openNewestTree({ files, log, hash: source.hash }, source.tree, size - 1);
   try {
-    const kinds = [KIND.erasure, KIND.retention];
     for await (const [newer, event] of eventsAfter({ ...source, newestTree }, size, kinds, from)) {
       onEvent(event);
       await checkErased(newer, event);

@@ -25,10 +25,14 @@ const serving = (source: Files, bytes: Uint8Array): Files => ({
   get: (path) => (path === ROTATIONS ? Promise.resolve({ bytes, tag: '' }) : source.get(path)),
 });
 const archiver = (source: Files, files: MemoryFiles) => createArchiver({ source, files, log, hash });
-/** Without payloads, so that an unfinished `next` does not make the result incomplete. */
+const withoutNext = (files: Files): Files => ({
+  ...files,
+  get: (path) => (path === 'next' ? Promise.resolve(undefined) : files.get(path)),
+});
+/** An unfinished `next` would make the result incomplete. */
 const verify = async (files: Files) =>
   verifyBackup(
-    { files, hash, log: await resolveCurrentKey(files, log), scope: 'headers' },
+    { files: withoutNext(files), hash, log: await resolveCurrentKey(files, log) },
     undefined,
     () => undefined,
   );

@@ -99,25 +99,40 @@ export function checkEndRoot(files: Files, end: LogEnd, { size, root }: Head): v
     throw corruptFile(files, SUCCESSOR, 'it closes a different history');
 }
 
-/** Resolves with the source's end, and copies its file once the archive contains the whole log. */
+/** Explains why `archived` entries contradict the end of the log, if they exceed it. */
+export function excessOf({ name }: Files, end: LogEnd | undefined, archived: number): string | undefined {
+  if (!end || end.size >= archived) return undefined;
+  return `${name} has ${archived} entries, but the log ended at size ${end.size}`;
+}
+
+/** Throws if an archive with this checkpoint would contradict the end that `files` records. */
+export function checkWithinEnd(files: Files, end: LogEnd, archived: Head, archive = files): void {
+  const excess = excessOf(archive, end, archived.size);
+  if (excess !== undefined)
+    throw new QedError('archive-foreign', `${excess}, according to ${SUCCESSOR} of ${files.name}`, {
+      hint: 'Keep this archive: it has events that readers of the successor never see.',
+    });
+  checkEndRoot(files, end, archived);
+}
+
+/**
+ * Resolves with the source's end, and copies its file. An end beyond the archive is the only record
+ * that entries are missing, unless `waits` says that the source is about to publish them.
+ */
 export async function copyClosure(
   source: Files,
   files: WritableFiles,
   log: Verifier,
   archived: Head,
+  waits: boolean,
 ): Promise<LogEnd | undefined> {
   // Fetched once, so the bytes that are written are those that were verified.
   const bytes = (await source.get(SUCCESSOR))?.bytes;
   if (!bytes) return undefined;
   const end = await openEndFile(source, bytes, log);
-  if (end.size > archived.size) return end;
-  if (end.size < archived.size)
-    throw new QedError(
-      'archive-foreign',
-      `a successor has replaced ${log.name} at size ${end.size}, but ${files.name} has ${archived.size} entries`,
-      { hint: 'Keep this archive: it has events that readers of the successor never see.' },
-    );
-  checkEndRoot(source, end, archived);
+  // After a rotation during this run, the archive could not verify the file yet.
+  if (end.size > archived.size && (waits || (await resolveCurrentKey(source, log)).id !== log.id)) return end;
+  checkWithinEnd(source, end, archived, files);
   if (await files.put(SUCCESSOR, bytes, 'new')) return end;
   const known = await readClosure(files, log);
   if (known && isSameEnd(known, end)) return end;

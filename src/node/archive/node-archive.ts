@@ -197,7 +197,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     backups: {
       create: (name = defaultBackupName(options.now())) => createBackup(archive, archiver!, name),
       list: () => listBackups(archive),
-      remove: (name) => deleteBackup(files, name),
+      remove: (name) => deleteBackup(archive, name),
       verify: (name) => verifyBackup(archive, name, () => undefined),
     },
     async close() {

@@ -198,9 +198,9 @@ describe('backups', () => {
     for (const { name, size: events } of expected)
       expect((await verifyBackup(directory, name, () => undefined)).size).toBe(events);
     const before = files.content.size;
-    await deleteBackup(files, 'b5');
+    await deleteBackup(directory, 'b5');
     expect(files.content.size).toBe(before - 1);
-    expect(await codeOf(deleteBackup(files, 'b5'))).toBe('not-found');
+    expect(await codeOf(deleteBackup(directory, 'b5'))).toBe('not-found');
     expect(await codeOf(verifyBackup(directory, 'b5', () => undefined))).toBe('not-found');
   });
 

@@ -29,7 +29,7 @@ import { openStateMachine } from '../../state/open-state-machine.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import { type Progress } from '../../archive/archiver.ts';
-import { checkEndRoot, readClosure } from '../../archive/successor-file.ts';
+import { checkEndRoot, excessOf, readClosure } from '../../archive/successor-file.ts';
 import { missingFile, type Files } from '../../storage/archive-files.ts';
 import { openArchivedCheckpoint } from '../../archive/retired-key.ts';
 import { readRotations } from '../../archive/rotations.ts';
@@ -42,7 +42,7 @@ import { tileSource } from '../../replay/tile-source.ts';
 import { openNewestTree } from '../../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../../replay/payload-rules.ts';
 import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
-import { readPending, type Largest } from '../../archive/largest-checkpoint.ts';
+import { checkRecords, readAllRecords, readPending, type Largest } from '../../archive/largest-checkpoint.ts';
 import { openPendingTree } from '../../archive/pending-checkpoint.ts';
 import { withPolicy } from '../../archive/holds.ts';
 import { checkArchiveFormat } from '../../archive/format-file.ts';
@@ -92,6 +92,8 @@ export interface Restored {
   readonly mode: RestoredMode;
   /** Set if the log ended at the restored size. */
   readonly end: LogEnd | undefined;
+  /** Set if the archive has entries beyond the end of the log. */
+  readonly excess: string | undefined;
   /** System events that the restore appended after `size`. */
   readonly appended: number;
   /** Describes later system events that the restored log lacks. */
@@ -113,6 +115,8 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   const archived = { ...openPrivateReaders(files), hash, tree, newestTree };
   const isBackup = given.checkpointPath !== undefined;
   const pending = await readPending(files, log, Math.max(target.size, target.laterSize));
+  const records = await readAllRecords(files);
+  await checkRecords(files, records, log, tree);
   const later = await readLaterEvents(archived, {
     laterSize: target.laterSize,
     pendingSize: isBackup ? pending.size : 0,
@@ -156,6 +160,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     if (!resumed) await importTree(tree, target.note, state, options);
     await importWithheld(before, state, { ...options, source: { ...source, tree: resumed ?? tree } });
     const newer = isBackup ? undefined : (resumed ?? (await pendingTree(pending, state, options)));
+    if (newer) await checkRecords(files, records, log, newer);
     if (newer) await importTree(newer, pending.note, state, options);
     const { size, note } = newer ? pending : target;
     const last = await readClosure(files, options.log);
@@ -177,6 +182,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
       signed: isBackup ? size : signed,
       isNextCorrupt: pending.isCorrupt === true && mode !== 'closed',
       end,
+      excess: excessOf(files, last, Math.max(size, target.laterSize)),
       mode,
       appended: state.balloon.size - size,
       unapplied,
