@@ -8,15 +8,20 @@ import { createClient } from 'qed-client';
 const { DATABASE_URL, QED_URL = 'http://127.0.0.1:8800', QED_VKEY, QED_API_KEY } = process.env;
 const log = createClient({ endpoints: [QED_URL], trust: QED_VKEY, apiKey: QED_API_KEY });
 
-const PEEK = `SELECT lsn, data FROM pg_logical_slot_peek_binary_changes('audit', $1, 1000,
+const SLOT = `(SELECT 'audit_' || oid FROM pg_database WHERE datname = current_database())`;
+const PEEK = `SELECT lsn, data FROM pg_logical_slot_peek_binary_changes(${SLOT}, $1, 1000,
   'proto_version', '1', 'publication_names', 'audit', 'messages', 'true')`;
 const [BEGIN, MESSAGE, COMMIT] = Buffer.from('BMC');
+const PREFIX = Buffer.from('audit\0');
+
+/** The slot also yields the messages of other applications. Type, flags and LSN take 10 bytes. */
+const isEvent = ({ data }) => data[0] === MESSAGE && PREFIX.equals(data.subarray(10, 10 + PREFIX.length));
 
 /** Adds the LSN to the event to make it unique. */
 function eventOf({ lsn, data }) {
-  // Skip the header: type, flags, 8-byte LSN, NUL-terminated prefix and length.
-  const content = data.subarray(data.indexOf(0, 10) + 5).toString();
-  return { text: `{"lsn":"${lsn}","event":${content}}`, labels: JSON.parse(content).labels ?? [] };
+  // The content follows the prefix and a 4-byte length.
+  const content = new TextDecoder('utf-8', { fatal: true }).decode(data.subarray(14 + PREFIX.length));
+  return { text: `{"lsn":"${lsn}","event":${content}}`, labels: JSON.parse(content)?.labels ?? [] };
 }
 
 /** After a restart, the log may contain transactions that were not confirmed to the database. */
@@ -49,22 +54,29 @@ async function add(batch) {
   isRecovering = false;
 }
 
+async function addTransaction(messages, endLsn) {
+  try {
+    for (let at = 0; at < messages.length; at += 500) await add(messages.slice(at, at + 500).map(eventOf));
+  } catch (error) {
+    throw new Error(`the transaction that ends at ${endLsn}: ${error.message}`, { cause: error });
+  }
+}
+
 /** Logs committed events, then advances the replication slot so that WAL can be recycled. */
 async function relay(db) {
   const {
     rows: [now],
   } = await db.query('SELECT pg_current_wal_flush_lsn() AS lsn');
   const { rows } = await db.query(PEEK, [now.lsn]);
-  let events = [];
+  let messages = [];
   for (const row of rows) {
     const [type] = row.data;
-    if (type === BEGIN) events = [];
-    if (type === MESSAGE) events.push(eventOf(row));
-    if (type === COMMIT)
-      for (let at = 0; at < events.length; at += 500) await add(events.slice(at, at + 500));
+    if (type === BEGIN) messages = [];
+    if (isEvent(row)) messages.push(row);
+    if (type === COMMIT) await addTransaction(messages, row.lsn);
   }
   const isAll = rows.length < 1000;
-  await db.query(`SELECT pg_replication_slot_advance('audit', $1)`, [isAll ? now.lsn : rows.at(-1).lsn]);
+  await db.query(`SELECT pg_replication_slot_advance(${SLOT}, $1)`, [isAll ? now.lsn : rows.at(-1).lsn]);
   if (isAll) await sleep(200);
 }
 

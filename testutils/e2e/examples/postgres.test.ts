@@ -48,8 +48,9 @@ if (binaries === undefined) {
         const paid = (from: number, to: number) =>
           Array.from({ length: to - from }, (_, at) => `BEGIN; ${pay(from + at)} COMMIT;`).join('\n');
 
-        sql(readFileSync(join(example, 'audit.sql'), 'utf8'));
-        sql(`SELECT pg_copy_logical_replication_slot('audit', 'as_it_was')`);
+        const setup = readFileSync(join(example, 'audit.sql'), 'utf8');
+        const [slot] = /audit_\d+/.exec(sql(setup))!;
+        sql(`SELECT pg_copy_logical_replication_slot('${slot}', 'as_it_was')`);
         const first = startRelay();
         sql(`${paid(0, 40)} BEGIN; ${pay(-1)} ROLLBACK; BEGIN; ${pay(40)} ${pay(41)} COMMIT;`);
         await until('some events are in the log', async () => (await payments()).length > 0);
@@ -62,15 +63,15 @@ if (binaries === undefined) {
 
         // The replication slot retains no WAL once everything is confirmed.
         const isConfirmed = `SELECT confirmed_flush_lsn >= '${sql('SELECT pg_current_wal_flush_lsn()')}'
-          FROM pg_replication_slots WHERE slot_name = 'audit'`;
+          FROM pg_replication_slots WHERE slot_name = '${slot}'`;
         await until('everything is confirmed', () => sql(isConfirmed) === 't');
 
         // As if the relay had been killed each time before it confirmed anything.
         await second.kill('SIGKILL');
         const isSlotFree = () => sql(`SELECT count(*) FROM pg_replication_slots WHERE active`) === '0';
         await until('the slot is free', isSlotFree);
-        sql(`SELECT pg_drop_replication_slot('audit');
-             SELECT pg_copy_logical_replication_slot('as_it_was', 'audit'); ${pay(60)}`);
+        sql(`SELECT pg_drop_replication_slot('${slot}');
+             SELECT pg_copy_logical_replication_slot('as_it_was', '${slot}'); ${pay(60)}`);
         const third = startRelay();
         await until('the new event is in the log', async () => (await payments()).includes(60));
         expect(await payments()).toEqual(upTo(61));
@@ -87,6 +88,37 @@ if (binaries === undefined) {
         startRelay();
         await until('the next transaction is in the log', async () => (await payments()).includes(63));
         expect(await payments()).toEqual(upTo(64));
+
+        // A second database, with another encoding and with messages of another application.
+        sql(`CREATE DATABASE shop ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0`);
+        const shop = (statements: string) => sql(`\\c shop\nSET client_encoding = 'UTF8';\n${statements}`);
+        const [shopSlot] = /audit_\d+/.exec(shop(setup))!;
+        shop(`SELECT pg_logical_emit_message(true, 'auditor', '{"labels":["shop:1"]}');
+              SELECT pg_logical_emit_message(true, 'outbox', 'not JSON');
+              SELECT audit('{"name":"Müller","labels":["shop:1"]}');
+              SELECT audit('{"labels":["${'x'.repeat(300)}"]}');
+              SELECT audit('{"name":"last","labels":["shop:1"]}');`);
+        const shopRelay = processes.start([], {
+          script: join(example, 'relay.js'),
+          env: { ...env, DATABASE_URL: database.replace(/postgres$/, 'shop') },
+        });
+        const [end] = await shopRelay.waitForOutput(/ends at (\S+): .*300 bytes/);
+        await until('the rejected transaction is skipped', () => {
+          try {
+            return shop(`SELECT pg_replication_slot_advance('${shopSlot}', '${end}')`) !== '';
+          } catch {
+            // The relay is reading the slot.
+            return false;
+          }
+        });
+        async function names(): Promise<unknown[]> {
+          const found: unknown[] = [];
+          for await (const { text } of log.find('shop:1'))
+            found.unshift((JSON.parse(text!) as { event: { name?: string } }).event.name);
+          return found;
+        }
+        await until('the last event is in the log', async () => (await names()).includes('last'));
+        expect(await names()).toEqual(['Müller', 'last']);
       }),
     ),
   );
