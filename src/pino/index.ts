@@ -9,7 +9,7 @@
 // Lines are spooled to disk (spool.ts) until a receipt proves them, so they survive log outages
 // and process exit. They are delivered in order. While a batch is in flight, new lines accumulate
 // in the next one.
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash, hash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
@@ -38,7 +38,7 @@ export interface PinoTransportOptions extends Pick<ClientOptions, 'endpoints' | 
   readonly directory?: string | undefined;
   /** Maximum spool size. Further lines are dropped and counted. Default: 100 MB. */
   readonly limitBytes?: number | undefined;
-  /** Sends lines as payloads instead of digests, also those spooled earlier. Default: true. */
+  /** If false, only digests are sent. Spooled lines keep their setting. Default: true. */
   readonly sendEvents?: boolean | undefined;
   /** The flush timeout at process exit. Default: 5 s. pino allows 10 s. */
   readonly closeMs?: number | undefined;
@@ -70,12 +70,13 @@ const BACKOFF = { initialMs: 250, maxMs: 15_000 };
 
 export default function transport(options: PinoTransportOptions): Writable {
   rejectUnknownOptions('qed/pino', options, { ...OPTIONS, ...PINO_OPTIONS });
-  const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS } = options;
+  const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS, sendEvents = true } = options;
   const append = createAppend(options);
   const directory = directoryOf(options);
   const spool = openSpool({
     directory,
     bytesMax: limitBytes,
+    sendEvents,
     now: Date.now,
     newId: () => randomBytes(16).toString('hex'),
   });
@@ -96,10 +97,10 @@ export default function transport(options: PinoTransportOptions): Writable {
   }
 
   /** Records the number of dropped lines in the log itself. */
-  function recordGap(): string | undefined {
+  function recordGap(ignoreLimit = false): string | undefined {
     if (lost === 0) return undefined;
     const msg = `${lost} lines are missing here, because they could not be spooled`;
-    const reason = spool.append(noticeLine(msg, Date.now()));
+    const reason = spool.append(noticeLine(msg, Date.now()), { ignoreLimit });
     if (reason !== undefined) return reason;
     warn(`${lost} lines were lost. The gap is recorded in the log`);
     lost = 0;
@@ -117,7 +118,9 @@ export default function transport(options: PinoTransportOptions): Writable {
     },
     final(done) {
       enqueue(`${rest}${decoder.end()}`);
-      recordGap();
+      // The count is only in memory, so this notice may exceed the limit.
+      const reason = recordGap(true);
+      if (reason !== undefined) warn(`${lost} lines were lost, and the gap cannot be recorded: ${reason}`);
       void worker.finish(closeMs).then(() => done());
     },
   });
@@ -161,7 +164,7 @@ function createDeliveryWorker(append: Append, spool: Spool, directory: string): 
       }
       // If the notice is rejected too, the line is not the cause, and is retried.
       const notice = noticeLine(`the line in ${batch.name} was rejected`, batch.time);
-      await append({ time: batch.time, name: `${batch.name}/rejected`, lines: [notice] });
+      await append({ ...batch, name: `${batch.name}/rejected`, lines: [notice] });
       warn(`a line was rejected: ${error.message}. It is in ${spool.quarantine(batch)}`);
     }
   }
@@ -226,27 +229,26 @@ function directoryOf({ directory = DIRECTORY, apiKey, tenant: given }: PinoTrans
 /** Resolves when the batch may be deleted. */
 type Append = (batch: Batch) => Promise<void>;
 
-function createAppend({
-  endpoints,
-  trust,
-  apiKey,
-  sendEvents,
-  tenant,
-  transport,
-}: PinoTransportOptions): Append {
+function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTransportOptions): Append {
   if (typeof tenant === 'string') checkTenantName(tenant);
-  const log = createClient({ endpoints, trust, apiKey, sendEvents, transport, deadlineMs: DEADLINE_MS });
+  const log = createClient({ endpoints, trust, apiKey, transport, deadlineMs: DEADLINE_MS });
   const select = tenantSelector(apiKey);
   let reported: readonly unknown[] = [];
-  return async ({ name, lines, time }) => {
-    const { included, verdict } = await log.addBulk(lines, {
+  return async ({ name, lines, time, sendEvents }) => {
+    const options = {
       labels: lines.map(labelsOf),
       tenants: lines.map((line) =>
         select(typeof tenant === 'object' ? tenantIn(line, tenant.field) : tenant),
       ),
       idempotencyKey: `qed/pino/${name}`,
       keyCreatedAt: time,
-    });
+    };
+    const { included, verdict } = await (sendEvents
+      ? log.addBulk(lines, options)
+      : log.addDigests(
+          lines.map((line) => hash('sha256', line, 'buffer')),
+          options,
+        ));
     if (trust === 'none') return;
     if (!included) throw new QedError('receipt-mismatch', 'the receipt does not prove the lines');
     const alerts = verdict.checks.filter(({ status }) => status !== 'verified');

@@ -124,10 +124,23 @@ it('records the number of lines dropped while the spool was full', async () => {
   );
 });
 
+it('records the number of dropped lines at exit, although the spool is still full', () =>
+  withTestServer(
+    async ({ url, vkey, directory }) => {
+      const options = { endpoints: [url], trust: vkey, apiKey: API_KEY };
+      const stream = transport({ ...options, directory, limitBytes: 4, closeMs: 60_000 });
+      await new Promise<void>((resolve) => stream.end('a\nb\nc\nd\ne\n', resolve));
+      const texts: string[] = [];
+      for await (const { text } of createClient(options).list()) texts.push(text!);
+      expect(texts).toEqual(['a', 'b', expect.stringContaining('3 lines are missing here')]);
+    },
+    { storeEvents: true },
+  ));
+
 describe('spool files', () => {
   const open = (directory: string, bytesMax = 1_000_000) => {
     let id = 0;
-    return openSpool({ directory, bytesMax, now: () => 1, newId: () => `${id++}` });
+    return openSpool({ directory, bytesMax, sendEvents: true, now: () => 1, newId: () => `${id++}` });
   };
   const ended = '00000000000000-00000000-4194304999-ab.ndjson';
 

@@ -1,5 +1,5 @@
 // The pino transport deletes a line only after a receipt has proven it.
-import { readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
@@ -40,10 +40,11 @@ async function textsOf(log: TestServer, tenant?: string): Promise<unknown[]> {
 function intercept(alter: (body: string) => string | number): void {
   proxy = (method, url, headers, sent, signal) => {
     if (!headers['idempotency-key']) return httpTransport(method, url, headers, sent, signal);
-    const body = alter(new TextDecoder().decode(sent));
+    const text = new TextDecoder().decode(sent);
+    const body = alter(text);
     return typeof body === 'number'
       ? Promise.resolve({ status: body, headers: {}, bytes: new Uint8Array(0) })
-      : httpTransport(method, url, headers, Buffer.from(body), signal);
+      : httpTransport(method, url, headers, body === text ? sent : Buffer.from(body), signal);
   };
 }
 
@@ -100,6 +101,21 @@ it('quarantines a rejected line, and delivers the others in order', () =>
     expect(await textsOf(log)).toEqual(['a', expect.stringContaining('was rejected'), 'b', 'c']);
     expect(readdirSync(log.directory)).toEqual([expect.stringMatching(/\.rejected$/)]);
   }, stored));
+
+it.each([true, false])('keeps sendEvents: %s for spooled lines when the option changes', (sendEvents) =>
+  withTestServer(async (log) => {
+    intercept(() => 401);
+    await run(log, 'a\nb\n', { sendEvents, closeMs: 0 });
+    // As if an earlier process with this PID had written them.
+    for (const name of readdirSync(log.directory)) utimesSync(join(log.directory, name), 0, 0);
+    // The halves of a rejected batch keep the setting too.
+    const statuses = [413];
+    intercept((body) => statuses.shift() ?? body);
+    await run(log, 'c\n', { sendEvents: !sendEvents });
+    expect(await textsOf(log)).toEqual(sendEvents ? ['a', 'b', undefined] : [undefined, undefined, 'c']);
+    expect(await createClient(optionsOf(log)).membership('b')).toMatchObject({ exists: true });
+  }, stored),
+);
 
 it('takes the tenant from its option or a field, and never moves a line to another tenant', () =>
   withTestServer(async (log) => {

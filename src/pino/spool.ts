@@ -4,6 +4,9 @@
 // Lines are written before `append` returns, without fsync. They survive a process crash, but the
 // latest can be lost in a machine crash.
 //
+// The name also records `sendEvents`, so that a later process with another setting neither drops
+// nor discloses the payloads.
+//
 // Processes can share the directory. Each recovers the files of processes that have exited.
 import {
   closeSync,
@@ -28,11 +31,13 @@ export interface Batch {
   readonly lines: readonly string[];
   /** When the name was generated, in Unix milliseconds. */
   readonly time: number;
+  /** The setting of the process that accepted the lines. */
+  readonly sendEvents: boolean;
 }
 
 export interface Spool {
   /** Returns the failure reason, or undefined on success. */
-  readonly append: (line: string) => string | undefined;
+  readonly append: (line: string, options?: { readonly ignoreLimit: boolean }) => string | undefined;
   /** Returns the oldest batch and closes it to further appends. */
   readonly next: () => Batch | undefined;
   readonly remove: (batch: Batch) => void;
@@ -45,6 +50,7 @@ export interface Spool {
 export interface SpoolOptions {
   readonly directory: string;
   readonly bytesMax: number;
+  readonly sendEvents: boolean;
   readonly now: () => number;
   /** Returns a unique hex ID. */
   readonly newId: () => string;
@@ -55,7 +61,8 @@ const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 const BATCH_LINES_MAX = 5_000;
 
 /** Starts with a timestamp, so that names sort in write order. */
-const NAME = /^\d{14}-\d{8}-(?<pid>\d+)-[0-9a-f]+\.ndjson$/;
+const NAME = /^\d{14}-\d{8}-(?<pid>\d+)-(?:digests-)?[0-9a-f]+\.ndjson$/;
+const DIGESTS_ONLY = 'digests-';
 
 interface SpoolFile {
   readonly name: string;
@@ -70,7 +77,7 @@ interface OpenBatch {
 }
 
 export function openSpool(options: SpoolOptions): Spool {
-  const { directory, bytesMax, now, newId } = options;
+  const { directory, bytesMax, sendEvents, now, newId } = options;
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const pathOf = (name: string): string => join(directory, name);
   const queue = orphanedFiles(directory);
@@ -80,7 +87,8 @@ export function openSpool(options: SpoolOptions): Spool {
 
   function begin(): OpenBatch {
     const number = String(count++).padStart(8, '0');
-    const name = `${String(now()).padStart(14, '0')}-${number}-${process.pid}-${newId()}.ndjson`;
+    const id = `${sendEvents ? '' : DIGESTS_ONLY}${newId()}`;
+    const name = `${String(now()).padStart(14, '0')}-${number}-${process.pid}-${id}.ndjson`;
     return { name, file: openSync(pathOf(name), 'ax', 0o600), bytes: 0, lines: 0 };
   }
 
@@ -132,9 +140,9 @@ export function openSpool(options: SpoolOptions): Spool {
   }
 
   return {
-    append(line) {
+    append(line, { ignoreLimit } = { ignoreLimit: false }) {
       const row = Buffer.from(`${line}\n`);
-      if (spooledBytes + row.length > bytesMax)
+      if (!ignoreLimit && spooledBytes + row.length > bytesMax)
         return `${directory} has ${spooledBytes} undelivered bytes, and the limit is ${bytesMax}`;
       if (open && (open.bytes + row.length > BATCH_BYTES_MAX || open.lines === BATCH_LINES_MAX)) finish();
       try {
@@ -174,7 +182,7 @@ function halfName(name: string, half: number): string {
 function readBatch(path: string, { name }: SpoolFile): Batch | undefined {
   if (!existsSync(path)) return undefined;
   const lines = readFileSync(path, 'utf8').split('\n').slice(0, -1);
-  return { name, lines, time: Number.parseInt(name, 10) };
+  return { name, lines, time: Number.parseInt(name, 10), sendEvents: !name.includes(DIGESTS_ONLY) };
 }
 
 /** Batches of exited processes, oldest first. */
