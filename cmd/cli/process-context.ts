@@ -1,8 +1,10 @@
 // The process facilities that commands use, injectable for tests.
 import { randomBytes } from 'node:crypto';
+import { fstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
+import { reasonOf } from '../../src/base/errors.ts';
 import { EXIT_INCOMPLETE } from './exit-codes.ts';
 
 export interface ProcessContext {
@@ -28,10 +30,6 @@ export interface ProcessContext {
 }
 
 export function createProcessContext(): ProcessContext {
-  const print = (stream: NodeJS.WriteStream, text: string): void => {
-    if (!stream.listeners('error').includes(exitOnBrokenPipe)) stream.on('error', exitOnBrokenPipe);
-    stream.write(`${text}\n`);
-  };
   return {
     stdin: process.stdin,
     isStdinTerminal: process.stdin.isTTY,
@@ -54,8 +52,20 @@ export function createProcessContext(): ProcessContext {
   };
 }
 
-/** Exits on EPIPE, as after `| head`. The exit code is "incomplete" unless one was already set. */
-function exitOnBrokenPipe(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'EPIPE') throw error;
-  process.exit(process.exitCode ?? EXIT_INCOMPLETE);
+function print(stream: NodeJS.WriteStream & { readonly fd: number }, text: string): void {
+  if (!stream.listeners('error').includes(exitOnWriteError)) stream.on('error', exitOnWriteError);
+  try {
+    // The stream ignores a short write to a file, so a full disk would truncate it silently.
+    if (fstatSync(stream.fd).isFile()) writeFileSync(stream.fd, `${text}\n`);
+    else stream.write(`${text}\n`);
+  } catch (error) {
+    exitOnWriteError(error as NodeJS.ErrnoException);
+  }
+}
+
+/** Lost output is "incomplete". EPIPE, as after `| head`, keeps any exit code that is set. */
+function exitOnWriteError(error: NodeJS.ErrnoException): void {
+  if (error.code === 'EPIPE') process.exit(process.exitCode ?? EXIT_INCOMPLETE);
+  process.stderr.write(`qed: error: cannot write the output: ${reasonOf(error)}\n`);
+  process.exit(process.exitCode || EXIT_INCOMPLETE);
 }
