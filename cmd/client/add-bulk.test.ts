@@ -160,6 +160,29 @@ it('does not resume against a different log', async () => {
   });
 });
 
+it('does not resume with another --send-events', () =>
+  withTestServer(async (log) => {
+    writeLines(log);
+    await withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { more: ['--no-send-events'] }));
+    const ran = await addBulk(log, log.url, RESUMED);
+    expect(ran).toMatchObject({ exitCode: 64, err: expect.stringContaining('used --no-send-events') });
+  }));
+
+it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i others', (others) =>
+  withTestServer(async (log) => {
+    const progress = writeLines(log);
+    await withRoad(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, { timeout: '2' }));
+    // Test servers have the same key and origin.
+    await withTestServer(async (restored) => {
+      writeFileSync(join(restored.directory, 'events.txt'), 'other\n'.repeat(others));
+      await addBulk(restored, restored.url);
+      writeFileSync(writeLines(restored), readFileSync(progress));
+      const ran = await addBulk(restored, restored.url, RESUMED);
+      expect(ran).toMatchObject({ exitCode: 64, err: expect.stringContaining('no longer has the history') });
+    });
+  }),
+);
+
 describe('after the idempotency key has expired', () => {
   async function interrupt(log: TestServer, progress: string, ...faults: Fault[]): Promise<void> {
     await withRoad(log.url, faults, (url) => addBulk(log, url, { timeout: '1' }));

@@ -63,7 +63,10 @@ export async function runBulk(
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
   const before = openProgress(source.progressPath, flags.resume);
-  const { client, vkey, close } = await connect(flags, context, { sendEvents: flags['send-events'] });
+  const sendEvents = flags['send-events'];
+  if (before && before.sendEvents !== sendEvents)
+    throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
+  const { client, vkey, close } = await connect(flags, context, { sendEvents });
   const bar = await openProgressBar(source, context);
   const reader = openEventReader(readInput(source, context, stopping.signal, bar.read));
   // A file can be read again, but lines taken from a pipe exist only in this process.
@@ -71,7 +74,8 @@ export async function runBulk(
   let logged = 0;
   try {
     const tenant = tenantName(client.tenant) ?? null;
-    const progress = before ?? newProgress(context.random(16), { vkey: vkey ?? null, tenant, chunkEvents });
+    const progress =
+      before ?? newProgress(context.random(16), { vkey: vkey ?? null, tenant, sendEvents, chunkEvents });
     if (progress.tenant !== tenant)
       throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
     if (client.trust) checkLog(progress, vkeysOf(client.trust.log));

@@ -10,7 +10,7 @@ import { type Client } from '../../client/client.ts';
 import { tenantName } from '../../client/session.ts';
 import { LABELS_MAX } from '../../protocol/labels.ts';
 import { REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
-import { type QedError, usage } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { findChunk } from './find-chunk.ts';
 import { chunkKey, keyFingerprint, writeProgress, type Progress } from './progress-file.ts';
@@ -55,6 +55,7 @@ export async function appendLines(
 ): Promise<BulkResult> {
   const runningHash = createHash('sha256');
   await skipDone(reader, before, runningHash, bar);
+  await checkHead(client, before);
   const sender = progressPath === undefined ? '' : keyFingerprint(before.run, apiKey);
   let progress = before;
   let resumedAt = before.events;
@@ -89,6 +90,10 @@ export async function appendLines(
     saveProgress({
       ...progress,
       pending: null,
+      head: {
+        events: signedSnapshot.snapshot.version + 1,
+        digest: encodeHex(signedSnapshot.snapshot.historyDigest),
+      },
       events: progress.events + pending.events,
       digest: digestSoFar(runningHash),
       versionFirst: progress.versionFirst ?? versionFirst,
@@ -102,6 +107,19 @@ export async function appendLines(
     };
     bar.advance(chunk.events.length);
   }
+}
+
+/** A log that was restored since the interruption may have lost the events that are skipped. */
+async function checkHead(client: Client, { head, events }: Progress): Promise<void> {
+  if (head === null) return;
+  const found = await client.snapshot(head.events - 1, { linearizable: true }).catch((error: unknown) => {
+    if (error instanceof QedError && ['version-unknown', 'log-empty'].includes(error.code)) return undefined;
+    throw error;
+  });
+  if (found && encodeHex(found.snapshot.historyDigest) === head.digest) return;
+  throw usage(`the log no longer has the history in which it acknowledged the first ${events} events`, {
+    hint: 'It was restored or rolled back. Check which events remain, remove the progress file, and add the others.',
+  });
 }
 
 /** Skips events that were already added, verifying that they are unchanged. */

@@ -1,9 +1,10 @@
 // Records add-bulk progress so that a run can resume without duplicates. It is a small JSON file
 // next to the input:
 //
-//   { "format": "qed-add-bulk/v1", "run", "vkey", "tenant", "chunkEvents",
+//   { "format": "qed-add-bulk/v1", "run", "vkey", "tenant", "sendEvents", "chunkEvents",
 //     "events", "digest",                       the events that are done: number, hash of digests
 //     "pending": null | { "events", "digest" }  a chunk that was sent, but may not have been done
+//     "head": null | { "events", "digest" }     size and root of the log in the last receipt
 //     "sentAt", "sentBy", "versionFirst", "versionLast" }
 //
 // A chunk's idempotency key is derived from `run` and the chunk's offset, so the log deduplicates a
@@ -32,7 +33,10 @@ export interface Progress extends Chunk {
   readonly run: string;
   readonly vkey: string | null;
   readonly tenant: string | null;
+  readonly sendEvents: boolean;
   readonly chunkEvents: number;
+  /** The size and history digest of the log in the last receipt. */
+  readonly head: Chunk | null;
   readonly pending: Chunk | null;
   /** When the pending chunk was first sent. */
   readonly sentAt: number;
@@ -44,13 +48,14 @@ export interface Progress extends Chunk {
 
 export function newProgress(
   random: Uint8Array,
-  target: Pick<Progress, 'vkey' | 'tenant' | 'chunkEvents'>,
+  target: Pick<Progress, 'vkey' | 'tenant' | 'sendEvents' | 'chunkEvents'>,
 ): Progress {
   return {
     run: encodeHex(random.subarray(0, RUN_BYTES)),
     ...target,
     events: 0,
     digest: encodeHex(hash('sha256', new Uint8Array(0), 'buffer')),
+    head: null,
     pending: null,
     sentAt: 0,
     sentBy: '',
@@ -82,13 +87,14 @@ export function readProgress(path: string): Progress {
     throw corruptError(path, cause);
   }
   const fields = fieldsOf(json);
-  const { run, vkey, tenant, chunkEvents, versionFirst, versionLast, sentAt, sentBy } = fields;
+  const { run, vkey, tenant, sendEvents, chunkEvents, versionFirst, versionLast, sentAt, sentBy } = fields;
   const isValid =
     fields['format'] === FORMAT &&
     typeof run === 'string' &&
     decodeHex(run, RUN_BYTES) !== undefined &&
     (vkey === null || typeof vkey === 'string') &&
     (tenant === null || typeof tenant === 'string') &&
+    typeof sendEvents === 'boolean' &&
     typeof sentBy === 'string' &&
     isSize(chunkEvents) &&
     isSize(sentAt) &&
@@ -96,8 +102,9 @@ export function readProgress(path: string): Progress {
     (versionLast === null || isSize(versionLast));
   if (!isValid) throw corruptError(path);
   const pending = fields['pending'] === null ? null : readChunk(fields['pending'], path);
+  const head = fields['head'] === null ? null : readChunk(fields['head'], path);
   const done = { ...readChunk(fields, path), versionFirst, versionLast };
-  return { run, vkey, tenant, chunkEvents, pending, sentAt, sentBy, ...done };
+  return { run, vkey, tenant, sendEvents, chunkEvents, head, pending, sentAt, sentBy, ...done };
 }
 
 function readChunk(json: unknown, path: string): Chunk {
