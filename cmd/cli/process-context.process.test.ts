@@ -12,7 +12,8 @@ it.each([
     const script = `ulimit -f ${blocks}; exec "$@" completion bash > output`;
     const command = ['-c', script, 'sh', process.execPath, ...programArgs('qed')];
     const ran = spawnSync('sh', command, { cwd: directory, encoding: 'utf8' });
-    expect(ran).toMatchObject({ status: 2, stderr: expect.stringContaining('cannot write the output') });
+    expect(ran).toMatchObject({ status: 2 });
+    expect(ran.stderr).toContain('cannot write the output');
     return Promise.resolve();
   }),
 );

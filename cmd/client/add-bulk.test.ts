@@ -165,7 +165,8 @@ it('does not resume with another --send-events', () =>
     writeLines(log);
     await withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { more: ['--no-send-events'] }));
     const ran = await addBulk(log, log.url, RESUMED);
-    expect(ran).toMatchObject({ exitCode: 64, err: expect.stringContaining('used --no-send-events') });
+    expect(ran).toMatchObject({ exitCode: 64 });
+    expect(ran.err).toContain('used --no-send-events');
   }));
 
 it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i others', (others) =>
@@ -178,7 +179,8 @@ it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i
       await addBulk(restored, restored.url);
       writeFileSync(writeLines(restored), readFileSync(progress));
       const ran = await addBulk(restored, restored.url, RESUMED);
-      expect(ran).toMatchObject({ exitCode: 64, err: expect.stringContaining('no longer has the history') });
+      expect(ran).toMatchObject({ exitCode: 64 });
+      expect(ran.err).toContain('no longer has the history');
     });
   }),
 );
