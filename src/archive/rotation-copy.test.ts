@@ -8,7 +8,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { signRotation } from '../crypto/signer.ts';
 import { createArchiver } from './archiver.ts';
-import { verifyBackup } from './backups.ts';
+import { deleteBackup, verifyBackup } from './backups.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey, ROTATIONS } from './rotations.ts';
 
@@ -94,4 +94,20 @@ it.each([
   expect(await codeOf(verify(files))).toBe(code);
   expect(await archiver(honest, files).repair()).toEqual([ROTATIONS]);
   expect(await verify(files)).toMatchObject({ size: 7 });
+});
+
+it('completes the copy of an archive whose archiver crashed before a rotation', async () => {
+  const { content } = await archiveOf(filesOfLog(before));
+  const source = memoryFiles({ content, onPut: (path) => (path === ROTATIONS ? 'lost' : undefined) });
+  expect(await codeOf(archiver(honest, source).advance())).toBe('store-failed');
+  const files = memoryFiles();
+  const copy = archiver(source, files);
+  expect((await copy.advance())?.shortfall).toContain('has signed 7 entries');
+  files.content.set('backups/old', files.content.get('checkpoint')!);
+  await archiver(honest, memoryFiles({ content })).advance();
+  expect(await copy.advance()).toMatchObject({ size: 7, shortfall: undefined });
+  const options = { files, hash, log: await resolveCurrentKey(files, log) };
+  expect(await verifyBackup(options, 'old', () => undefined)).toMatchObject({ size: 3 });
+  await deleteBackup(options, 'old');
+  expect(files.content.has('backups/old')).toBe(false);
 });
