@@ -39,7 +39,11 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
   ['witness', () => buildWitness({ logger }, unused, '', unused), '+/add-checkpoint /vkey', ''],
   [
     'agent',
-    () => buildMetricsServer({ ...options, metrics: createMetrics() }, new Registry(), unused),
+    () =>
+      buildMetricsServer({ ...options, metrics: createMetrics() }, new Registry(), {
+        status: unused,
+        health: unused,
+      }),
     PROBES,
     '',
   ],

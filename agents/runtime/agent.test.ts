@@ -75,9 +75,9 @@ it('never sends its API key to a URL from gossip', async () => {
   expect(keys.filter((key) => key !== undefined)).toEqual([]);
 });
 
-it('delivers alerts to a store that requires a key', async () => {
+async function storeOf(database = openMemoryStore()) {
   const store = await serveStore({
-    store: openMemoryStore(),
+    store: database,
     trust: { log },
     http: anywhere,
     metrics: anywhere,
@@ -86,12 +86,38 @@ it('delivers alerts to a store that requires a key', async () => {
     software: 'qed',
   });
   opened.push(store.close);
-  const url = `http://${store.httpAddr}`;
+  return store;
+}
+
+it('has a store that is degraded once a write has failed', async () => {
+  const database = openMemoryStore();
+  const { httpAddr, metricsAddr } = await storeOf(database);
+  const health = async () => (await fetch(`http://${metricsAddr}/healthcheck`)).status;
+  expect(await health()).toBe(200);
+  await database.close();
+  const headers = { 'api-key': 'key of the store', 'content-type': 'application/json' };
+  expect((await fetch(`http://${httpAddr}/alert`, { method: 'POST', headers, body: '{}' })).ok).toBe(false);
+  expect(await health()).toBe(503);
+});
+
+it('delivers alerts to a store that requires a key', async () => {
+  const url = `http://${(await storeOf()).httpAddr}`;
   const agent = await agentOf({ alertsUrls: [url], apiKey: 'key of the log', storeKey: 'key of the store' });
   agent.alert({ kind: 'outage', subject: 'log', message: 'no response' });
   const stored = async (): Promise<unknown> => (await fetch(`${url}/alert`)).json();
   await until('the alert', async () => JSON.stringify(await stored()).includes('no response'));
 });
+
+it('is degraded once a write to its state has failed', () =>
+  withTempDir(async (directory) => {
+    const agent = await agentOf({ statePath: directory, vkey: log });
+    const health = async () => (await fetch(`http://${agent.metricsAddr}/healthcheck`)).status;
+    expect(await health()).toBe(200);
+    await agent.state.close();
+    await expect(agent.state.write([])).rejects.toThrow('closed');
+    expect(await health()).toBe(503);
+    await closeAll();
+  }));
 
 it('reports tampering in the health check across restarts until acknowledged', () =>
   withTempDir((directory) => listener(directory).finally(closeAll)));

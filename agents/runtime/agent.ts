@@ -23,8 +23,10 @@ import { type Transport } from '../../src/client/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
+import { reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
+import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
@@ -117,7 +119,8 @@ async function composeAgent(
   closeLater: (close: () => Promise<void> | void) => void,
 ): Promise<Omit<Agent, 'close'>> {
   const { name, role, logger } = options;
-  const state = await openState(options);
+  let onWriteFailed: ((error: unknown) => void) | undefined;
+  const state = watchWrites(await openState(options), (error) => onWriteFailed?.(error));
   closeLater(() => state.close());
   const identity = openAgentIdentity(options.identityPath, name, options.passphrase);
   const registry = new Registry();
@@ -156,6 +159,12 @@ async function composeAgent(
     onFailure: (url, error) => logger.warn({ err: error }, `cannot deliver an alert to ${url}; retrying`),
   });
   closeLater(alerts.close);
+  onWriteFailed = (error) => {
+    onWriteFailed = undefined;
+    const message = `cannot write the state; repair the disk and restart: ${reasonOf(error)}`;
+    alerts.raise({ kind: 'outage', subject: 'state', message });
+  };
+  closeLater(() => void (onWriteFailed = undefined));
   const conditions = watchConditions({
     raise: alerts.raise,
     clear(kind, subject) {

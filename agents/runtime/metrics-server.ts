@@ -13,7 +13,7 @@ const statusOfHealth: Readonly<Record<Health, number>> = { ready: 200, tampering
 export async function buildMetricsServer(
   options: AppOptions,
   registry: Registry,
-  agent?: { readonly status: () => unknown; readonly health: () => Health },
+  { status, health }: { readonly status?: () => unknown; readonly health: () => Health },
 ): Promise<App> {
   const app = await createApp(options);
   const config = { scope: 'anyone' } as const;
@@ -25,11 +25,9 @@ export async function buildMetricsServer(
   // Findings do not affect readiness: an agent that has evidence must stay reachable.
   app.get('/readyz', { config }, (_request, reply) => sendJson(reply, JSON.stringify({ status: 'ready' })));
   app.get('/healthcheck', { config }, (_request, reply) => {
-    const health = agent?.health() ?? 'ready';
-    return sendJson(reply.code(statusOfHealth[health]), JSON.stringify({ status: health }));
+    const current = health();
+    return sendJson(reply.code(statusOfHealth[current]), JSON.stringify({ status: current }));
   });
-  if (agent) {
-    app.get('/status', { config }, (_request, reply) => sendJson(reply, JSON.stringify(agent.status())));
-  }
+  if (status) app.get('/status', { config }, (_request, reply) => sendJson(reply, JSON.stringify(status())));
   return app;
 }

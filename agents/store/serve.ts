@@ -2,7 +2,8 @@
 import { collectDefaultMetrics } from 'prom-client';
 import { type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
-import { buildMetricsServer } from '../runtime/metrics-server.ts';
+import { buildMetricsServer, type Health } from '../runtime/metrics-server.ts';
+import { watchWrites } from '../runtime/watch-writes.ts';
 import { buildStoreApi, createStoreMetrics, type StoreApiOptions } from './api.ts';
 import { openSnapshotDatabase, type SnapshotDatabaseOptions } from './database.ts';
 
@@ -13,11 +14,14 @@ export interface ServeOptions extends SnapshotDatabaseOptions, Omit<StoreApiOpti
 
 export interface ServedStore {
   readonly httpAddr: string;
+  readonly metricsAddr: string;
   readonly close: () => Promise<void>;
 }
 
 export async function serveStore(options: ServeOptions): Promise<ServedStore> {
-  const database = await openSnapshotDatabase(options);
+  let health: Health = 'ready';
+  const store = watchWrites(options.store, () => (health = 'degraded'));
+  const database = await openSnapshotDatabase({ ...options, store });
   const apps: App[] = [];
   async function close(): Promise<void> {
     await Promise.all(apps.map((app) => app.close()));
@@ -29,10 +33,12 @@ export async function serveStore(options: ServeOptions): Promise<ServedStore> {
     const api = await buildStoreApi({ ...options, database }, metrics);
     apps.push(api);
     const httpAddr = formatAddress(await listen(api, options.http));
-    const metricsServer = await buildMetricsServer({ ...options, metrics }, metrics.registry);
+    const metricsServer = await buildMetricsServer({ ...options, metrics }, metrics.registry, {
+      health: () => health,
+    });
     apps.push(metricsServer);
-    await listen(metricsServer, options.metrics);
-    return { httpAddr, close };
+    const metricsAddr = formatAddress(await listen(metricsServer, options.metrics));
+    return { httpAddr, metricsAddr, close };
   } catch (error) {
     await close();
     throw error;

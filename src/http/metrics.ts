@@ -33,6 +33,11 @@ export function createMetrics() {
       help: 'Payloads that this node must store, but could not fetch from any peer.',
       registers,
     }),
+    purgeFailing: new Gauge({
+      name: 'qed_purge_failing',
+      help: '1 if the last attempt to delete erased or expired payloads failed.',
+      registers,
+    }),
     batchEvents: new Histogram({
       name: 'qed_batch_events',
       help: 'Events per record proposed by this node.',

@@ -54,6 +54,7 @@ const healthy: Readonly<Record<string, string>> = {
   'qed_gateway_ready{instance="e"}': '1x30',
   'qed_gateway_last_loss_timestamp_seconds{instance="e"}': '0x30',
   'qed_withheld_payloads{instance="a"}': '0x30',
+  'qed_purge_failing{instance="a"}': '0x30',
   'qed_gateway_receipt_alerts{instance="e"}': '2x30',
   'qed_gateway_refused{instance="e"}': '0x30',
 };
@@ -93,6 +94,7 @@ const cases: readonly (readonly [alerts: string, series: string | readonly strin
   ['QedGatewaySpoolGrowing', 'qed_gateway_spool_bytes{instance="e"}', '401x30'],
   ['QedPayloadsWithheld', 'qed_withheld_payloads{instance="a"}', '0x10 3x20'],
   ['', 'qed_withheld_payloads{instance="a"}', '0x25 3x5'],
+  ['QedPurgeFailing', 'qed_purge_failing{instance="a"}', '0x10 1x20'],
   ['QedGatewayReceiptAlerts', 'qed_gateway_receipt_alerts{instance="e"}', '0x29 1'],
   ['', 'qed_gateway_receipt_alerts{instance="e"}', '2x20 0x10'],
   ['QedGatewayRefused', 'qed_gateway_refused{instance="e"}', '1x30'],

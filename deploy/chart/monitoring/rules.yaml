@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} lacks {{ $value }} payloads that it must store'
           runbook: docs/guides/operations.md#qedpayloadswithheld
+      - alert: QedPurgeFailing
+        expr: qed_purge_failing > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot delete erased or expired payloads'
+          runbook: docs/guides/operations.md#qedpurgefailing
       - alert: QedWitnessQuorumMissed
         expr: >-
           rate(qed_witness_quorum_total{outcome="missed"}[5m])

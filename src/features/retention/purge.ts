@@ -11,7 +11,7 @@ const RETRY_MS = 10_000;
 const LINEARIZE_MS = 5_000;
 
 export function purgeService({ reader }: Node, context: NodeContext): Service {
-  const { state, pipeline, now, health, checkClock, onEvent } = context;
+  const { state, pipeline, now, health, checkClock, metrics, onEvent } = context;
   const { payloads } = state;
   const lease = createPurgeLease(() => performance.now());
 
@@ -39,7 +39,9 @@ export function purgeService({ reader }: Node, context: NodeContext): Service {
       // First, because it needs no quorum.
       await purge();
       await expire(signal);
+      metrics.purgeFailing.set(0);
     } catch (error) {
+      metrics.purgeFailing.set(1);
       if (!signal.aborted) onEvent({ kind: 'purge-failed', error });
       await sleep(RETRY_MS, signal);
     }

@@ -55,6 +55,20 @@ it('applies a hold that was committed while the node lagged, before it deletes',
   });
 });
 
+it('reports a failing deletion as a metric', async () => {
+  let hasQuorum = true;
+  const linearize = () => (hasQuorum ? Promise.resolve() : Promise.reject(new Error('no quorum')));
+  await withApi({ now, linearize }, async (api) => {
+    const failing = () => api.metrics.registry.getSingleMetricAsString('qed_purge_failing');
+    await setRetention(api.node, { lifetimeMs: 1_000 });
+    await clientOf(api, { now }).add('expires');
+    expect(await failing()).toMatch(/ 0$/);
+    hasQuorum = false;
+    time += DAY_MS;
+    await until('the failure is reported', async () => (await failing()).endsWith(' 1'));
+  });
+});
+
 it('rejects an erasure under a hold, and for seven days after the minimum age is lowered', () =>
   withApi({ now }, async (api) => {
     const erase = () => codeOfPromise(eraseEvents(api.node, { ranges: [[0, 0]], reason: 'r' }));
