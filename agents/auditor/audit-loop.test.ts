@@ -33,6 +33,7 @@ import { type ArchivedEntries } from '../../src/replay/log-source.ts';
 import { closing, readersOf, userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
+import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 
 /**
@@ -776,5 +777,38 @@ describe('membership probes', () => {
     expect(alert.code).toBe('query-mismatch');
     expect(verdict(alert)).toMatchObject({ kind: 'refused-proof', conclusive: false });
     expect((ends.get('presence refused') ?? 0) + (ends.get('absence refused') ?? 0)).toBeGreaterThan(0);
+  });
+});
+
+describe('a backlog', () => {
+  const long = logOf(1_100);
+  const offerAll = (audit: Audit, from: number, to: number): void => {
+    for (let version = from; version < to; version++) audit.offer(snapshotOf(version, long), 'gossip');
+  };
+  const isRaised = (at: World, what: string): boolean =>
+    at.alerts.some(({ kind, subject }) => `${kind} ${subject}` === what);
+
+  it('cannot push a fork out of the snapshots that await the replay', async () => {
+    const rejection = (query: keyof LogClient) => (query === 'tile' ? 'busy' : undefined);
+    const at = world({ log: long, size: 1_100, rejection });
+    const { audit } = await start(at);
+    audit.offer(snapshotOf(4, logOf(5, 7)), 'gossip');
+    offerAll(audit, 10, 600);
+    expect(audit.hasRoom()).toBe(false);
+    await until('they are pending', () => audit.stats().waiting === 592);
+    const looks = at.looks;
+    await until('the next poll', () => at.looks > looks + 1);
+    offerAll(audit, 600, 1_100);
+    await until('the fork', () => isRaised(at, 'tampering history'));
+    expect(audit.stats().dropped).toBe(0);
+  });
+
+  it('is an outage for a while if snapshots were dropped unchecked', async () => {
+    const at = world({ log: long, size: 1_100 });
+    const { audit } = await start(at);
+    offerAll(audit, 0, 1_100);
+    await until('the alert', () => isRaised(at, 'outage verification'));
+    at.skewMs += 60_000;
+    await until('its end', () => at.cleared.includes('outage verification'));
   });
 });

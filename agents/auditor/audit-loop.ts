@@ -17,8 +17,9 @@ import { encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { type Failure } from '../runtime/alerts/conditions.ts';
-import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
+import { droppedFailure, type Failure } from '../runtime/alerts/conditions.ts';
+import { type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
+import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Coverage } from './coverage.ts';
@@ -54,6 +55,7 @@ const auditTiming: AuditTiming = {
 
 export interface AuditOptions extends WatchContext {
   readonly client: LogClient;
+  readonly prove: ConsistencyCheck;
   readonly coverage: Coverage;
   readonly state: Store;
   /** Called when a snapshot was compared. */
@@ -66,6 +68,8 @@ export interface AuditOptions extends WatchContext {
 export interface Audit {
   /** Submits a snapshot whose signature was verified. */
   readonly offer: (signed: SignedSnapshot, origin: SnapshotOrigin) => void;
+  /** True if a page of snapshots can be offered without displacing others. */
+  readonly hasRoom: () => boolean;
   /** Records a heartbeat from the log. */
   readonly recordHeartbeat: () => void;
   /** Polls the log immediately. */
@@ -116,6 +120,7 @@ export function startAudit(options: AuditOptions): Audit {
   let newest = coverage.head?.snapshot.version ?? -1;
   let compared = 0;
   let dropped = 0;
+  let droppedAt = -Infinity;
   let polledAt = -Infinity;
   let attempts = 0;
   /** Earliest time of the next attempt, even if new snapshots arrive. */
@@ -169,6 +174,16 @@ export function startAudit(options: AuditOptions): Audit {
     } else conditions.set('stale', 'head', isSilent ? { code: 'head-stale', message: still } : undefined);
   }
 
+  function drop(): void {
+    dropped += 1;
+    droppedAt = now();
+    watchDrops();
+  }
+
+  function watchDrops(): void {
+    conditions.set('outage', 'verification', droppedFailure(dropped, now() - droppedAt));
+  }
+
   // --- snapshots
 
   async function handleSnapshot(one: Pending): Promise<void> {
@@ -178,27 +193,30 @@ export function startAudit(options: AuditOptions): Audit {
     const known = pending.get(version);
     if (known === undefined) {
       pending.set(version, one);
-      evictPending();
-      return;
+      return evictPending();
     }
     if (contradict(known.signed, one.signed))
       raise(conflictAlert(log, { known: known.signed, other: one.signed }));
   }
 
-  /** Evicts the oldest pending snapshot. If it was published, polling fetches it again. */
-  function evictPending(): void {
+  /** Evicts the oldest pending snapshot. A proof ties it to the newest, which will be compared. */
+  async function evictPending(): Promise<void> {
     if (pending.size <= PENDING_MAX) return;
-    for (const oldest of pending.keys()) {
-      if (oldest === newest) continue;
-      pending.delete(oldest);
-      dropped += 1;
-      return;
+    const last = Math.max(...pending.keys());
+    const [version, { signed }] = [...pending].find(([key]) => key !== last)!;
+    pending.delete(version);
+    try {
+      const evidence = await options.prove(signed, pending.get(last)!.signed);
+      if (evidence !== undefined) raise(forkAlert(log, evidence, [version, last]));
+    } catch (error) {
+      classifyFailure(error);
+      drop();
     }
   }
 
   async function compareNow(one: Pending): Promise<void> {
     if ((await attempt('proofs', () => compare(one, false))) !== undefined) return;
-    if (unproven.size >= PENDING_MAX) dropped += 1;
+    if (unproven.size >= PENDING_MAX) drop();
     else unproven.set(encodeHex(one.signed.snapshot.historyDigest), one);
   }
 
@@ -328,6 +346,7 @@ export function startAudit(options: AuditOptions): Audit {
     const next = now() < pausedUntil ? undefined : target();
     if (next !== undefined) await advance(next);
     watchLag();
+    watchDrops();
     const idle = idleMs();
     if (inbox.length === 0 && idle > 0) await sleep(idle, wake.signal);
   }
@@ -346,10 +365,11 @@ export function startAudit(options: AuditOptions): Audit {
 
   return {
     offer(signed, origin) {
-      if (inbox.length >= PENDING_MAX) dropped += 1;
+      if (inbox.length >= PENDING_MAX) drop();
       else inbox.push(pendingOf(signed, origin));
       wake.abort();
     },
+    hasRoom: () => inbox.length + pending.size <= PENDING_MAX / 2,
     recordHeartbeat: () => void (heartbeatAt = now()),
     recheck() {
       polledAt = -Infinity;

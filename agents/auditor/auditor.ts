@@ -181,7 +181,8 @@ async function start(
   });
   const coverage = await openCoverage(agent, options, watch, { client, limiter, signal });
   const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
-  const audit = startAudit({ ...watch, client, coverage, state, onCompared, onFatal });
+  const prove = createConsistencyCheck(log, client, primitives);
+  const audit = startAudit({ ...watch, client, prove, coverage, state, onCompared, onFatal });
   const probes = startProbes({
     ...watch,
     client,
@@ -203,6 +204,7 @@ async function start(
         jitter: Math.random,
       }),
       onSigned: (signed) => audit.offer(signed, 'store'),
+      hasRoom: audit.hasRoom,
     }),
   );
   agent.onUrls(() => audit.recheck());

@@ -68,7 +68,9 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
     watch({ gossips, isClosed }) {
       const isExpected = policy ? !isClosingCosigned : !isClosed && (gossips || heartbeatAt !== undefined);
       const age = now() - (heartbeatAt ?? startedAt);
-      const isStale = isExpected && age > maxAgeMs && watermarks.sizeBefore(maxAgeMs) > 0;
+      // An empty log has no head. That it is empty is an unsigned claim, which a policy rejects.
+      const hasHead = policy !== undefined || watermarks.sizeBefore(maxAgeMs) > 0;
+      const isStale = isExpected && age > maxAgeMs && hasHead;
       const what = policy === undefined ? 'heartbeat' : 'quorum-cosigned head';
       const stale = `no ${what} from ${log.name} for ${Math.round(age / 1000)} s (expected every 10 s): the log has stalled or its messages are not arriving`;
       conditions.set('stale', 'heads', isStale ? { message: stale, code: 'head-stale' } : undefined, 0);

@@ -324,6 +324,16 @@ describe('two histories', () => {
     expect(checked(at)).toMatchObject({ kind: 'split-view', conclusive: true });
   });
 
+  it('are detected when gossip delivers a fork that is older than the journal', async () => {
+    const at = world({ a: {} });
+    at.published.push(...range(0, 10));
+    at.keep = 2;
+    const monitor = await start(at);
+    await until('all snapshots', () => JSON.stringify(monitor.status()).includes('"snapshots":0'));
+    at.hear(received(snapshot(3, forked)));
+    await isReported(at, TAMPERING);
+  });
+
   it('are detected when gossip delivers both first', async () => {
     const at = world({ a: {} });
     await start(at);
@@ -521,6 +531,14 @@ describe('an outdated snapshot', () => {
     at.nodes.get('http://a')!.forgeries = (path, truth) =>
       path === '/snapshots/latest' ? cosigned(1, 3, closed) : truth;
     await until('the end', () => at.cleared.includes('stale heads'));
+  });
+
+  it('is detected with a policy when the log claims to be empty', async () => {
+    const at = world({ a: { rejection: { code: 'log-empty', path: /latest/ } } });
+    at.policy = policy;
+    await start(at);
+    await pass(at, 70);
+    expect(alertsOf(at)).toEqual(['stale heads head-stale']);
   });
 
   it('on gossip is reported as lag', async () => {

@@ -171,7 +171,7 @@ function openParts(
     urls: options.stores,
     apiKey: options.storeKey,
     onOlder: checker.tryVerify,
-    onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot fetched from a store'),
+    onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
   });
   const heartbeat = trackHeartbeat({ ...shared, policy });
   const ingester = subscribeToLog({
@@ -180,7 +180,12 @@ function openParts(
     log: known,
     metrics,
     onAdded: (added) => added.forEach(stores.expect),
-    onGossip: heartbeat.onGossip,
+    onGossip(received) {
+      const { kind, signedSnapshot } = received;
+      heartbeat.onGossip(received);
+      if (kind === 'new' && signedSnapshot.snapshot.version < journal.versionLast)
+        stores.offerOlder(signedSnapshot);
+    },
   });
   const worker = verifyJournal(agent, options, journal, checker);
   return { ...shared, history, checker, nodes, stores, heartbeat, intake: ingester, worker };

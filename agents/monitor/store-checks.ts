@@ -3,6 +3,7 @@
 // fork.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Transport } from '../../src/client/transport.ts';
+import { droppedFailure } from '../runtime/alerts/conditions.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
@@ -28,6 +29,8 @@ export interface StoresOptions extends WatchContext {
 export interface Stores {
   /** Records a published snapshot that every store should receive. */
   readonly expect: (signed: SignedSnapshot) => void;
+  /** Verifies an old snapshot from gossip, which the journal may no longer accept. */
+  readonly offerOlder: (signed: SignedSnapshot) => void;
   readonly pollConflicts: () => Promise<void>;
   readonly stats: () => readonly ReturnType<StoreWatch['stats']>[];
   /** The number of snapshots that were not compared because there were too many. */
@@ -48,6 +51,7 @@ export function watchStores(options: StoresOptions): Stores {
   /** The number of snapshots that wait for a proof. */
   let older = 0;
   let skipped = 0;
+  let skippedAt = -Infinity;
   const sources = options.urls.map((url) => createSnapshotSource({ ...options, urls: [url] }));
 
   async function take(signed: SignedSnapshot): Promise<void> {
@@ -62,10 +66,16 @@ export function watchStores(options: StoresOptions): Stores {
     if ((await journal.versionBefore(version + 1)) === version) return;
     if (older >= OLDER_MAX) {
       skipped += 1;
+      skippedAt = now();
+      watchSkipped();
       return;
     }
     older += 1;
     await options.onOlder(signed).finally(() => (older -= 1));
+  }
+
+  function watchSkipped(): void {
+    options.conditions.set('outage', 'verification', droppedFailure(skipped, now() - skippedAt));
   }
 
   const watches = options.urls.map((url, at) => {
@@ -84,6 +94,7 @@ export function watchStores(options: StoresOptions): Stores {
         last = version;
         take(signed).catch(options.onFailure);
       },
+      hasRoom: () => older < OLDER_MAX / 4,
       timing: {
         everyMs: options.everyMs,
         graceMs: STORE_LAG_FACTOR * options.maxLagMs,
@@ -98,7 +109,9 @@ export function watchStores(options: StoresOptions): Stores {
 
   return {
     expect,
+    offerOlder: (signed) => void takeOlder(signed).catch(options.onFailure),
     async pollConflicts() {
+      watchSkipped();
       const found = await Promise.all(sources.map((source) => conflictsOf(source, log, primitives, now)));
       for (const one of found.flat()) raise(conflictAlert(log, one));
     },

@@ -162,6 +162,10 @@ async function listener(directory: string): Promise<void> {
   // The same evidence stays acknowledged. Other evidence is a new case.
   second.alert(proven);
   expect(await health(second)).toBe(200);
-  second.alert({ ...proven, subject: 'hyper tree' });
+  const another = { ...proven, evidence: { kind: 'inconsistent' } };
+  second.alert(another);
   expect(await health(second)).toBe(409);
+  // While a case is open, a forked log cannot fill the disk with more.
+  second.alert({ ...proven, evidence: { kind: 'after-closing' } });
+  expect(readdirSync(evidence).filter((name) => name.endsWith('.json'))).toHaveLength(1);
 }

@@ -224,7 +224,10 @@ async function composeAgent(
     gossipAddr,
     alert(input) {
       const log = trustResolver.log?.verifier;
-      alerts.raise(log ? attributed(input, { log, policy: options.policy }, primitives) : input);
+      const alert = log ? attributed(input, { log, policy: options.policy }, primitives) : input;
+      // A new case must not be suppressed as a duplicate of an acknowledged one.
+      if (evidence.opensCase(alert)) alerts.clear(alert.kind, alert.subject);
+      alerts.raise(alert);
     },
     conditions,
     listen(log, receive) {

@@ -16,7 +16,7 @@ const lines: string[] = [];
 const logger = pino({ level: 'info' }, { write: (line: string) => void lines.push(line) });
 const stop = new AbortController();
 let verified: SignedSnapshot | undefined;
-let health: 'ready' | 'tampering' = 'ready';
+let health: 'ready' | 'degraded' | 'tampering' = 'ready';
 
 const follow = (
   next: ClosureOptions['next'],
@@ -61,7 +61,7 @@ it('follows only the closure that it has verified', async () => {
   await own.close();
 });
 
-it('follows the successor once the log is verified without tampering', async () => {
+it('follows the successor once the log is verified and no alert is open', async () => {
   const [old] = series.logs;
   const policies = [] as const;
   const following = follow({ urls: ['http://log2.example.org'], policies });
@@ -73,6 +73,8 @@ it('follows the successor once the log is verified without tampering', async () 
   verified = old!.node.reader.latest().signedSnapshot;
   expect(closedOf(verified)).toMatchObject({ size: 2 });
   await says('Review and acknowledge the evidence');
+  health = 'degraded';
+  await says('once its open alerts are resolved');
   health = 'ready';
   await expect(following).resolves.toBe(next.vkey);
   await says('start the agent with --successor-config');

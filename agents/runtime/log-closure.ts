@@ -1,5 +1,5 @@
 // Reports that the log is closed and, with --successor-config, finds its successor. The agent
-// switches only after verifying the whole closed log, with no open tampering case.
+// switches only after verifying the whole closed log, with no open alert or tampering case.
 import { sleep } from '../../src/base/sleep.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -46,6 +46,8 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<string 
     if (!next) logOnce(`${closed}. To continue with its successor, start the agent with --successor-config`);
     else if (agent.health() === 'tampering')
       logOnce(`${closed}. Review and acknowledge the evidence before the agent can continue`);
+    else if (agent.health() !== 'ready')
+      logOnce(`${closed}. The agent continues once its open alerts are resolved`);
     else {
       const found = await findSuccessor(options, log.vkey, last);
       if (typeof found === 'string') {

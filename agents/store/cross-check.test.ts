@@ -19,6 +19,7 @@ interface World {
   holds: SignedSnapshot[];
   fails: QedError | undefined;
   turns: number;
+  hasRoom: boolean;
   skewMs: number;
   readonly signed: number[];
   readonly alerts: AlertInput[];
@@ -31,7 +32,16 @@ afterEach(async () => {
 });
 
 function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
-  const at: World = { holds, fails: undefined, turns: 0, skewMs: 0, signed: [], alerts: [], cleared: [] };
+  const at: World = {
+    holds,
+    fails: undefined,
+    turns: 0,
+    hasRoom: true,
+    skewMs: 0,
+    signed: [],
+    alerts: [],
+    cleared: [],
+  };
   const now = (): number => performance.now() + at.skewMs;
   const raise = (alert: AlertInput): void => {
     if (!at.alerts.some(({ kind, subject }) => kind === alert.kind && subject === alert.subject))
@@ -49,6 +59,7 @@ function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
     log: log.trust.log,
     primitives: NATIVE,
     onSigned: ({ snapshot }) => void at.signed.push(snapshot.version),
+    hasRoom: () => at.hasRoom,
     raise,
     conditions: watchConditions({
       raise,
@@ -88,6 +99,37 @@ it('forwards every signed snapshot, even one that conflicts with gossip', async 
   at.skewMs += 30_000;
   await turnsOn(at);
   expect(kinds(at)).toEqual(['inconsistent store http://store version 5 snapshot-mismatch']);
+});
+
+it('forwards a snapshot that is inserted among those already read, once', async () => {
+  const { at } = start([...range(2, 5), ...range(6, 10)]);
+  await turnsOn(at);
+  at.holds = [snapshotOf(0, other), ...range(2, 5), snapshotOf(5, other), ...range(6, 10)];
+  await until('both are read', () => at.signed.length >= 9);
+  expect(at.signed).toEqual([2, 3, 4, 6, 7, 8, 9, 0, 5]);
+});
+
+it('finds insertions in every page, even more than a page of them', async () => {
+  const long = logOf(900);
+  const all = Array.from({ length: 900 }, (_, version) => snapshotOf(version, long));
+  const { at } = start(all.filter((_, version) => version >= 300 && version !== 850));
+  await until('the store is read', () => at.signed.length >= 599);
+  at.holds = all;
+  await until('the insertions are read', () => at.signed.length >= 900);
+  expect([new Set(at.signed).size, at.signed.length]).toEqual([900, 900]);
+});
+
+it('waits while the receiver has no room, without blaming the store', async () => {
+  const { at, watch } = start(range(0, 3));
+  await turnsOn(at);
+  at.hasRoom = false;
+  at.holds = range(0, 6);
+  watch.expect(snapshotOf(5));
+  at.skewMs += 30_000;
+  await turnsOn(at);
+  expect([kinds(at), at.signed.length]).toEqual([[], 3]);
+  at.hasRoom = true;
+  await until('the rest is read', () => at.signed.length === 6);
 });
 
 it('detects a snapshot that the log has not signed', async () => {

@@ -1,6 +1,9 @@
 // Cross-checks a snapshot store against the log and gossip. Validly signed snapshots are passed on
 // for auditing. Unsigned or missing ones are attributed to the store or its publisher; late ones
 // count as lag.
+//
+// A store lists by version, not by arrival, so a fork can be inserted among the snapshots that were
+// read. The watch therefore lists those again in rotation, and compares their number.
 import { repeat } from '../../src/base/sleep.ts';
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -23,6 +26,8 @@ export interface StoreWatchOptions extends WatchContext {
   readonly store: Pick<SnapshotSource, 'published'>;
   /** Called with snapshots that the log has signed. */
   readonly onSigned: (signed: SignedSnapshot) => void;
+  /** Whether `onSigned` can take another page. Otherwise reading waits, so nothing is dropped. */
+  readonly hasRoom: () => boolean;
   readonly timing?: Partial<StoreTiming>;
 }
 
@@ -42,6 +47,14 @@ const PAGE = 256;
 const PAGES_AT_ONCE = 8;
 const REQUEST_TIMEOUT_MS = 5_000;
 const KNOWN_MAX = 4_096;
+/** One range is listed again in this many polls. */
+const RELIST_POLLS = 5;
+
+/** The versions up to the next range, and the number of snapshots that were read in them. */
+interface Range {
+  readonly from: number;
+  count: number;
+}
 
 type State = Pick<SignedSnapshot, 'snapshot'>;
 
@@ -54,6 +67,10 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   const served = new Recent<State>(KNOWN_MAX);
   let versionFirst: number | undefined;
   let versionLast = -1;
+  /** Each is smaller than a page, so that one request reveals an insertion. */
+  const ranges: Range[] = [{ from: 0, count: 0 }];
+  let relisted = 0;
+  let polls = 0;
   let read = 0;
   let missing = 0;
 
@@ -80,12 +97,34 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     options.onSigned(signed);
   }
 
-  async function readNew(signal: AbortSignal): Promise<void> {
+  /** Returns false if the receiver has no room. */
+  async function readNew(signal: AbortSignal): Promise<boolean> {
     for (let pages = 0; pages < PAGES_AT_ONCE && !signal.aborted; pages++) {
       const page = await store.published(versionLast + 1, PAGE, REQUEST_TIMEOUT_MS);
-      page.forEach(take);
-      if (page.length < PAGE) return;
+      if (!options.hasRoom()) return false;
+      for (const signed of page) {
+        if (ranges.at(-1)!.count >= PAGE - 1) ranges.push({ from: versionLast + 1, count: 0 });
+        ranges.at(-1)!.count += 1;
+        take(signed);
+      }
+      if (page.length < PAGE) break;
     }
+    return true;
+  }
+
+  async function relistRange(): Promise<void> {
+    const range = ranges[relisted]!;
+    const end = ranges[relisted + 1]?.from ?? versionLast + 1;
+    const page = await store.published(range.from, PAGE, REQUEST_TIMEOUT_MS);
+    if (!options.hasRoom()) return;
+    const found = page.filter(({ snapshot }) => snapshot.version < end);
+    if (found.length !== range.count)
+      for (const signed of found) if (!served.has(signed.snapshot.version)) take(signed);
+    range.count = Math.min(found.length, PAGE - 1);
+    // A full page may not have reached the end of the range.
+    const rest = found[PAGE - 1]?.snapshot.version ?? range.from;
+    if (rest > range.from) ranges.splice(relisted + 1, 0, { from: rest, count: 0 });
+    relisted = (relisted + 1) % ranges.length;
   }
 
   /** Checks that the store has every gossiped snapshot older than the grace period. */
@@ -128,8 +167,12 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
 
   const close = repeat(timing.everyMs, async (signal) => {
     try {
-      await readNew(signal);
-      await compareGossiped();
+      if (await readNew(signal)) {
+        await compareGossiped();
+        // Counted only on success, so that a failing request is repeated and raises the outage.
+        if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
+        polls += 1;
+      }
       conditions.set('outage', subject);
     } catch (error) {
       if (signal.aborted) return;

@@ -340,8 +340,8 @@ func (c *Client) Snapshot(ctx context.Context) (*SignedSnapshot, error) {
 	return signed, err
 }
 
-// SnapshotAt returns the first signed state that covers a version: events that were added together
-// share one.
+// SnapshotAt returns a signed state that covers a version. A node returns the first one, but that
+// is not proven.
 func (c *Client) SnapshotAt(ctx context.Context, version int64) (*SignedSnapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()

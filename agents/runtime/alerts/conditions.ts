@@ -27,6 +27,15 @@ export interface Conditions {
   readonly open: () => readonly string[];
 }
 
+/** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
+const DROPPED_MS = 60_000;
+
+/** The failure to report for snapshots that were dropped unchecked, the last `agoMs` ago. */
+export function droppedFailure(count: number, agoMs: number): Failure | undefined {
+  const message = `${count} signed snapshots were dropped unchecked: they arrive faster than the log proves them`;
+  return agoMs < DROPPED_MS ? { message } : undefined;
+}
+
 export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
   const active = new Map<string, { readonly since: number; lastMessage: string | undefined }>();
   return {

@@ -14,6 +14,8 @@ export interface EvidenceFiles {
    * Returns the path of the file, or undefined if there is no directory. Throws if the disk fails.
    */
   readonly save: (alert: AlertInput) => string | undefined;
+  /** True for unacknowledged evidence of tampering while no case is open. */
+  readonly opensCase: (alert: AlertInput) => boolean;
   /** Names of the unacknowledged tampering cases. */
   readonly tampering: () => readonly string[];
 }
@@ -25,11 +27,17 @@ export function openEvidence(statePath: string | undefined): EvidenceFiles {
   const directory = statePath === undefined ? undefined : join(statePath, 'evidence');
   const unwritten = new Set<string>();
 
+  function tampering(): readonly string[] {
+    const written = directory !== undefined && existsSync(directory) ? readdirSync(directory) : [];
+    const isOpen = (name: string): boolean => name.startsWith(`${TAMPERING}-`) && name.endsWith('.json');
+    return [...written.filter(isOpen), ...unwritten];
+  }
+
   return {
-    save({ kind, subject, message, evidence }) {
+    save(alert) {
+      const { kind, evidence } = alert;
       if (kind !== TAMPERING && evidence === undefined) return undefined;
-      const text = `${JSON.stringify(evidence ?? { message }, undefined, 2)}\n`;
-      const name = `${kind}-${subject.replace(/[^A-Za-z0-9.-]+/g, '_').slice(0, 80)}-${digestOf(text)}.json`;
+      const { name, text } = fileOf(alert);
       if (kind === TAMPERING) unwritten.add(name);
       if (directory === undefined) return undefined;
       const path = join(directory, name);
@@ -42,12 +50,18 @@ export function openEvidence(statePath: string | undefined): EvidenceFiles {
       unwritten.delete(name);
       return known ?? path;
     },
-    tampering() {
-      const written = directory !== undefined && existsSync(directory) ? readdirSync(directory) : [];
-      const isOpen = (name: string): boolean => name.startsWith(`${TAMPERING}-`) && name.endsWith('.json');
-      return [...written.filter(isOpen), ...unwritten];
+    opensCase(alert) {
+      if (alert.kind !== TAMPERING || tampering().length > 0) return false;
+      return directory === undefined || !existsSync(join(directory, 'acknowledged', fileOf(alert).name));
     },
+    tampering,
   };
+}
+
+function fileOf({ kind, subject, message, evidence }: AlertInput): { name: string; text: string } {
+  const text = `${JSON.stringify(evidence ?? { message }, undefined, 2)}\n`;
+  const name = `${kind}-${subject.replace(/[^A-Za-z0-9.-]+/g, '_').slice(0, 80)}-${digestOf(text)}.json`;
+  return { name, text };
 }
 
 function digestOf(text: string): string {
