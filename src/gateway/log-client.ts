@@ -11,7 +11,7 @@ import { createCaller, type Caller, type CallerOptions } from '../client/request
 import { isRejection } from '../client/classify-response.ts';
 import { createClient, openSession } from '../client/client.ts';
 import { resolveEndpoints } from '../client/endpoint-resolver.ts';
-import { readCredential } from '../client/tenants.ts';
+import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
 import { openSeries } from '../client/series.ts';
 import { type HeadStore } from '../client/verified-head.ts';
 import { get, linearizableSession, postJson, type Session } from '../client/session.ts';
@@ -115,6 +115,8 @@ export function createLogClient(options: LogClientOptions): LogClient {
     const attemptMs = SEND_MS * TIMEOUT_FACTOR_MAX;
     const caller = createCaller({
       ...options,
+      // The log would move events of the default tenant to the tenant of a key without its suffix.
+      transport: detectMissingSuffix(transport, credential.secret, credential.tenant),
       apiKey: credential.secret,
       endpoints: own,
       attemptMs,

@@ -47,7 +47,10 @@ it('gateway: delivers with a bound key, rejects other tenants, and never sends t
     expect(sent).not.toContain('~');
   }));
 
-it('gateway: does not move spooled events to the tenant of a new key', () =>
+it.each([
+  { form: 'a new key', parts: 3, cause: 'bound key' },
+  { form: 'a key without its suffix', parts: 1, cause: 'suffix is missing' },
+])('gateway: does not move spooled events to the tenant of $form', ({ parts, cause }) =>
   withBoundKey(async (api, apiKey, spool) => {
     const options = {
       to: ['http://log'],
@@ -57,12 +60,13 @@ it('gateway: does not move spooled events to the tenant of a new key', () =>
     };
     const keyless = await createGateway(options);
     await keyless.add('of the default tenant').finally(keyless.close);
-    const gateway = await createGateway({ ...options, apiKey });
-    await until('delivery fails', () => gateway.status().trouble?.includes('bound key') === true).finally(
+    const gateway = await createGateway({ ...options, apiKey: apiKey.split('~', parts).join('~') });
+    await until('delivery fails', () => gateway.status().trouble?.includes(cause) === true).finally(
       gateway.close,
     );
     expect(await textsOf(api, 'acme')).toEqual([]);
-  }));
+  }),
+);
 
 it('pino: logs only lines of the bound tenant', () =>
   withBoundKey(async (api, apiKey, directory) => {
