@@ -225,6 +225,12 @@ describe(`an archiver, seed ${seed}`, () => {
     expect(await one.repair()).toEqual([]);
   });
 
+  it('does not report a source that is behind as damaged in a repair', async () => {
+    const files = memoryFiles();
+    await archiver(small, files).advance();
+    expect(await codeOf(archiver(small, files, 5).repair())).toBe('busy');
+  });
+
   it('adds private files to a public archive, at any crash point', async () => {
     const options = { source: serving(events), log: keeping.trust.log, hash };
     for (let dies = 0, isDone = false; !isDone; dies += 1) {

@@ -321,6 +321,14 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       repaired.push(NEXT);
     }
     if (current.size === 0) return repaired;
+    if (target.size < current.size)
+      throw new QedError(
+        'busy',
+        `cannot repair ${current.size} entries: ${source.name} has only ${target.size}`,
+        {
+          hint: 'Use a source that has the whole log.',
+        },
+      );
     const tree = await openTree({ files: source, hash, checkpoint: current, laterSize: target.size });
     await writeTiles(tree, rotations, 0, tree.size, async (path, bytes) => {
       const found = await files.get(path);
