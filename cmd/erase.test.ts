@@ -86,6 +86,15 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
     expect(readFileSync(file, 'utf8')).not.toContain('too young');
   }));
 
+it('reports the unindexed events that it erases', () =>
+  withLog(async ({ api, add, erase }) => {
+    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
+    const others = Array.from({ length: 20 }, (_, at) => at);
+    const version = await add(JSON.stringify(['alice', ...others]), 'acme', []);
+    await add(JSON.stringify(others), 'acme', []);
+    expect((await erase()).out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
+  }));
+
 it('erases expired payloads', () =>
   withLog(async ({ api, add, erase, verify, clock }) => {
     await postAs(api, 'admin', '/retention', { lifetimeMs: HOUR });

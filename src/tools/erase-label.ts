@@ -30,7 +30,7 @@ export interface EraseLabelResult {
   /** The label has events, and it is proven that none has, or would have, a payload left. */
   readonly complete: boolean;
   readonly events: number;
-  /** Proven to be erased since the run started. In a dry run, the versions that would be. */
+  /** Erased since the run started. In a dry run, the versions that would be. */
   readonly erased: Ranges;
   readonly remaining: readonly { readonly cause: string; readonly ranges: Ranges }[];
   /** Null without an archive; undefined if this run logged no erasure. */
@@ -69,12 +69,16 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
     );
   }
   const causes = left.map(causeOf);
+  // An unindexed event matches by its payload, so the second query omits it once it is erased.
+  const listed = new Set(after.matches.map(({ version }) => version));
+  const unlisted = planned.filter(({ version }) => !listed.has(version));
+  const erased = [...after.matches.filter(isErased), ...(rejection === undefined ? unlisted : [])];
   const { verdict } = after.found;
-  const events = after.matches.length;
+  const events = after.matches.length + unlisted.length;
   return {
     complete: events > 0 && left.length === 0 && archived !== false && verdict.status === 'verified',
     events,
-    erased: rangesOf(after.matches.filter(isErased).map(({ version }) => version)),
+    erased: rangesOf(erased.map(({ version }) => version)),
     remaining: Array.from(new Set(causes), (cause) => ({
       cause,
       ranges: rangesOf(left.filter((_, at) => causes[at] === cause).map(({ version }) => version)),
