@@ -19,8 +19,16 @@ const BYTES_MAX = 1024 * 1024;
 
 /** Reads and verifies the successor file. Undefined if there is none. */
 export async function readClosure(files: Files, log: Verifier): Promise<LogEnd | undefined> {
+  return (await readEndFile(files, log))?.end;
+}
+
+/** Like `readClosure`, but also returns the bytes that were verified. */
+export async function readEndFile(
+  files: Files,
+  log: Verifier,
+): Promise<{ readonly end: LogEnd; readonly bytes: Uint8Array } | undefined> {
   const bytes = (await files.get(SUCCESSOR))?.bytes;
-  return bytes && openEndFile(files, bytes, log);
+  return bytes && { end: await openEndFile(files, bytes, log), bytes };
 }
 
 async function openEndFile(files: Files, bytes: Uint8Array, log: Verifier): Promise<LogEnd> {
@@ -126,10 +134,9 @@ export async function copyClosure(
   archived: Head,
   waits: boolean,
 ): Promise<LogEnd | undefined> {
-  // Fetched once, so the bytes that are written are those that were verified.
-  const bytes = (await source.get(SUCCESSOR))?.bytes;
-  if (!bytes) return undefined;
-  const end = await openEndFile(source, bytes, log);
+  const file = await readEndFile(source, log);
+  if (!file) return undefined;
+  const { end, bytes } = file;
   // After a rotation during this run, the archive could not verify the file yet.
   if (end.size > archived.size && (waits || (await resolveCurrentKey(source, log)).id !== log.id)) return end;
   checkWithinEnd(source, end, archived, files);

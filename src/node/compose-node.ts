@@ -51,6 +51,7 @@ export interface NodeParts {
   readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs'>;
   /** Rejects appends and new members (marker-files.ts). */
   readonly isReadOnly?: boolean | undefined;
+  readonly knownEnd?: Node['knownEnd'];
   readonly tracing?: Tracing | undefined;
 }
 
@@ -103,6 +104,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     identity,
     reader,
     isReadOnly: parts.isReadOnly,
+    knownEnd: parts.knownEnd,
     isCatchingUp: () => pipeline().applier.lagError() !== undefined,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),

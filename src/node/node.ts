@@ -101,6 +101,8 @@ export interface Node {
   readonly identity: Identity;
   /** True for a restored directory that may lack the end of the log. */
   readonly isReadOnly?: boolean | undefined;
+  /** The archive's successor file, if the log ended elsewhere (recovery/known-end.ts). */
+  knownEnd?: object | undefined;
   /** True after a start or a long lag, until the node has applied all acknowledged records. */
   readonly isCatchingUp?: () => boolean;
   readonly writer: Writer;

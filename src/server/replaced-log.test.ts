@@ -6,10 +6,24 @@ import { until } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../archive/directory.ts';
 import { recordSuccessorAfterLoss } from '../features/closing/create-successor.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
+import { createClient } from '../client/client.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { restore } from '../node/recovery/restore.ts';
+import { TABLES } from '../features/tables.ts';
 import { readPrivateKey } from '../crypto/keys.ts';
 import { createLogSigner, signSuccession } from '../crypto/signer.ts';
+import { type Server } from './server.ts';
 
 const successor = createLogSigner('next', keyOfSeed(2)).verifier;
+
+async function successorOf({ addresses, node }: Server): Promise<string | undefined> {
+  const client = createClient({
+    endpoints: [`http://${addresses.httpAddr}`],
+    trust: node.identity.signer.vkey,
+    discover: false,
+  });
+  return (await client.end())?.successor?.name;
+}
 
 it.each(['running', 'restarted'])('rejects appends but serves proofs on %s nodes', (state) =>
   withTestCluster(async ({ path, start, stop }) => {
@@ -31,9 +45,26 @@ it.each(['running', 'restarted'])('rejects appends but serves proofs on %s nodes
       await until('it is read-only', () => codeOf(server) === 'read-only');
       expect((await add(server, 'two')).code).toBe('read-only');
       expect(has(server, 'one')).toBe(true);
+      expect(await successorOf(server)).toBe('next');
     }
   }),
 );
+
+it('names the successor on a restored node that has no archive', () =>
+  withTestCluster(async ({ path, start, stop }) => {
+    const files = openDirectory(join(path, 'archive'));
+    const a = await start('a', { archive: { files, everyMs: 20 } });
+    await until('it is ready', () => isReady(a));
+    expect((await add(a, 'one')).status).toBe(201);
+    await until('it is archived', async () => (await files.get('checkpoint')) !== undefined);
+    await stop(a);
+    const log = a.node.identity.signer.verifier;
+    const oldKeys = [readPrivateKey(join(path, 'log_key.pem'))];
+    await recordSuccessorAfterLoss({ files, old: log, oldKeys, successor });
+
+    await restore({ tables: TABLES, files, path: join(path, 'restored'), log, hash: nativeHash });
+    expect(await successorOf(await start('restored'))).toBe('next');
+  }));
 
 it('ignores a successor that the log key has not signed', () =>
   withTestCluster(async ({ path, start }) => {

@@ -7,7 +7,7 @@ import { sendJson, type App } from '../../http/create-server.ts';
 import { type Node } from '../../node/node.ts';
 import { errorResponses, listResponse, TEXT_EXPECTED } from '../../http/schemas.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { closeLog, closingProof } from './service.ts';
+import { closeLog, closingProof, endOf } from './service.ts';
 
 const closingBody = z
   .strictObject({
@@ -55,11 +55,12 @@ export function closingRoutes(app: App, node: Node): void {
       schema: {
         tags: ['end'],
         summary: 'Get the successor of a closed log, with a proof of its closing event',
-        response: { 200: listResponse, ...errorResponses },
+        description: 'A log that lost its newest events has a signed successor note instead.',
+        response: { 200: z.union([listResponse, z.strictObject({ note: z.string() })]), ...errorResponses },
       },
     },
     (_request, reply) => {
-      const end = closingProof(node);
+      const end = endOf(node);
       if (end) return sendJson(reply, JSON.stringify(end));
       throw new QedError('not-found', `${identity.origin} is open and has no successor`);
     },

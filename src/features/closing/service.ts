@@ -30,7 +30,7 @@ export function closingService(node: Node, { state }: NodeContext): Service {
   /** Null if there is none. The first event never changes. */
   let predecessor: Predecessor | null | undefined;
   return {
-    documents: { [SUCCESSOR]: () => closingProof(node) },
+    documents: { [SUCCESSOR]: () => endOf(node) },
     info() {
       if (predecessor === undefined && reader.version !== undefined) predecessor = readPredecessor(state);
       return { isClosed: reader.isClosed, follows: predecessor?.origin ?? null };
@@ -107,6 +107,9 @@ export async function initSuccessor(
     );
   }
 }
+
+/** The document that names the successor. Undefined unless the log is known to have ended. */
+export const endOf = (node: Node): object | undefined => closingProof(node) ?? node.knownEnd;
 
 /** Proof of the closing event. Undefined while the log is open. */
 export function closingProof({ reader }: Node): LogEndJson | undefined {

@@ -110,6 +110,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
     });
     if (end?.closedAt !== null) return;
+    node.knownEnd = { note: end.note };
     node.health.reportWriteFailure(
       new QedError('read-only', `cannot append: a successor has replaced this log at size ${end.size}`, {
         hint: 'Stop this node, and keep its data: it may hold events that the archive lacks. See docs/guides/recovery.md.',

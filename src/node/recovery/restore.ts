@@ -23,13 +23,14 @@ import { includingRetired } from '../../crypto/retired-key.ts';
 import { QedError } from '../../base/errors.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { readRestored, RESTORED_FILE, RESTORING_FILE } from '../startup/engine-migration.ts';
+import { saveKnownEnd } from './known-end.ts';
 import { clearMarkers, setMarker } from '../safety/marker-files.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import { type Progress } from '../../archive/archiver.ts';
-import { checkEndRoot, excessOf, readClosure } from '../../archive/successor-file.ts';
+import { checkEndRoot, excessOf, readEndFile } from '../../archive/successor-file.ts';
 import { missingFile, type Files } from '../../storage/archive-files.ts';
 import { openArchivedCheckpoint } from '../../archive/retired-key.ts';
 import { readRotations } from '../../archive/rotations.ts';
@@ -163,7 +164,8 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     if (newer) await checkRecords(files, records, log, newer);
     if (newer) await importTree(newer, pending.note, state, options);
     const { size, note } = newer ? pending : target;
-    const last = await readClosure(files, options.log);
+    const endFile = await readEndFile(files, options.log);
+    const last = endFile?.end;
     if (last) checkEndRoot(files, last, state.balloon.view.history);
     const end = last?.size === state.balloon.size ? last : undefined;
     await state.finishImport(state.balloon.appliedIndex, []);
@@ -173,6 +175,9 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     const mode = modeOf(state, hasEnded || (signed > size && !(isBackup && options.acceptsFork)), options);
     const unapplied = await logAgain(state, later, mode === 'writable', options.now());
     await state.payloads.removeErased();
+    // The clients of a node that lacks a rotation could not verify the file.
+    const lacksRotation = rotations.some(({ version }) => version >= size);
+    await saveKnownEnd(path, mode === 'superseded' && !lacksRotation ? endFile?.bytes : undefined);
     await (mode === 'closed' || mode === 'writable' ? clearMarkers(path) : setMarker(path, 'read-only'));
     await finish(path, { size, note });
     return {
