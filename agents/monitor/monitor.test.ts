@@ -61,6 +61,8 @@ interface StoreModel {
   snapshots: SignedSnapshotJson[];
   conflicts: { version: number; stored: unknown; refused: unknown }[];
   isDown?: boolean;
+  /** Replaces the response to GET /conflicts. */
+  conflictsResponse?: ReturnType<typeof jsonResponse> | undefined;
 }
 
 interface World {
@@ -76,6 +78,8 @@ interface World {
   policy?: Policy;
   keep?: number;
   isUnknown?: boolean;
+  /** Delays the responses to proof requests. */
+  beforeProof?: () => Promise<void>;
 }
 
 const open: Monitor[] = [];
@@ -171,12 +175,14 @@ function transportOf(at: World): Transport {
   return async (_method, url, _headers, body) => {
     await Promise.resolve();
     const { origin, pathname, searchParams } = new URL(url);
+    if (pathname === '/proofs/incremental') await at.beforeProof?.();
     const node = at.nodes.get(origin);
     if (node) return nodeResponse(at, node, pathname, searchParams, body);
     const store = at.stores.get(origin);
     if (store === undefined || store.isDown === true) return refusal('bug');
     if (pathname === '/snapshots') return listOf(store.snapshots, searchParams);
-    if (pathname === '/conflicts') return jsonResponse(200, { conflicts: store.conflicts });
+    if (pathname === '/conflicts')
+      return store.conflictsResponse ?? jsonResponse(200, { conflicts: store.conflicts });
     return refusal('not-found');
   };
 }
@@ -619,6 +625,16 @@ describe('a store', () => {
     await until('the end of the lag', () => at.cleared.includes('lag store http://store'));
   });
 
+  it.each([
+    ['not-found', refusal('not-found')],
+    ['server-failed', jsonResponse(200, {})],
+  ])('raises an outage while it does not list its conflicts (%s)', async (code, conflictsResponse) => {
+    const at = await watch({ snapshots: published, conflictsResponse });
+    await isReported(at, `outage store http://store ${code}`);
+    at.stores.get('http://store')!.conflictsResponse = undefined;
+    await until('the end', () => at.cleared.includes('outage store http://store'));
+  });
+
   it('raises only an outage when unreachable', async () => {
     const at = await watch({ snapshots: published, isDown: true });
     expect(alertsOf(at)).toEqual(['outage store http://store server-failed']);
@@ -696,6 +712,77 @@ describe('no response', () => {
     expect(alertsOf(at)).toEqual([]);
     await pass(at, 20);
     expect(alertsOf(at)).toEqual(['inconsistent node http://b note-unsigned']);
+  });
+});
+
+describe('a snapshot that is not verified', () => {
+  const rejection = { code: 'not-found', path: /incremental/ } as const;
+
+  it('is kept when another snapshot of its version is proven', async () => {
+    const at = world({ a: {} });
+    const node = at.nodes.get('http://a')!;
+    await start(at);
+    Object.assign(node, { log: forked, size: 20, rejection });
+    await rounds(at);
+    // The honest snapshot must arrive before any proof does.
+    Object.assign(node, { log });
+    await rounds(at);
+    node.rejection = undefined;
+    await isReported(at, TAMPERING);
+  });
+
+  it('is kept across a restart, also if it is older than the head', async () => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    at.nodes.get('http://a')!.rejection = rejection;
+    at.hear(received(snapshot(12, forked)));
+    await until('the attempt', () => /"snapshots":0,"unproven":1/.test(JSON.stringify(monitor.status())));
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    at.nodes.get('http://a')!.rejection = undefined;
+    await start(at);
+    await isReported(at, TAMPERING);
+  });
+
+  it('raises an outage when it is evicted from the journal', async () => {
+    const at = world({ a: {} });
+    at.published.push(...range(0, 10));
+    at.keep = 2;
+    await start(at);
+    await isReported(at, 'outage verification');
+    await pass(at, 70);
+    expect(at.cleared).toEqual(['outage verification']);
+  });
+
+  it('raises an outage when a flood of gossip displaces it', async () => {
+    const at = world({ a: {} });
+    await start(at);
+    const one = received(snapshot(9));
+    for (let version = 10; version < 1_040; version++) {
+      const { signedSnapshot } = one;
+      at.hear({
+        ...one,
+        signedSnapshot: { ...signedSnapshot, snapshot: { ...signedSnapshot.snapshot, version } },
+      });
+    }
+    expect(alertsOf(at)).toEqual(['outage verification']);
+  });
+
+  it('raises an outage while slow proofs block the polls', async () => {
+    const at = world({ a: {} });
+    await start(at);
+    const waiting: (() => void)[] = [];
+    at.beforeProof = () => new Promise((resolve) => waiting.push(resolve));
+    at.nodes.get('http://a')!.size = 20;
+    await until('the request', () => waiting.length > 0);
+    at.now += 70_000;
+    try {
+      await isReported(at, 'outage monitor');
+    } finally {
+      at.beforeProof = () => Promise.resolve();
+      for (const respond of waiting) respond();
+    }
+    await until('the end', () => at.cleared.includes('outage monitor'));
   });
 });
 

@@ -72,6 +72,8 @@ export interface Monitor {
 }
 
 const BATCH = 64;
+/** Time by which a poll may be overdue. Slow responses can delay it without any request failing. */
+const POLL_OVERDUE_MS = 60_000;
 
 /** Resolves when the journal is open. Watching starts when the log is known. */
 export async function startMonitor(agent: Agent, options: MonitorOptions): Promise<Monitor> {
@@ -91,7 +93,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
     const { head } = parts.history;
     const from = head ? `version ${head.snapshot.version}` : 'its first snapshot';
     logger.info(`watching ${log.verifier.name} from ${from} on`);
-    stopPolling = startPolling(parts, agent, timing.everyMs);
+    stopPolling = startPolling(parts, agent, timing.everyMs, options.now);
   }
 
   /** Reports an outage if the log's vkey cannot be resolved. */
@@ -165,12 +167,13 @@ function openParts(
     before: (version) => journaledBefore(journal, version),
   });
   if (history.head) watermarks.record(history.head.snapshot.version + 1);
-  const checker = openConsistencyChecker({ ...shared, history });
+  const checker = openConsistencyChecker({ ...shared, history, state });
   const stores = watchStores({
     ...shared,
     urls: options.stores,
     apiKey: options.storeKey,
     onOlder: checker.tryVerify,
+    onDropped: () => checker.drop(1),
     onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
   });
   const heartbeat = trackHeartbeat({ ...shared, policy });
@@ -180,6 +183,7 @@ function openParts(
     log: known,
     metrics,
     onAdded: (added) => added.forEach(stores.expect),
+    onDropped: () => checker.drop(1),
     onGossip(received) {
       const { kind, signedSnapshot } = received;
       heartbeat.onGossip(received);
@@ -219,24 +223,21 @@ function verifyJournal(
       const isLocal = error instanceof QedError && error.code.startsWith('store-');
       agent.logger[isLocal ? 'error' : 'debug']({ err: error }, 'verification incomplete; retrying');
     },
-    onGap: (count) =>
-      agent.alert({
-        kind: 'lag',
-        subject: 'verification',
-        message: `${count} snapshots were evicted before verification: the log was unavailable for too long, or --keep is too small`,
-      }),
+    onGap: checker.drop,
     jitter,
   });
 }
 
 /** Runs all periodic checks until the returned function is called. */
 function startPolling(
-  { checker, nodes, stores, heartbeat, history }: MonitorComponents,
-  { logger }: Agent,
+  { checker, nodes, heartbeat, history }: MonitorComponents,
+  { logger, conditions }: Agent,
   everyMs: number,
+  now: () => number,
 ) {
   let isResumed = false;
-  return repeat(everyMs, async () => {
+  let polledAt = now();
+  const stopPolls = repeat(everyMs, async () => {
     try {
       if (!isResumed) await checker.resume();
       isResumed = true;
@@ -244,9 +245,17 @@ function startPolling(
       await checker.retry();
       const gossips = nodes.list().some((node) => node.gossips);
       heartbeat.watch({ gossips, isClosed: isClosed(history.head?.snapshot) });
-      await stores.pollConflicts();
+      polledAt = now();
     } catch (error) {
       logger.error({ err: error }, 'cannot poll the log');
     }
   });
+  // A separate timer, because a poll that is blocked or throws updates no condition.
+  const stopWatchdog = repeat(Math.min(everyMs, monitorTiming.everyMs), async () => {
+    await Promise.resolve();
+    const ageMs = now() - polledAt;
+    const message = `no poll of the log has completed for ${Math.round(ageMs / 1000)} s`;
+    conditions.set('outage', 'monitor', ageMs > everyMs + POLL_OVERDUE_MS ? { message } : undefined);
+  });
+  return async () => void (await Promise.all([stopPolls(), stopWatchdog()]));
 }

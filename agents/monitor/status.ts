@@ -40,7 +40,7 @@ export function statusOf(parts: MonitorComponents): Readonly<Record<string, unkn
       events: Math.max(0, watermarks.sizeBefore(0) - version - 1),
       snapshots: worker.stats().waiting,
       unproven: checker.unproven(),
-      skipped: stores.skipped(),
+      skipped: checker.dropped(),
       eventsPerSecond: Math.round(watermarks.rate()),
       heardSecondsAgo: heardMs === undefined ? null : Math.round(heardMs / 1000),
     },

@@ -3,7 +3,6 @@
 // fork.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Transport } from '../../src/client/transport.ts';
-import { droppedFailure } from '../runtime/alerts/conditions.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
@@ -18,6 +17,8 @@ export interface StoresOptions extends WatchContext {
   readonly journal: Journal;
   /** Called with snapshots already evicted from the journal. */
   readonly onOlder: (signed: SignedSnapshot) => Promise<void>;
+  /** Called when too many older snapshots await a proof. */
+  readonly onDropped: () => void;
   /** Called on a local disk failure. */
   readonly onFailure: (error: unknown) => void;
   readonly everyMs: number;
@@ -31,10 +32,7 @@ export interface Stores {
   readonly expect: (signed: SignedSnapshot) => void;
   /** Verifies an old snapshot from gossip, which the journal may no longer accept. */
   readonly offerOlder: (signed: SignedSnapshot) => void;
-  readonly pollConflicts: () => Promise<void>;
   readonly stats: () => readonly ReturnType<StoreWatch['stats']>[];
-  /** The number of snapshots that were not compared because there were too many. */
-  readonly skipped: () => number;
   readonly close: () => Promise<void>;
 }
 
@@ -50,8 +48,6 @@ export function watchStores(options: StoresOptions): Stores {
   const { log, journal, raise, primitives, now } = options;
   /** The number of snapshots that wait for a proof. */
   let older = 0;
-  let skipped = 0;
-  let skippedAt = -Infinity;
   const sources = options.urls.map((url) => createSnapshotSource({ ...options, urls: [url] }));
 
   async function take(signed: SignedSnapshot): Promise<void> {
@@ -64,18 +60,9 @@ export function watchStores(options: StoresOptions): Stores {
   async function takeOlder(signed: SignedSnapshot): Promise<void> {
     const { version } = signed.snapshot;
     if ((await journal.versionBefore(version + 1)) === version) return;
-    if (older >= OLDER_MAX) {
-      skipped += 1;
-      skippedAt = now();
-      watchSkipped();
-      return;
-    }
+    if (older >= OLDER_MAX) return options.onDropped();
     older += 1;
     await options.onOlder(signed).finally(() => (older -= 1));
-  }
-
-  function watchSkipped(): void {
-    options.conditions.set('outage', 'verification', droppedFailure(skipped, now() - skippedAt));
   }
 
   const watches = options.urls.map((url, at) => {
@@ -94,6 +81,10 @@ export function watchStores(options: StoresOptions): Stores {
         last = version;
         take(signed).catch(options.onFailure);
       },
+      async afterPoll() {
+        for (const one of await conflictsOf(sources[at]!, log, primitives, now))
+          raise(conflictAlert(log, one));
+      },
       hasRoom: () => older < OLDER_MAX / 4,
       timing: {
         everyMs: options.everyMs,
@@ -110,13 +101,7 @@ export function watchStores(options: StoresOptions): Stores {
   return {
     expect,
     offerOlder: (signed) => void takeOlder(signed).catch(options.onFailure),
-    async pollConflicts() {
-      watchSkipped();
-      const found = await Promise.all(sources.map((source) => conflictsOf(source, log, primitives, now)));
-      for (const one of found.flat()) raise(conflictAlert(log, one));
-    },
     stats: () => watches.map((one) => one.stats()),
-    skipped: () => skipped,
     async close() {
       await Promise.all(watches.map((one) => one.close()));
     },

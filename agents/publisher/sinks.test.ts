@@ -90,6 +90,7 @@ describe('a file', () => {
       (path) => writeFileSync(path, text(entries(0, 3)).replace('"time":17', '"time":16')),
       'snapshot-mismatch',
     ],
+    ['an empty file', (path) => writeFileSync(path, ''), 'not-found'],
     ['a line cut short', (path) => appendFileSync(path, '{"snapshot":'), 'proof-malformed'],
     ['another log', (path) => appendFileSync(path, text(entries(3, 4, logOf(4, 9)))), 'consistency-mismatch'],
     ['two histories', (path) => appendFileSync(path, text(entries(2, 3, other))), 'consistency-mismatch'],

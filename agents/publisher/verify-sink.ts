@@ -7,7 +7,7 @@ import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
-import { verifyLine } from '../store/verify.ts';
+import { requireSnapshots, verifyLine } from '../store/verify.ts';
 import { type SinkName } from './sink.ts';
 import { holdDatabase, releaseDatabase, signaturesOf } from './sqlite-sink.ts';
 
@@ -20,7 +20,7 @@ export interface SinkChecked {
   readonly late: number;
 }
 
-/** Throws on the first invalid line. */
+/** Throws on the first invalid line, or if there is none to verify. */
 export async function checkSink(sink: SinkName, trust: Trust): Promise<SinkChecked> {
   const heads = new Map<number, Pick<SignedSnapshot, 'snapshot'>>();
   let snapshots = 0;
@@ -42,6 +42,7 @@ export async function checkSink(sink: SinkName, trust: Trust): Promise<SinkCheck
     first = Math.min(first ?? version, version);
     last = Math.max(last ?? version, version);
   }
+  requireSnapshots(snapshots, 'sink');
   return { snapshots, versions: heads.size, first, last, late };
 }
 

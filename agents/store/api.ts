@@ -58,7 +58,11 @@ const gapsResponse = z
 const conflictsResponse = z
   .strictObject({
     conflicts: z.array(
-      z.strictObject({ version: z.int(), stored: signedSnapshotResponse, refused: signedSnapshotResponse }),
+      z.strictObject({
+        version: z.int(),
+        stored: signedSnapshotResponse.nullable(),
+        refused: signedSnapshotResponse,
+      }),
     ),
   })
   .meta({ id: 'Conflicts' });
@@ -194,7 +198,9 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
     async (_request, reply) => {
       const list = await database.conflicts();
       const json = list.map(
-        ({ version, stored, refused }) => `{"version":${version},"stored":${stored},"refused":${refused}}`,
+        // The stored snapshot is empty once it has been evicted.
+        ({ version, stored, refused }) =>
+          `{"version":${version},"stored":${stored || 'null'},"refused":${refused}}`,
       );
       return sendJson(reply, `{"conflicts":[${json.join(',')}]}`);
     },

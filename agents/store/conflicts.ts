@@ -1,6 +1,6 @@
 // Fetches the snapshots that a store rejected as conflicting. A pair signed by the log proves a
 // fork.
-import { fieldOf, itemsOf } from '../../src/base/json.ts';
+import { fieldOf } from '../../src/base/json.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../src/protocol/proofs/verify.ts';
@@ -12,25 +12,19 @@ import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
 
-/**
- * Returns an empty list if the store does not respond, which is reported elsewhere, or has no such
- * list.
- */
+/** Rejects if the store does not return the list. */
 export async function conflictsOf(
   store: Pick<SnapshotSource, 'caller'>,
   log: Verifier,
   primitives: Primitives,
   now: () => number,
 ): Promise<readonly Contradiction[]> {
-  try {
-    const json = await store
-      .caller()
-      ?.callJson({ method: 'GET', path: '/conflicts' }, now() + REQUEST_TIMEOUT_MS);
-    return itemsOf(fieldOf(json, 'conflicts')).flatMap((one) => readConflict(one, log, primitives));
-  } catch (error) {
-    if (error instanceof QedError && error.kind !== 'bug') return [];
-    throw error;
-  }
+  const json = await store
+    .caller()
+    ?.callJson({ method: 'GET', path: '/conflicts' }, now() + REQUEST_TIMEOUT_MS);
+  const list = fieldOf(json, 'conflicts');
+  if (!Array.isArray(list)) throw new QedError('server-failed', 'GET /conflicts did not return a list');
+  return list.flatMap((one) => readConflict(one, log, primitives));
 }
 
 function readConflict(json: unknown, log: Verifier, primitives: Primitives): readonly Contradiction[] {

@@ -28,6 +28,8 @@ export interface StoreWatchOptions extends WatchContext {
   readonly onSigned: (signed: SignedSnapshot) => void;
   /** Whether `onSigned` can take another page. Otherwise reading waits, so nothing is dropped. */
   readonly hasRoom: () => boolean;
+  /** Further requests to the store in each poll. Their failures are reported like the others. */
+  readonly afterPoll?: () => Promise<void>;
   readonly timing?: Partial<StoreTiming>;
 }
 
@@ -173,6 +175,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
         if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
         polls += 1;
       }
+      await options.afterPoll?.();
       conditions.set('outage', subject);
     } catch (error) {
       if (signal.aborted) return;

@@ -239,6 +239,7 @@ it('persists to disk, is bound to one log, and detects edits', () =>
   withTempDir(async (path) => {
     const trust = log.trust;
     let database = await openSnapshotDatabase({ store: await openLevelStore(path), trust });
+    expect(await codeOfPromise(verifySnapshotDatabase(database, trust))).toBe('not-found');
     await database.add([snapshotOf(1), snapshotOf(7)], null);
     await database.add([snapshotOf(11)], 9);
     await database.add([snapshotOf(7, twoFaced)], null);

@@ -19,7 +19,7 @@ export interface VerifiedDatabase {
 
 const PAGE = 256;
 
-/** Throws on the first invalid snapshot. */
+/** Throws on the first invalid snapshot, or if there is none to verify. */
 export async function verifySnapshotDatabase(
   database: SnapshotDatabase,
   trust: Trust,
@@ -45,7 +45,13 @@ export async function verifySnapshotDatabase(
   }
   const conflicts = await database.conflicts();
   for (const { stored, refused } of conflicts) verifyConflict(stored, refused, trust);
+  requireSnapshots(snapshots, 'store');
   return { snapshots, first, last, gaps: database.gaps(), conflicts };
+}
+
+/** Empty input is incomplete: it is also what remains after everything was deleted. */
+export function requireSnapshots(count: number, what: 'store' | 'sink'): void {
+  if (count === 0) throw new QedError('not-found', `nothing was verified: the ${what} has no snapshots`);
 }
 
 export function verifyLine(line: string, trust: Trust): SignedSnapshot {

@@ -50,7 +50,7 @@ export const trustOptions = {
     group: CHECKS,
     type: 'string',
     describe: 'File of pinned vkeys and heads',
-    defaultDescription: '~/.config/qed/pins.json',
+    defaultDescription: '~/.config/qed/pins.json; none on loopback',
   },
   policy: {
     group: CHECKS,

@@ -61,6 +61,8 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions): DeliveryWor
     const lost = first.number - cursor - 1;
     if (lost > 0) onGap(lost);
     counts.lost += lost;
+    // A retry must not count the gap again.
+    cursor += lost;
     await options.send(items, stop.signal);
     await store.write([{ type: 'put', key, value: encodeU64(last.number) }]);
     cursor = last.number;

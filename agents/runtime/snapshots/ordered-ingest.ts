@@ -28,6 +28,8 @@ export interface IngesterOptions {
   readonly onContradiction: (found: Contradiction) => void;
   /** Called when the log is unreachable or returns an invalid snapshot. */
   readonly onFailure: (error: unknown) => void;
+  /** Called when too many snapshots from gossip are waiting. */
+  readonly onDropped?: (() => void) | undefined;
   /** Polling interval when gossip is idle. */
   readonly recheckMs?: number;
 }
@@ -137,9 +139,11 @@ export function startIngester(options: IngesterOptions): Ingester {
   return {
     offer(signedSnapshot) {
       const { version } = signedSnapshot.snapshot;
-      // Dropped snapshots are backfilled from the log.
-      if (waiting.size >= WAITING_MAX && !waiting.has(version)) dropped += 1;
-      else waiting.set(version, signedSnapshot);
+      if (waiting.size >= WAITING_MAX && !waiting.has(version)) {
+        // The backfill recovers a dropped snapshot only if the log lists it, which a fork is not.
+        dropped += 1;
+        options.onDropped?.();
+      } else waiting.set(version, signedSnapshot);
       wake.abort();
     },
     recheck() {

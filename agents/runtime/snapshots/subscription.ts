@@ -19,6 +19,8 @@ export interface SubscriptionOptions {
   readonly metrics: SubscriptionMetrics;
   /** Called with the snapshots that are new in the journal. */
   readonly onAdded?: (added: readonly SignedSnapshot[]) => void;
+  /** Called when a snapshot from gossip is discarded because too many are waiting. */
+  readonly onDropped?: () => void;
   /** Called for every snapshot from gossip, including known ones. */
   readonly onGossip?: (received: Received) => void;
 }
@@ -58,6 +60,7 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
         for (const { snapshot } of added) metrics.lag.observe(Math.max(0, Date.now() - snapshot.time) / 1000);
       onAdded(added);
     },
+    onDropped: options.onDropped,
     onContradiction: reportTampering,
     onFailure: (error) => logger.warn({ err: error }, 'cannot backfill snapshots from the log; retrying'),
   });
