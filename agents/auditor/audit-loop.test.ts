@@ -768,6 +768,25 @@ describe('membership probes', () => {
     expect([kinds(at), [...ends.keys()].sort()]).toEqual([[], ['absence verified', 'presence verified']]);
   });
 
+  it('raise an outage when the log proves only absence', async () => {
+    const at = world();
+    at.lies = {
+      async membership(digest) {
+        const truth = await Promise.resolve(log.membership(digest));
+        if (truth.exists) throw new QedError('busy', 'not now');
+        return truth;
+      },
+    };
+    const ends = await client(at);
+    // Time advances in small steps, with absence probes succeeding in between.
+    for (let step = 1; step <= 5; step++) {
+      const seen = ends.get('absence verified') ?? 0;
+      await until('absence probes', () => (ends.get('absence verified') ?? 0) >= seen + 2);
+      if (step < 5) at.skewMs += 5_000;
+    }
+    expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
+  });
+
   it('record an invalid response as inconclusive evidence', async () => {
     const at = world();
     const other = new Uint8Array(32).fill(1);

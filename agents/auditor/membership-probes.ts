@@ -35,7 +35,8 @@ export function startProbes(options: ProbeOptions): Probes {
   const { log, client, coverage, audit, primitives, raise } = options;
 
   async function put(kind: ProbeKind): Promise<void> {
-    const end = await audit.attempt('probes', async () => {
+    // Each kind has its own alert, so that absence proofs cannot hide withheld presence proofs.
+    const end = await audit.attempt(`${kind} probes`, async () => {
       const picked =
         kind === 'presence' ? await coverage.pick() : { eventDigest: options.random(DIGEST_BYTES) };
       if (picked === undefined) return undefined;
