@@ -2,6 +2,8 @@
 import { type Argv } from 'yargs';
 import { parseSinkName } from '../agents/publisher/sink.ts';
 import { readVkey } from './cli/flags.ts';
+import { reportError } from './cli/command.ts';
+import { type ProcessContext } from './cli/process-context.ts';
 import { withSettings } from './cli/settings.ts';
 import { confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm-with.ts';
 
@@ -24,9 +26,13 @@ function buildCheck(command: Argv) {
   );
 }
 
-export function addSink(main: Argv): Argv {
+export function addSink(main: Argv, context: ProcessContext): Argv {
   return main.command('sink', 'Inspect publisher sinks', (command) =>
-    command.command('check <sink>', 'Verify every snapshot in a sink', buildCheck, check).demandCommand(1),
+    command
+      .command('check <sink>', 'Verify every snapshot in a sink', buildCheck, (flags) =>
+        check(flags).catch((error: unknown) => reportError(error, flags, context)),
+      )
+      .demandCommand(1),
   );
 }
 

@@ -7,6 +7,8 @@ import { singleKey, type ApiKey } from '../src/http/auth.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from './cli/daemon.ts';
 import { EXIT_FAILED } from './cli/exit-codes.ts';
 import { readVkey, usage } from './cli/flags.ts';
+import { reportError } from './cli/command.ts';
+import { type ProcessContext } from './cli/process-context.ts';
 import { withSettings } from './cli/settings.ts';
 import { software } from './version.ts';
 import { confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm-with.ts';
@@ -44,14 +46,14 @@ function build(command: Argv) {
   );
 }
 
-export function addStore(main: Argv): Argv {
+export function addStore(main: Argv, context: ProcessContext): Argv {
   return main.command('store', 'Run a store for snapshots and alerts, on disk', (command) =>
     command
       .command(
         'verify',
         'Verify the contents of a stopped store',
         (argv: Argv) => withSettings(argv, { ...sharedOptions, ...confirmOptions }),
-        verify,
+        (flags) => verify(flags).catch((error: unknown) => reportError(error, flags, context)),
       )
       .command('$0', 'Run the store', build, serve),
   );

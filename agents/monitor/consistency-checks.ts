@@ -52,7 +52,10 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
   async function keep(signed: SignedSnapshot): Promise<void> {
     const key = keyOf(signed);
     if (unproven.has(encodeHex(key))) return;
-    if (unproven.size >= UNPROVEN_MAX) return drop(1);
+    if (unproven.size >= UNPROVEN_MAX) {
+      drop(1);
+      return;
+    }
     unproven.set(encodeHex(key), signed);
     await state.write([{ type: 'put', key, value: encodeUtf8(formatLine(signed)) }]);
   }

@@ -257,5 +257,7 @@ function startPolling(
     const message = `no poll of the log has completed for ${Math.round(ageMs / 1000)} s`;
     conditions.set('outage', 'monitor', ageMs > everyMs + POLL_OVERDUE_MS ? { message } : undefined);
   });
-  return async () => void (await Promise.all([stopPolls(), stopWatchdog()]));
+  return async () => {
+    await Promise.all([stopPolls(), stopWatchdog()]);
+  };
 }

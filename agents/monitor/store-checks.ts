@@ -60,7 +60,10 @@ export function watchStores(options: StoresOptions): Stores {
   async function takeOlder(signed: SignedSnapshot): Promise<void> {
     const { version } = signed.snapshot;
     if ((await journal.versionBefore(version + 1)) === version) return;
-    if (older >= OLDER_MAX) return options.onDropped();
+    if (older >= OLDER_MAX) {
+      options.onDropped();
+      return;
+    }
     older += 1;
     await options.onOlder(signed).finally(() => (older -= 1));
   }

@@ -34,7 +34,7 @@ export function addCommand<Table extends Record<string, Options>>(
         positional(argv.version(false)).example(examples.map(([line, why]) => [line, why])),
         options,
       ),
-    (flags) => run(flags, context).catch((error: unknown) => report(error, flags, context)),
+    (flags) => run(flags, context).catch((error: unknown) => reportError(error, flags, context)),
   );
 }
 
@@ -49,7 +49,12 @@ interface Invocation {
   readonly forget?: unknown;
 }
 
-function report(thrown: unknown, { _: words, json, forget }: Invocation, context: ProcessContext): void {
+/** Prints an error, and exits with the code of its verdict. */
+export function reportError(
+  thrown: unknown,
+  { _: words, json, forget }: Invocation,
+  context: ProcessContext,
+): void {
   const error =
     thrown instanceof QedError
       ? thrown
