@@ -224,7 +224,9 @@ describe.each(Object.entries(callers))('%s', (caller, run) => {
       expect(summary(problems)).toMatch(byCaller?.[caller] ?? expected);
       if (caller === 'catch-up' || caller === 'restore' || byCaller?.[caller]) return;
       const proven = problems.flatMap(({ evidence }) =>
-        evidence === undefined ? [] : verifyEvidence(JSON.parse(JSON.stringify(evidence)), { log: forged.log }, NATIVE),
+        evidence === undefined
+          ? []
+          : verifyEvidence(JSON.parse(JSON.stringify(evidence)), { log: forged.log }, NATIVE),
       );
       expect(proven).toMatchObject(scenario.evidence ? [{ kind: scenario.evidence, conclusive: true }] : []);
     });

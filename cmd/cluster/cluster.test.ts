@@ -46,7 +46,7 @@ function cluster(...args: readonly string[]): Promise<RunResult> {
 
 async function ok(...args: readonly string[]): Promise<unknown> {
   const { out, err, exitCode } = await cluster(...args, '--json');
-  expect({ exitCode, err: exitCode === 0 ? '' : err }).toEqual({ exitCode: 0, err: '' });
+  expect({ exitCode, err: exitCode === 0 ? '' : err + out }).toEqual({ exitCode: 0, err: '' });
   return JSON.parse(out);
 }
 

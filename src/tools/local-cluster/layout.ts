@@ -28,7 +28,7 @@ export const NODES_MAX = 9;
 /** Distance between the first ports of two nodes. */
 const STRIDE = 10;
 /** Below the ephemeral range, so that an outgoing connection cannot take a stopped node's port. */
-const PORTS = { first: 10_000, last: 30_000 };
+const PORTS = { first: 20_000, last: 30_000 };
 const TRIES = 50;
 /** The API of the first node, and the publisher's WebSocket. */
 const WELL_KNOWN_PORTS = { http: 8081, ws: 6001 };
