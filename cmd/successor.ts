@@ -130,7 +130,10 @@ interface OldLog {
   readonly isNextCorrupt: boolean;
 }
 
-/** The configuration is verified against the final root. Any source may know of lost entries. */
+/**
+ * One source suffices for the configuration, which is verified against the final root. After a
+ * loss all must be readable, because any of them may know of lost entries.
+ */
 async function readOldLog(
   flags: Flags,
   old: Verifier,
@@ -154,12 +157,9 @@ async function readOldLog(
         missing = Math.max(missing, pending.size - end.size);
         isNextCorrupt ||= pending.isCorrupt === true;
       }
-      config ??= await readFinalConfig(
-        await openTree({ files, hash, checkpoint: end }),
-        openPrivateReaders(files).headers,
-      );
-    } catch (error) {
-      failure ??= error;
+      config ??= await openTree({ files, hash, checkpoint: end })
+        .then((tree) => readFinalConfig(tree, openPrivateReaders(files).headers))
+        .catch((error: unknown) => void (failure ??= error));
     } finally {
       await files.close();
     }

@@ -1,5 +1,5 @@
 // No command succeeds on an archive that is known to lack entries, or forgets that it does.
-import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
@@ -158,6 +158,21 @@ it('reports to a successor the entries that only a backup shows', () =>
     expect(
       await qed('successor --from ~/a -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new'),
     ).toMatchObject({ oldSize: 3, missing: 1 });
+  }));
+
+it('creates no successor after a loss while the records of a source are unreadable', () =>
+  withArchives(async ({ at, archive, end, qed }) => {
+    await archive('a', 3);
+    await end('a');
+    await cp(at('a'), at('b'), { recursive: true });
+    await rm(at('b/next'));
+    await symlink(at('b/next'), at('b/next'));
+    await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+    const successor = () => qed(`successor --from ~/a,${at('b')} -y ~/new.pem -p ~/new`);
+    expect(await successor()).toMatchObject(INCOMPLETE);
+    await rm(at('b/next'));
+    await writeFile(at('b/next'), noteOf(BATCHES));
+    expect(await successor()).toMatchObject({ missing: 1 });
   }));
 
 it('does not verify a backup without the checkpoint that shows later erasures', () =>
