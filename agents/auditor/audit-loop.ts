@@ -17,7 +17,7 @@ import { encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { droppedFailure, type Failure } from '../runtime/alerts/conditions.ts';
+import { trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
@@ -119,8 +119,7 @@ export function startAudit(options: AuditOptions): Audit {
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
   let compared = 0;
-  let dropped = 0;
-  let droppedAt = -Infinity;
+  const drops = trackDrops(conditions, now);
   let polledAt = -Infinity;
   let attempts = 0;
   /** Earliest time of the next attempt, even if new snapshots arrive. */
@@ -174,16 +173,6 @@ export function startAudit(options: AuditOptions): Audit {
     } else conditions.set('stale', 'head', isSilent ? { code: 'head-stale', message: still } : undefined);
   }
 
-  function drop(): void {
-    dropped += 1;
-    droppedAt = now();
-    watchDrops();
-  }
-
-  function watchDrops(): void {
-    conditions.set('outage', 'verification', droppedFailure(dropped, now() - droppedAt));
-  }
-
   // --- snapshots
 
   async function handleSnapshot(one: Pending): Promise<void> {
@@ -210,13 +199,13 @@ export function startAudit(options: AuditOptions): Audit {
       if (evidence !== undefined) raise(forkAlert(log, evidence, [version, last]));
     } catch (error) {
       classifyFailure(error);
-      drop();
+      drops.add(1);
     }
   }
 
   async function compareNow(one: Pending): Promise<void> {
     if ((await attempt('proofs', () => compare(one, false))) !== undefined) return;
-    if (unproven.size >= PENDING_MAX) drop();
+    if (unproven.size >= PENDING_MAX) drops.add(1);
     else unproven.set(encodeHex(one.signed.snapshot.historyDigest), one);
   }
 
@@ -346,7 +335,7 @@ export function startAudit(options: AuditOptions): Audit {
     const next = now() < pausedUntil ? undefined : target();
     if (next !== undefined) await advance(next);
     watchLag();
-    watchDrops();
+    drops.watch();
     const idle = idleMs();
     if (inbox.length === 0 && idle > 0) await sleep(idle, wake.signal);
   }
@@ -365,7 +354,7 @@ export function startAudit(options: AuditOptions): Audit {
 
   return {
     offer(signed, origin) {
-      if (inbox.length >= PENDING_MAX) drop();
+      if (inbox.length >= PENDING_MAX) drops.add(1);
       else inbox.push(pendingOf(signed, origin));
       wake.abort();
     },
@@ -382,7 +371,7 @@ export function startAudit(options: AuditOptions): Audit {
       behindMs: behindMs(),
       compared,
       waiting: pending.size + inbox.length + unproven.size,
-      dropped,
+      dropped: drops.total(),
     }),
     async close() {
       stop.abort();

@@ -5,7 +5,7 @@ import { isCurrent } from '../../src/protocol/proofs/verify.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { droppedFailure } from '../runtime/alerts/conditions.ts';
+import { trackDrops } from '../runtime/alerts/conditions.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { classifyFailure } from '../runtime/log/log-client.ts';
 import { textOf } from '../runtime/snapshots/snapshot-index.ts';
@@ -46,14 +46,13 @@ function keyOf({ snapshot }: SignedSnapshot): Uint8Array {
 export function openConsistencyChecker(options: ConsistencyCheckerOptions): ConsistencyChecker {
   const { log, history, state, raise, conditions, watermarks, now } = options;
   const unproven = new Map<string, SignedSnapshot>();
-  let dropped = 0;
-  let droppedAt = -Infinity;
+  const drops = trackDrops(conditions, now);
 
   async function keep(signed: SignedSnapshot): Promise<void> {
     const key = keyOf(signed);
     if (unproven.has(encodeHex(key))) return;
     if (unproven.size >= UNPROVEN_MAX) {
-      drop(1);
+      drops.add(1);
       return;
     }
     unproven.set(encodeHex(key), signed);
@@ -73,16 +72,6 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       classifyFailure(error);
       return false;
     }
-  }
-
-  function drop(count: number): void {
-    dropped += count;
-    droppedAt = now();
-    watchDrops();
-  }
-
-  function watchDrops(): void {
-    conditions.set('outage', 'verification', droppedFailure(dropped, now() - droppedAt));
   }
 
   async function verify(signed: SignedSnapshot): Promise<void> {
@@ -121,15 +110,15 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       }
     },
     async retry() {
-      watchDrops();
+      drops.watch();
       for (const signed of [...unproven.values()]) await tryVerify(signed);
       const [first] = unproven.values();
       const message = `${log.name} signed version ${first?.snapshot.version ?? -1}, but no node proves its consistency with version ${history.head?.snapshot.version ?? -1}`;
       conditions.set('outage', 'proofs', first && { message, code: 'version-unknown' }, options.maxOutageMs);
     },
     unproven: () => unproven.size,
-    drop,
-    dropped: () => dropped,
+    drop: drops.add,
+    dropped: drops.total,
   };
 }
 

@@ -9,7 +9,7 @@
 // Lines are spooled to disk (spool.ts) until a receipt proves them, so they survive log outages
 // and process exit. They are delivered in order. While a batch is in flight, new lines accumulate
 // in the next one.
-import { createHash, hash, randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
@@ -25,6 +25,7 @@ import { checkTenantName } from '../protocol/tenant.ts';
 import { createClient, type ClientOptions } from '../client/index-node.ts';
 import { isRejection } from '../client/classify-response.ts';
 import { decodeJson } from '../crypto/encoding.ts';
+import { nativeDigest } from '../crypto/hash-openssl.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { openSpool, type Batch, type Spool } from './spool.ts';
 
@@ -245,10 +246,7 @@ function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTrans
     };
     const { included, verdict } = await (sendEvents
       ? log.addBulk(lines, options)
-      : log.addDigests(
-          lines.map((line) => hash('sha256', line, 'buffer')),
-          options,
-        ));
+      : log.addDigests(lines.map(nativeDigest), options));
     if (trust === 'none') return;
     if (!included) throw new QedError('receipt-mismatch', 'the receipt does not prove the lines');
     const alerts = verdict.checks.filter(({ status }) => status !== 'verified');

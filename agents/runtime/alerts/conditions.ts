@@ -30,10 +30,23 @@ export interface Conditions {
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
 const DROPPED_MS = 60_000;
 
-/** The failure to report for snapshots that were dropped unchecked, the last `agoMs` ago. */
-export function droppedFailure(count: number, agoMs: number): Failure | undefined {
-  const message = `${count} signed snapshots were dropped unchecked: they arrive faster than the log proves them`;
-  return agoMs < DROPPED_MS ? { message } : undefined;
+/** Reports snapshots that were dropped unchecked. `watch` must be called regularly. */
+export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => number) {
+  let total = 0;
+  let droppedAt = -Infinity;
+
+  function watch(): void {
+    const message = `${total} signed snapshots were dropped unchecked: they arrive faster than the log proves them`;
+    conditions.set('outage', 'verification', now() - droppedAt < DROPPED_MS ? { message } : undefined);
+  }
+
+  function add(count: number): void {
+    total += count;
+    droppedAt = now();
+    watch();
+  }
+
+  return { add, watch, total: () => total };
 }
 
 export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
