@@ -4,7 +4,7 @@
 // is pinned and the user is notified.
 //
 // Loopback endpoints are pinned only with --pins, because local addresses are reused by different
-// logs.
+// logs. Heads are stored by vkey, so they are kept for any endpoint if the user names the log.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
@@ -50,7 +50,7 @@ export const trustOptions = {
     group: CHECKS,
     type: 'string',
     describe: 'File of pinned vkeys and heads',
-    defaultDescription: '~/.config/qed/pins.json; none on loopback',
+    defaultDescription: '~/.config/qed/pins.json; none on loopback without --vkey or --policy',
   },
   policy: {
     group: CHECKS,
@@ -298,12 +298,13 @@ function givenVkey({ vkey }: TrustFlags): string | undefined {
 }
 
 function pinsFor(
-  flags: Pick<TrustFlags, 'pins'>,
+  flags: Pick<TrustFlags, 'pins' | 'vkey'> & Partial<Pick<TrustFlags, 'policy'>>,
   endpoints: readonly string[],
   context: ProcessContext,
 ): Pins | undefined {
   if (flags.pins !== undefined) return openPins(flags.pins);
-  return endpoints.every(isLoopback) ? undefined : defaultPins(context);
+  const isNamed = (flags.vkey ?? flags.policy) !== undefined;
+  return isNamed || !endpoints.every(isLoopback) ? defaultPins(context) : undefined;
 }
 
 function defaultPins(context: ProcessContext): Pins {

@@ -6,7 +6,7 @@ import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, payloadOptions, tenantOptions } from './connect.ts';
-import { filterOptions, ORDERS, readDateRules, readLabels } from './label-flags.ts';
+import { filterOptions, ORDERS, readFilter } from './label-flags.ts';
 import { MOMENT, readEndMoment, readMoment } from './range-flags.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
 
@@ -51,8 +51,7 @@ export const exportEvents: Command<typeof options> = {
       const parts = client.export({
         from,
         to,
-        label: readLabels(flags),
-        dateRules: readDateRules(flags),
+        label: readFilter(flags),
         order: flags.order,
         format: flags.format,
         onVerdict: (soFar) => (verdict = soFar),

@@ -2,7 +2,7 @@
 import { type LoggedEvent } from '../../src/client/logged-event.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions, payloadOptions } from './connect.ts';
-import { filterOptions, ORDERS, readDateRules, readLabels } from './label-flags.ts';
+import { filterOptions, ORDERS, readFilter } from './label-flags.ts';
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { MOMENT, readEndMoment, readMoment } from './range-flags.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
@@ -43,9 +43,8 @@ export const find: Command<typeof options> = {
     const { client, close } = await connect(flags, context);
     try {
       const events: LoggedEvent[] = [];
-      const found = client.find(readLabels(flags) ?? [], {
+      const found = client.find(readFilter(flags) ?? [], {
         linearizable: flags.linearizable,
-        dateRules: readDateRules(flags),
         since,
         until,
         limit,

@@ -1,7 +1,7 @@
 // The flags that select events by label.
 import { reasonOf } from '../../src/base/errors.ts';
-import { dateLabels } from '../../src/client/date-labels.ts';
-import { type Clauses } from '../../src/client/query.ts';
+import { dateLabels, type DateRange } from '../../src/client/date-labels.ts';
+import { type Clause, type Clauses } from '../../src/client/query.ts';
 import { isRuleName } from '../../src/protocol/label-rules/rule.ts';
 import { usage } from '../cli/flags.ts';
 
@@ -34,26 +34,28 @@ export const ORDERS = ['asc', 'desc'] as const;
 
 type FilterFlags = { readonly [Name in keyof typeof filterOptions]?: readonly string[] | undefined };
 
-/** Each flag is one clause. */
-export function readLabels({ label = [], any = [], date = [] }: FilterFlags): Clauses | undefined {
-  const clauses = [...label.map((one) => [one]), ...any.map(readAlternatives), ...date.map(readDates)];
-  return clauses.length > 0 ? clauses : undefined;
+export function readLabels({ label = [] }: Pick<FilterFlags, 'label'>): Clauses | undefined {
+  return label.length > 0 ? label.map((one) => [one]) : undefined;
 }
 
-export function readDateRules({ date = [] }: FilterFlags): readonly string[] {
-  return date.map((text) => text.slice(0, text.indexOf(':')));
+/** Each flag is one clause. */
+export function readFilter({ label = [], any = [], date = [] }: FilterFlags): readonly Clause[] | undefined {
+  const clauses = [...label.map((one) => [one]), ...any.map(readAlternatives), ...date.map(readDates)];
+  return clauses.length > 0 ? clauses : undefined;
 }
 
 function readAlternatives(text: string): readonly string[] {
   return text.split(/(?<!\\),/).map((label) => label.replaceAll('\\,', ','));
 }
 
-function readDates(text: string): readonly string[] {
+function readDates(text: string): DateRange {
   const [, rule, first, last] = /^([^:]+):([\d-]+)(?:\.\.([\d-]+))?$/.exec(text) ?? [];
   if (rule === undefined || !isRuleName(rule) || first === undefined)
     throw usage('--date needs a rule and days, such as date:2026-11-01..2026-12-15');
+  const range = { rule, first, last };
   try {
-    return dateLabels(rule, first, last);
+    dateLabels(range);
+    return range;
   } catch (cause) {
     throw usage(`--date: ${reasonOf(cause)}`, { cause });
   }

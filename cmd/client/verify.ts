@@ -14,7 +14,7 @@ import { confirmOptions, verifyConfirmed } from '../archive/confirm-with.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes } from '../cli/flags.ts';
 import { readTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
-import { filterOptions, readDateRules, readLabels } from './label-flags.ts';
+import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { printVerdict } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
@@ -74,8 +74,7 @@ export const verify: Command<typeof options> = {
     const request = {
       eventDigest: isNamed ? await readEventDigest(flags, context) : undefined,
       version: readVersion(flags.version, '--version'),
-      label: readLabels(flags),
-      dateRules: readDateRules(flags),
+      label: readFilter(flags),
       now: context.now(),
       ...scope,
       tenant: readCredential(flags['api-key'], scope.tenant).tenant,

@@ -246,8 +246,10 @@ export function createClient(options: ClientOptions): Client {
     end: () => fetchLogEnd(session),
     tenantKey: async (name) => ({ name, key: (await session.resolveTenant(name))!.key }),
     tenant: tenantName(session.tenant),
-    suggestLabels: (text, suggestOptions) => suggestLabels(session, text, suggestOptions),
-    suggestTenants: (text, suggestOptions) => suggestTenants(session, text, suggestOptions),
+    suggestLabels: async (text, given) =>
+      suggestLabels(session, text, known('suggestLabels', given, NAMES.SUGGEST_LABELS)),
+    suggestTenants: async (text, given) =>
+      suggestTenants(session, text, known('suggestTenants', given, NAMES.SUGGEST)),
     info: () => info(session),
     createViewerToken: async (given) =>
       createViewerToken(

@@ -1,11 +1,22 @@
 // A range of the events' own dates, as alternatives among the labels of a date rule.
 import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { CHAINS_MAX } from '../protocol/proofs/chain-query.ts';
 
 const DAY_MS = 86_400_000;
 
-/** One clause for the UTC days `first` to `last` (YYYY-MM-DD, inclusive). */
-export function dateLabels(rule: string, first: string, last = first): readonly string[] {
+/** The UTC days `first` to `last` (YYYY-MM-DD, inclusive). Incomplete unless `rule` is a date rule. */
+export interface DateRange {
+  readonly rule: string;
+  readonly first: string;
+  /** Default: `first`. */
+  readonly last?: string | undefined;
+}
+
+const FIELDS: OptionNames<DateRange> = { rule: true, first: true, last: true };
+
+export function dateLabels(range: DateRange): readonly string[] {
+  const { rule, first, last = first } = rejectUnknownOptions('a range of dates', range, FIELDS);
   const [start, end] = [readDay(first), readDay(last) + DAY_MS];
   if (start >= end) throw new QedError('range-reversed', `${first} is after ${last}`);
   const labels: string[] = [];

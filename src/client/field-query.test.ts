@@ -9,9 +9,10 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { fieldOf } from '../base/json.ts';
 import { singleKey } from '../http/auth.ts';
+import { dateLabels } from './date-labels.ts';
 import {
   createClient,
-  dateLabels,
+  type DateRange,
   verifyExport,
   type Client,
   type FindOptions,
@@ -85,23 +86,24 @@ async function exported(options: Parameters<Client['export']>[0]): Promise<strin
 const verify = (text: string, label: LabelQuery) => verifyExport([text], client.trust!, NATIVE, { label });
 
 it('covers a range of dates with days and whole months', () => {
-  expect(dateLabels('d', '2023-12-31', '2024-03-01')).toEqual([
+  expect(dateLabels({ rule: 'd', first: '2023-12-31', last: '2024-03-01' })).toEqual([
     'd:2023-12-31',
     'd:2024-01',
     'd:2024-02',
     'd:2024-03-01',
   ]);
-  expect(dateLabels('d', '2024-02-01', '2024-02-28')).toHaveLength(28);
-  expect(() => dateLabels('d', '2023-02-29')).toThrow('not a day');
+  expect(dateLabels({ rule: 'd', first: '2024-02-01', last: '2024-02-28' })).toHaveLength(28);
+  expect(() => dateLabels({ rule: 'd', first: '2023-02-29' })).toThrow('not a day');
 });
 
-it('is incomplete if a date rule is required but no rules are read', async () => {
+it('is incomplete if a range of dates has no checked date rule', async () => {
   await client.add({ a: 1 });
   for (const [rule, byField] of [
     ['not a name', true],
     ['d', false],
+    ['d', true],
   ] as const) {
-    const found = await find([dateLabels(rule, '2024-01-01')], { dateRules: [rule], byField });
+    const found = await find([{ rule, first: '2024-01-01' }], { byField });
     expect(found.status).toBe('incomplete');
   }
 });
@@ -219,11 +221,11 @@ function randomQuery(random: ReturnType<typeof seededRandom>, lines: readonly st
   const terms = Array.from({ length: 1 + random.below(3) }, () =>
     Array.from({ length: 1 + random.below(2) }, (_, i) => term(i === 0 ? lines[near]! : random.pick(lines))),
   );
-  const clauses: (readonly string[])[] = terms.map((any) => any.map(({ label }) => label));
+  const clauses: (readonly string[] | DateRange)[] = terms.map((any) => any.map(({ label }) => label));
   const conditions = terms.map((any) => `(${any.map(({ sql }) => sql).join(' or ')})`);
   if (random.below(4) === 0) {
     const [first = '', last = ''] = [random.pick(DAYS), random.pick(DAYS)].sort();
-    clauses.push(dateLabels('date', first, last));
+    clauses.push({ rule: 'date', first, last });
     conditions.push(`created between '${first}' and '${last}'`);
   }
   // Most queries cover a part of the log, to keep the test short.
@@ -263,7 +265,7 @@ itUnless(
 
     const label = [
       ['service:ec2.amazonaws.com', 'actor:benjamin'],
-      dateLabels('date', '2023-07-01', '2023-08-02'),
+      { rule: 'date', first: '2023-07-01', last: '2023-08-02' },
     ];
     for (const [format, order] of [
       ['ndjson', 'asc'],

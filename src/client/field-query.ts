@@ -49,7 +49,7 @@ export class FieldQuery {
   #unparsed: number | undefined;
   #undecided = 0;
 
-  constructor(hash: Hash, clauses: Clauses, dateRules: readonly string[] = []) {
+  constructor(hash: Hash, clauses: Clauses, dateRules: readonly string[]) {
     this.#hash = hash;
     this.#dateRules = dateRules;
     this.#clauses = clauses;

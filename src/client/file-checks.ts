@@ -42,7 +42,6 @@ const OPTIONS: OptionNames<BundleQuery> = {
   version: true,
   label: true,
   tenant: true,
-  dateRules: true,
   payloadsAsOf: true,
   now: true,
 };

@@ -124,7 +124,7 @@ export { type Check, type Checked, type CheckName, type ClientVerdict } from './
 export { type QuorumProof } from './quorum-proof.ts';
 export { verifyFile, type CheckedFile, type FileRequest, type ProofFile } from './verify-file.ts';
 export { type LoggedEvent } from './logged-event.ts';
-export { dateLabels } from './date-labels.ts';
+export { type DateRange } from './date-labels.ts';
 export { type LabelQuery } from './query.ts';
 export { type VerifiedSavedReceipt } from './saved-receipt.ts';
 export {

@@ -5,6 +5,7 @@ import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
 import { type FollowOptions, type ListOptions, type Selection } from './list.ts';
 import { type ReadOptions, type TenantReadOptions } from './proof-requests.ts';
+import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 import { type ViewerTokenOptions } from './viewer-token.ts';
 
 export const ADD: OptionNames<AddOptions> = {
@@ -25,7 +26,6 @@ export const FIND: OptionNames<FindOptions> = {
   limit: true,
   digestsOnly: true,
   byField: true,
-  dateRules: true,
   keepProof: true,
   maxPages: true,
 };
@@ -33,13 +33,14 @@ const STREAM = {
   tenant: true,
   label: true,
   byField: true,
-  dateRules: true,
   onVerdict: true,
   from: true,
 } as const;
 export const LIST: OptionNames<ListOptions> = { ...READ, ...STREAM, to: true, detail: true };
 export const EXPORT: OptionNames<ExportOptions> = { ...READ, ...STREAM, to: true, format: true, order: true };
 export const FOLLOW: OptionNames<FollowOptions> = { ...STREAM, detail: true, signal: true, onError: true };
+export const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
+export const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };
 export const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
   tenant: true,
   label: true,

@@ -9,7 +9,7 @@ import { acceptErasures } from './erasure-snapshots.ts';
 import { fieldNames } from './field-query.ts';
 import { checkInterval, timeOf, type RangeBound } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
-import { clausesOf, hasTenant, QueryRun, type LabelQuery, type Query } from './query.ts';
+import { clausesOf, dateRulesOf, hasTenant, QueryRun, type LabelQuery, type Query } from './query.ts';
 import {
   acceptSnapshot,
   checkPinned,
@@ -34,8 +34,6 @@ export interface QueryOptions extends TenantReadOptions {
   readonly digestsOnly?: boolean | undefined;
   /** Checks label rules and unindexed events. Default: true, except with a label-bound token. */
   readonly byField?: boolean | undefined;
-  /** The rules passed to `dateLabels`. The result is incomplete unless they are date rules. */
-  readonly dateRules?: readonly string[] | undefined;
 }
 
 export interface QueryPage {
@@ -130,7 +128,7 @@ function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): Q
     order,
     limit,
     byField: byField && fieldNames(clauses.flat()).length > 0,
-    dateRules: options.dateRules,
+    dateRules: dateRulesOf(labels),
     payloads: wantsPayloads(options),
   };
 }

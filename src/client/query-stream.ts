@@ -34,7 +34,6 @@ export function selectedPages(
     to,
     detail = 'payloads',
     byField,
-    dateRules,
     order = 'asc',
   }: ListOptions & Pick<QueryOptions, 'order'>,
 ): AsyncGenerator<QueryPage, void> {
@@ -44,7 +43,6 @@ export function selectedPages(
     until: to,
     order,
     byField,
-    dateRules,
     digestsOnly: detail !== 'payloads',
   });
 }

@@ -4,6 +4,7 @@
 // The first page proves all heads. The clause with the fewest events is then read in full, its
 // chains are merged, and the proven headers decide the other clauses.
 import { QedError } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { isTenantKind, kindOfChainName } from '../protocol/entry-kinds.ts';
@@ -25,12 +26,14 @@ import {
 import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { type Tenant } from '../protocol/tenant.ts';
 import { describeInterval, passed, type Check } from './checks.ts';
+import { dateLabels, type DateRange } from './date-labels.ts';
 import { fieldNames, FieldQuery, type Clauses, type Reads } from './field-query.ts';
 
 export { type Clauses };
 
 /** A label, `qed:<type>` for system events, or clauses. `[]` selects all events of the tenant. */
-export type LabelQuery = string | Clauses;
+export type LabelQuery = string | readonly Clause[];
+export type Clause = readonly string[] | DateRange;
 
 export interface Query {
   readonly clauses: Clauses;
@@ -42,7 +45,8 @@ export interface Query {
   readonly payloads: boolean;
   /** Whether to check the label rules (field-query.ts). */
   readonly byField: boolean;
-  readonly dateRules?: readonly string[] | undefined;
+  /** The rules that must be date rules. */
+  readonly dateRules: readonly string[];
 }
 
 /** A misspelled system label would verify as an empty chain. */
@@ -58,12 +62,20 @@ export function clausesOf(query: LabelQuery): Clauses {
   if (typeof query === 'string') return [[checkLabel(query)]];
   // JavaScript callers are not type-checked.
   const isClause = (clause: unknown) =>
-    Array.isArray(clause) && clause.length > 0 && clause.every((label) => typeof label === 'string');
+    isDateRange(clause) ||
+    (Array.isArray(clause) && clause.length > 0 && clause.every((label) => typeof label === 'string'));
   const isList: boolean = Array.isArray(query);
-  if (isList && query.every(isClause)) return query.map((labels) => labels.map(checkLabel));
+  if (isList && query.every(isClause))
+    return query.map((clause) => (isDateRange(clause) ? dateLabels(clause) : clause).map(checkLabel));
   throw new QedError('bad-request', 'a query must be a label or an array of non-empty label arrays', {
-    hint: "[['a', 'b'], ['c']] means (a OR b) AND c.",
+    hint: "[['a', 'b'], ['c']] means (a OR b) AND c. A clause can also be { rule, first, last }.",
   });
+}
+
+const isDateRange = (clause: unknown): clause is DateRange => typeof fieldOf(clause, 'rule') === 'string';
+
+export function dateRulesOf(query: LabelQuery): readonly string[] {
+  return typeof query === 'string' ? [] : query.filter(isDateRange).map(({ rule }) => rule);
 }
 
 /** False for the system chains that exist once per log. */
@@ -237,7 +249,7 @@ export class QueryRun {
   check(): Check {
     const check = this.#labelCheck();
     if (this.#fields) return this.#fields.qualify(check);
-    const [dateRule] = this.#query.dateRules ?? [];
+    const [dateRule] = this.#query.dateRules;
     if (dateRule !== undefined) {
       const message = `${check.message}; the date rule "${dateRule}" was not checked`;
       return { ...check, status: 'incomplete', message };

@@ -19,8 +19,6 @@ export interface BundleQuery extends ClockOptions {
   readonly version?: number | undefined;
   /** The expected label query. Default: taken from the file. */
   readonly label?: LabelQuery | undefined;
-  /** As for `find`. */
-  readonly dateRules?: readonly string[] | undefined;
   /** The tenant of that event or label. Default: the default tenant. */
   readonly tenant?: TenantOption | undefined;
 }

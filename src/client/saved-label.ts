@@ -26,7 +26,7 @@ import { type Tenant } from '../protocol/tenant.ts';
 import { type Check } from './checks.ts';
 import { ErasureSnapshots } from './erasure-snapshots.ts';
 import { asLogged, clockOf, type LoggedEvent } from './logged-event.ts';
-import { clausesOf, hasTenant, QueryRun, type Clauses, type Query } from './query.ts';
+import { clausesOf, dateRulesOf, hasTenant, QueryRun, type Clauses, type Query } from './query.ts';
 import {
   formatBundle,
   formatTenant,
@@ -149,7 +149,7 @@ export function readPage(json: unknown) {
   return { ...parseChain(response), extension };
 }
 
-function readQuery(hash: Hash, json: unknown, { label, dateRules }: BundleQuery): Query {
+function readQuery(hash: Hash, json: unknown, { label }: BundleQuery): Query {
   const { byField = false, ...rest } = readFields(json, 'request');
   const fields = readObject(rest, 'request', [
     'labels',
@@ -177,5 +177,6 @@ function readQuery(hash: Hash, json: unknown, { label, dateRules }: BundleQuery)
     until: optional('until'),
   };
   const limit = optional('limit') ?? Infinity;
+  const dateRules = dateRulesOf(label ?? saved);
   return { clauses, tenant, interval, order, byField, dateRules, limit, payloads: true };
 }

@@ -90,7 +90,7 @@ export interface SeriesEvent extends LoggedEvent {
 }
 
 export type EventQuery = { readonly event: Content } | { readonly eventDigest: Uint8Array };
-export type SeriesFindOptions = Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField' | 'dateRules'>;
+export type SeriesFindOptions = Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField'>;
 
 export interface Series {
   /** All logs, the oldest first. Throws if one of them cannot be reached. */
@@ -114,7 +114,6 @@ const FIND_OPTIONS: OptionNames<SeriesFindOptions> = {
   limit: true,
   digestsOnly: true,
   byField: true,
-  dateRules: true,
 };
 
 export function openSeries(options: SeriesOptions): Series {

@@ -136,6 +136,8 @@ export interface GatewayReceipt extends Receipt {
   readonly range: number | undefined;
 }
 
+const ADD_OPTIONS = { labels: true, tenant: true, idempotencyKey: true } as const;
+
 export interface Gateway {
   /** Resolves when the event is on the disk of this machine. */
   readonly add: (
@@ -351,12 +353,14 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   }
 
   return {
-    add: (event, { labels, tenant, idempotencyKey } = {}) =>
-      take(
+    async add(event, given = {}) {
+      const { labels, tenant, idempotencyKey } = rejectUnknownOptions('add', given, ADD_OPTIONS);
+      return take(
         toSpoolRequest(idempotencyKey === undefined ? undefined : keyOf(encodeUtf8(idempotencyKey)), (read) =>
           readAll(1, read, () => ({ event: bytesOf(event), labels, tenant })),
         ),
-      ),
+      );
+    },
     take,
     readinessError: () => stopped() ?? spool.readinessError(),
     status() {

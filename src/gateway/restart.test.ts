@@ -17,6 +17,9 @@ it.each([
       const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, apiKey: 'admin', spool };
       const transport: Transport = () => Promise.reject(new Error('connection refused'));
       const offline = await createGateway({ ...options, sendEvents, transport });
+      await expect(offline.add('payload', { ...({ tennant: 'acme' } as object) })).rejects.toThrow(
+        'unknown option',
+      );
       await offline.add('payload').finally(offline.close);
       const gateway = await createGateway({
         ...options,

@@ -127,7 +127,7 @@ function writePins(path: string, { vkeys, heads }: Content): void {
   } catch (cause) {
     throw new QedError('store-failed', `the pins could not be written to ${path}: ${reasonOf(cause)}`, {
       cause,
-      hint: 'Specify another file with --pins, or give the vkey with --vkey.',
+      hint: 'Specify a writable file with --pins.',
     });
   }
 }

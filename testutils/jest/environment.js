@@ -1,6 +1,8 @@
 // Runs tests in the process's own global object, so that test files can share loaded modules, and
 // reports each test file that leaks a handle.
 import { Buffer } from 'node:buffer';
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
 import process from 'node:process';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 
@@ -43,6 +45,9 @@ export default class ProcessEnvironment {
   }
 
   handleTestEvent({ name }) {
+    // Keeps pins out of the user's home, and apart: tests reuse log keys for different histories.
+    if (name === 'run_start' || name === 'test_start')
+      process.env['XDG_CONFIG_HOME'] = join(process.env['TEST_PROGRAMS'], `config-${randomUUID()}`);
     if (name !== 'run_start' || hasTester) return;
     globalThis.expect.addEqualityTesters([equalBytes]);
     hasTester = true;

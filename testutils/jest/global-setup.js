@@ -20,8 +20,6 @@ export default async function bundleForTests() {
     ...children.map((name) => `testutils/e2e/harness/${name}.ts`),
   ]);
   process.env['TEST_PROGRAMS'] = directory;
-  // Keeps pins, evidence and import progress out of the user's home directory.
-  process.env['XDG_CONFIG_HOME'] = join(directory, 'config');
   // Tests use only loopback, and every Node process would spend 60 ms parsing these certificates.
   delete process.env['NODE_EXTRA_CA_CERTS'];
 }

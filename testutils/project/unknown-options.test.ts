@@ -36,6 +36,9 @@ it.each<[string, () => unknown]>([
   ['snapshot', () => client.snapshot(0, extra)],
   ['event', () => client.event(0, extra)],
   ['createViewerToken', () => client.createViewerToken(extra)],
+  ['a range of dates', () => client.list({ label: [{ rule: 'd', first: '2024-01-01', ...extra }] }).next()],
+  ['suggestLabels', () => client.suggestLabels('a', extra)],
+  ['suggestTenants', () => client.suggestTenants('a', extra)],
   ['openSeries', () => qed.openSeries({ ...options, ...extra })],
   ['find in a series', () => series.find('label', extra).next()],
   ['openLog', () => openLog({ path, ...extra })],
@@ -43,6 +46,16 @@ it.each<[string, () => unknown]>([
   ['the trust of createGateway', () => createGateway({ to: endpoints, spool: path, trust: wrong })],
   ['the pino transport', () => pinoTransport({ ...options, directory: path, ...extra })],
   ['verifyMembership', () => qed.verifyMembership({}, { eventDigest, ...extra }, trust)],
+  ['verifyMemberships', () => qed.verifyMemberships({}, { eventDigests: [eventDigest], ...extra }, trust)],
+  ['verifyList', () => qed.verifyList({}, { from: 0, ...extra }, trust)],
+  ['verifyChain', () => qed.verifyChain({}, extra, trust)],
+  [
+    'verifyIncremental',
+    async () => {
+      const { snapshot } = qed.parseSignedSnapshot(await client.head());
+      qed.verifyIncremental({}, { start: snapshot, end: snapshot, ...extra });
+    },
+  ],
   ['verifyEvidence', () => qed.verifyEvidence({}, wrong)],
   ['the trust of verifySignedSnapshot', async () => qed.verifySignedSnapshot(await client.head(), wrong)],
   [

@@ -1,5 +1,6 @@
 // Formats, parses and verifies proofs for a contiguous range of entries. Browser-safe.
 import { encodeHex, isSize } from '../../crypto/encoding.ts';
+import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
 import { portableHash, type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
@@ -61,6 +62,14 @@ export interface ListQuery extends Partial<PayloadClock> {
   /** Maximum entries on the page. */
   readonly limit?: number | undefined;
 }
+
+const QUERY_OPTIONS: OptionNames<ListQuery> = {
+  detail: true,
+  from: true,
+  limit: true,
+  now: true,
+  asOf: true,
+};
 
 export interface ListProof {
   readonly entries: readonly ListedEntry[];
@@ -134,7 +143,7 @@ export function verifyList(
   trust: Trust,
   primitives: Primitives = PORTABLE,
 ): VerifiedList {
-  resolveListQuery(query);
+  resolveListQuery(rejectUnknownOptions('verifyList', query, QUERY_OPTIONS));
   const { proof, signedSnapshot } = parseList(json);
   const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);
   if (proof.erasures) checkSignedSnapshot(proof.erasures.signedSnapshot, trust, primitives);

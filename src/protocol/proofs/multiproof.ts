@@ -1,6 +1,7 @@
 // Bulk membership proofs, based on a pruned hyper tree. Parsing is as strict as in
 // proof.ts. As in verify.ts, only the caller's keys and query are trusted. Browser-safe.
 import { decodeDecimal, decodeHex, encodeDecimal, encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { rejectUnknownOptions } from '../../base/options.ts';
 import { DIGEST_BYTES, portableHash, type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { DEPTH_MAX, type HyperLeaf } from '../../trees/hyper/verify.ts';
@@ -159,10 +160,11 @@ export interface VerifiedMemberships extends VerifiedSnapshot {
 
 export function verifyMemberships(
   json: unknown,
-  { eventDigests }: MembershipsQuery,
+  query: MembershipsQuery,
   trust: Trust,
   primitives: Primitives = PORTABLE,
 ): VerifiedMemberships {
+  const { eventDigests } = rejectUnknownOptions('verifyMemberships', query, { eventDigests: true });
   checkEventsQuery(eventDigests);
   const { proof, signedSnapshot } = parseMemberships(json);
   const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);

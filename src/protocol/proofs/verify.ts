@@ -104,7 +104,7 @@ export function verifyIncremental(
   query: { readonly start: Snapshot; readonly end: Snapshot },
   primitives = PORTABLE,
 ): void {
-  const { start, end } = query;
+  const { start, end } = rejectUnknownOptions('verifyIncremental', query, { start: true, end: true });
   if (start.version > end.version) {
     throw new QedError('range-reversed', `version ${start.version} is after version ${end.version}`);
   }

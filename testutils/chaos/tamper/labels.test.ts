@@ -33,6 +33,7 @@ function firstRequest(label: string, byField: boolean) {
     clauses: [[label]],
     tenant: undefined,
     interval: {},
+    dateRules: [],
     limit: Infinity,
     payloads: true,
     byField,
