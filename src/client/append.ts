@@ -24,11 +24,11 @@ import {
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { formatPayload } from '../protocol/proofs/listed-entry.ts';
 import {
-  checkReceipt,
+  checkAppendResponse,
   parseAppendResponse,
   type ReceiptQuery,
   type SentEvent,
-  type SignedReceipt,
+  type AppendResponse,
 } from '../protocol/proofs/receipt-verify.ts';
 import { idempotencyKeyFromText } from '../protocol/salt.ts';
 import { type Tenant } from '../protocol/tenant.ts';
@@ -239,13 +239,14 @@ async function sentEvents(session: Session, items: readonly Item[]): Promise<rea
 
 async function acceptReceipt(
   session: Session,
-  { receipt, signedSnapshot, incremental }: SignedReceipt & { readonly incremental: unknown },
+  response: AppendResponse & { readonly incremental: unknown },
   query: ReceiptQuery & { readonly idempotencyKey: Uint8Array },
   since: number,
   until: number,
 ): Promise<AddedBulk> {
   const { hash } = session.primitives;
-  const { events, incomplete } = checkReceipt(receipt, query, signedSnapshot.snapshot, hash);
+  const { receipt, signedSnapshot, incremental } = response;
+  const { events, incomplete } = checkAppendResponse(response, query, hash);
   const [from, to] = [receipt.version, events.at(-1)!.version];
   const prefix =
     from === 0 ? undefined : { version: from - 1, historyDigest: rootBefore(hash, from, receipt.history) };

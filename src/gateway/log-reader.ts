@@ -13,7 +13,11 @@ import { concat, concatAll, encodeHex, encodeU64, equalBytes } from '../crypto/e
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { labelDigest } from '../protocol/labels.ts';
-import { checkReceipt, parseAppendResponse } from '../protocol/proofs/receipt-verify.ts';
+import {
+  checkAppendResponse,
+  parseAppendResponse,
+  type AppendResponse,
+} from '../protocol/proofs/receipt-verify.ts';
 import { gatewaySaltKey, saltsOf } from '../protocol/salt.ts';
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { blind, tenantFromSecret, tenantIdOf, type Tenant } from '../protocol/tenant.ts';
@@ -70,13 +74,13 @@ function batchIdOf({
  */
 export async function acceptReceipt(
   session: Session,
-  { receipt, signedSnapshot }: ReturnType<typeof parseAppendResponse>,
+  response: AppendResponse,
   events: readonly AcceptedEvent[],
   gateway: RangePosition,
   since: number,
 ): Promise<Inclusion> {
   // First, because a rollback also invalidates the cached tenant secret.
-  await acceptSnapshot(session, signedSnapshot, since, deadline(session));
+  await acceptSnapshot(session, response.signedSnapshot, since, deadline(session));
   const tenants = await resolveTenants(session, events);
   const sent = events.map(({ eventDigest, event, labels, tenant }) => ({
     payloadDigest: eventDigest,
@@ -85,8 +89,8 @@ export async function acceptReceipt(
     tenant: tenants.get(tenant),
   }));
   const query = { events: sent, gateway, now: session.now(), createdAt: events.at(-1)?.acceptedAt };
-  const checked = checkReceipt(receipt, query, signedSnapshot.snapshot, hash);
-  const batchId = batchIdOf(receipt);
+  const checked = checkAppendResponse(response, query, hash);
+  const batchId = batchIdOf(response.receipt);
   return {
     locations: checked.events.map(({ version }) => ({ version, range: gateway.range, batchId })),
     alerts: checked.incomplete,

@@ -15,7 +15,7 @@ import { verifyChain, type ChainQuery } from './proofs/chain-verify.ts';
 import { verifyList } from './proofs/list-proof.ts';
 import { checkMemberships, parseMemberships } from './proofs/multiproof.ts';
 import { payloadsCheck, type PayloadCounts } from './proofs/payloads.ts';
-import { verifyReceipt } from './proofs/receipt-verify.ts';
+import { verifyReceipt } from '../../testutils/fixtures/verify-receipt.ts';
 import { encodeReceiptHeaders } from './proofs/receipt.ts';
 import { eventDigestOf, tenantFromSecret } from './tenant.ts';
 

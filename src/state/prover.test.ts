@@ -20,7 +20,7 @@ import { chainIdOf } from '../protocol/proofs/chain-query.ts';
 import { chainRequest, verifyChain, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
 import { formatList, verifyList } from '../protocol/proofs/list-proof.ts';
 import { formatSignedSnapshot } from '../protocol/proofs/proof.ts';
-import { verifyReceipt } from '../protocol/proofs/receipt-verify.ts';
+import { verifyReceipt } from '../../testutils/fixtures/verify-receipt.ts';
 import { formatReceipt } from '../protocol/proofs/receipt.ts';
 import { signSnapshot } from '../protocol/proofs/sign-snapshot.ts';
 import { seekKey } from './balloon-rows.ts';

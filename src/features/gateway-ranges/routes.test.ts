@@ -1,7 +1,7 @@
 // The gateway API: each offset is appended once, and errors explain how to resume.
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
-import { verifyReceipt } from '../../protocol/proofs/receipt-verify.ts';
+import { verifyReceipt } from '../../../testutils/fixtures/verify-receipt.ts';
 
 let api: TestApi;
 beforeEach(async () => {

@@ -26,7 +26,6 @@ import {
   type Snapshot,
 } from './proof.ts';
 import { readReceipt, readReceiptHeader, type Receipt } from './receipt.ts';
-import { checkSignedSnapshot, PORTABLE, type Trust, type VerifiedSnapshot } from './verify.ts';
 
 export interface SentEvent {
   /** SHA-256 of the payload, not blinded. */
@@ -77,34 +76,27 @@ export interface SignedReceipt {
   readonly signedSnapshot: SignedSnapshot;
 }
 
-export interface VerifiedReceipt extends SignedReceipt, CheckedReceipt, VerifiedSnapshot {}
+export interface AppendResponse extends SignedReceipt {
+  readonly versions: readonly [number, number];
+  readonly eventDigest: Uint8Array | undefined;
+}
 
-/** Verifies the response to a single or bulk append. Also throws if the verdict is incomplete. */
-export function verifyReceipt(
-  json: unknown,
+/** Checks the response to a single or bulk append. The caller verifies its signed snapshot. */
+export function checkAppendResponse(
+  { receipt, signedSnapshot, versions, eventDigest }: AppendResponse,
   query: ReceiptQuery,
-  trust: Trust,
-  primitives = PORTABLE,
-): VerifiedReceipt {
-  const { receipt, signedSnapshot, versions, eventDigest } = parseAppendResponse(json);
-  const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);
-  const checked = checkReceipt(receipt, query, verified.snapshot, primitives.hash);
+  hash: Hash,
+): CheckedReceipt {
+  const checked = checkReceipt(receipt, query, signedSnapshot.snapshot, hash);
   const last = checked.events.at(-1)!;
   if (versions[0] !== receipt.version || versions[1] !== last.version)
     throw mismatch('the response names other versions');
   if (eventDigest && !equalBytes(eventDigest, last.eventDigest))
     throw mismatch('the response names another event digest');
-  if (checked.incomplete[0]) throw checked.incomplete[0];
-  return { ...verified, ...checked, receipt, signedSnapshot };
+  return checked;
 }
 
-export function parseAppendResponse(
-  json: unknown,
-  readSnapshot = readSignedSnapshot,
-): SignedReceipt & {
-  readonly versions: readonly [number, number];
-  readonly eventDigest: Uint8Array | undefined;
-} {
+export function parseAppendResponse(json: unknown, readSnapshot = readSignedSnapshot): AppendResponse {
   return guarded(() => {
     const fields = readFields(json, 'the response');
     const isBulk = 'versions' in fields;

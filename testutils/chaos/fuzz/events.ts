@@ -5,7 +5,7 @@ import { verifyChain } from '../../../src/protocol/proofs/chain-verify.ts';
 import { verifyList } from '../../../src/protocol/proofs/list-proof.ts';
 import { formatListedEntry } from '../../../src/protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../../src/protocol/proofs/payloads.ts';
-import { verifyReceipt } from '../../../src/protocol/proofs/receipt-verify.ts';
+import { verifyReceipt } from '../../fixtures/verify-receipt.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
 import { sampleLog } from '../../vectors/cases.ts';
 import { readVectorFile } from '../../vectors/files.ts';
