@@ -35,7 +35,7 @@ export function createMetrics() {
     }),
     purgeFailing: new Gauge({
       name: 'qed_purge_failing',
-      help: '1 if the last attempt to delete erased or expired payloads failed.',
+      help: '1 if the last attempt to delete erased or expired payloads failed or was skipped.',
       registers,
     }),
     batchEvents: new Histogram({

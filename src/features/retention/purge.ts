@@ -25,21 +25,23 @@ export function purgeService({ reader }: Node, context: NodeContext): Service {
     payloads.markPurged(purgeGeneration);
   }
 
-  async function expire(signal: AbortSignal): Promise<void> {
+  /** Resolves with false if expiry is due, but the state of the node does not allow it. */
+  async function expire(signal: AbortSignal): Promise<boolean> {
     const before = now() - SKEW_MS;
-    if (!payloads.isExpiryDue(before) || !health.status().isStateUsable) return;
+    if (!payloads.isExpiryDue(before)) return true;
+    if (!health.status().isStateUsable) return false;
     await checkClock();
     // A lagging node may not have applied a hold yet. The state of a closed log is final.
     if (!reader.isClosed) await withTimeout(LINEARIZE_MS, signal, reader.linearize);
     await payloads.expire(before);
+    return true;
   }
 
   async function run(signal: AbortSignal): Promise<void> {
     try {
       // First, because it needs no quorum.
       await purge();
-      await expire(signal);
-      metrics.purgeFailing.set(0);
+      metrics.purgeFailing.set((await expire(signal)) ? 0 : 1);
     } catch (error) {
       metrics.purgeFailing.set(1);
       if (!signal.aborted) onEvent({ kind: 'purge-failed', error });

@@ -4,6 +4,7 @@ import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { testDisks } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { eraseEvents } from '../erasure/service.ts';
@@ -68,6 +69,18 @@ it('reports a failing deletion as a metric', async () => {
     await until('the failure is reported', async () => (await failing()).endsWith(' 1'));
   });
 });
+
+it('reports expired payloads that an unhealthy node keeps as a metric', () =>
+  withApi({ now }, async (api) => {
+    const isReported = async () =>
+      (await api.metrics.registry.getSingleMetricAsString('qed_purge_failing')).endsWith(' 1');
+    await setRetention(api.node, { lifetimeMs: 1_000 });
+    await clientOf(api, { now }).add('expires');
+    api.node.health.reportWriteFailure(new QedError('store-failed', 'the disk is full'));
+    time += DAY_MS;
+    await until('the skipped expiry is reported', isReported);
+    expect(api.state.payloads.has(1)).toBe(true);
+  }));
 
 it('rejects an erasure under a hold, and for seven days after the minimum age is lowered', () =>
   withApi({ now }, async (api) => {
