@@ -307,10 +307,13 @@ export function seriesVerdict(
   if (maxAgeMs !== undefined)
     checks.push(passed('freshness', `the last log is closed or at most ${maxAgeMs / 1000} s old`));
   checks.push(passed('series', logs.map(({ origin }) => origin).join(', then ')), ...results);
-  const lost = logs
+  const caveats = logs
     .filter(({ end }) => end?.closedAt === null)
     .map(({ origin }) => `events that ${origin} has lost`);
-  return conclude({ trust: { policy }, maxAgeMs }, ['series'], checks, lost).verdict;
+  // No entry records an end after a loss, so no snapshot can prove that there is none.
+  for (const { origin } of logs.filter(({ end }) => !end))
+    caveats.push(`whether a successor unknown to its nodes has replaced ${origin} after a loss`);
+  return conclude({ trust: { policy }, maxAgeMs }, ['series'], checks, caveats).verdict;
 }
 
 /** Throws if a response from the supposedly last log came from its closed state. */

@@ -7,6 +7,7 @@ import { openDirectory } from '../archive/directory.ts';
 import { recordSuccessorAfterLoss } from '../features/closing/create-successor.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { createClient } from '../client/client.ts';
+import { openSeries, seriesVerdict } from '../client/series.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { restore } from '../node/recovery/restore.ts';
 import { TABLES } from '../features/tables.ts';
@@ -60,7 +61,15 @@ it('names the successor on a restored node that has no archive', () =>
     await stop(a);
     const log = a.node.identity.signer.verifier;
     const oldKeys = [readPrivateKey(join(path, 'log_key.pem'))];
+    await restore({ tables: TABLES, files, path: join(path, 'earlier'), log, hash: nativeHash });
     await recordSuccessorAfterLoss({ files, old: log, oldKeys, successor });
+
+    // A node that was restored earlier cannot know it, and the verdict says so.
+    const endpoints = [`http://${(await start('earlier')).addresses.httpAddr}`];
+    const logs = await openSeries({ endpoints, trust: a.node.identity.signer.vkey }).logs();
+    expect(seriesVerdict(logs, undefined, []).notChecked).toContain(
+      `whether a successor unknown to its nodes has replaced ${log.name} after a loss`,
+    );
 
     await restore({ tables: TABLES, files, path: join(path, 'restored'), log, hash: nativeHash });
     expect(await successorOf(await start('restored'))).toBe('next');
