@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createArchiver } from '../src/archive/archiver.ts';
@@ -15,7 +16,7 @@ import { addSuccessor } from './successor.ts';
 it.each([
   { state: 'corrupt', text: 'is corrupt', json: { missing: 0, isNextCorrupt: true } },
   { state: 'incomplete', text: 'has signed 2 more', json: { missing: 2, isNextCorrupt: false } },
-])('reports that next is $state, with and without --lost-key', ({ state, text, json }) =>
+])('requires --accept-data-loss if next is $state', ({ state, text, json }) =>
   withTempDir(async (path) => {
     const at = (name: string): string => join(path, name);
     const log = signedLog([secret, payloadRequest(['kept']), payloadRequest(['lost', 'lost too'])]);
@@ -28,8 +29,17 @@ it.each([
     const command = ['successor', '--from', at('archive'), '--vkey', log.signer.vkey, '-y', at('new.pem')];
     const run = (...flags: string[]) => runCommand(addSuccessor, [...command, ...flags]);
 
-    const first = await run('-p', at('one'), '--lost-key', at('old.pem'), '--origin', 'example.org/new');
+    const afterLoss = ['-p', at('one'), '--lost-key', at('old.pem'), '--origin', 'example.org/new'];
+    const rejected = { exitCode: 64, err: expect.stringContaining('--accept-data-loss') as string };
+
+    expect(await run(...afterLoss)).toMatchObject(rejected);
+    expect([at('archive/successor'), at('one')].filter(existsSync)).toEqual([]);
+    const first = await run(...afterLoss, '--accept-data-loss');
     expect(first).toMatchObject({ exitCode: 0, err: '', out: expect.stringContaining(text) as string });
-    expect(JSON.parse((await run('-p', at('two'), '--json')).out)).toMatchObject({ oldSize: 2, ...json });
+
+    expect(await run('-p', at('two'))).toMatchObject(rejected);
+    expect(existsSync(at('two'))).toBe(false);
+    const second = await run('-p', at('two'), '--json', '--accept-data-loss');
+    expect(JSON.parse(second.out)).toMatchObject({ oldSize: 2, ...json });
   }),
 );

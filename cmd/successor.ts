@@ -38,6 +38,12 @@ const options = {
       'Private key of an old log that cannot be closed because signed events were lost. Used to designate the successor in its archive; rotated keys are read from the same directory',
   },
   origin: { type: 'string', describe: 'With --lost-key: the name of the new log' },
+  'accept-data-loss': {
+    type: 'boolean',
+    default: false,
+    describe:
+      'Proceed although the old log is known to have signed entries that the successor does not cover',
+  },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...locationOptions,
   ...writingOptions,
@@ -140,8 +146,7 @@ async function readOldLog(
   end: LogEnd,
   { network }: ProcessContext,
 ): Promise<OldLog> {
-  const { largestIn, readAllRecords } = await import('../src/archive/largest-checkpoint.ts');
-  const { resolveCurrentKey } = await import('../src/archive/rotations.ts');
+  const { checkLoss } = await import('../src/features/closing/create-successor.ts');
   const { openPrivateReaders } = await import('../src/archive/private-reader.ts');
   const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
   const { readFinalConfig } = await import('../src/features/closing/final-config.ts');
@@ -153,7 +158,7 @@ async function readOldLog(
     const files = await openFiles(target, '--from', flags, network);
     try {
       if (end.closedAt === null) {
-        const pending = largestIn(await readAllRecords(files), await resolveCurrentKey(files, old));
+        const pending = await checkLoss(files, old, end.size, flags['accept-data-loss']);
         missing = Math.max(missing, pending.size - end.size);
         isNextCorrupt ||= pending.isCorrupt === true;
       }
@@ -185,6 +190,7 @@ async function designateAfterLoss(flags: Flags, old: Verifier): Promise<LogEnd> 
       old,
       oldKeys: keyFilesAt(oldKey, passphrase).read().keys,
       successor,
+      acceptsDataLoss: flags['accept-data-loss'],
     });
   } finally {
     await files.close();

@@ -16,7 +16,7 @@ import { createMetrics } from '../../http/metrics.ts';
 import { type Node } from '../../node/node.ts';
 import { openNode } from '../../node/startup/open-node.ts';
 import { readClosure, requireOpen, SUCCESSOR } from '../../archive/successor-file.ts';
-import { missingFile, type WritableFiles } from '../../storage/archive-files.ts';
+import { missingFile, type Files, type WritableFiles } from '../../storage/archive-files.ts';
 import { openArchivedCheckpoint } from '../../archive/retired-key.ts';
 import { readRotations, resolveCurrentKey } from '../../archive/rotations.ts';
 import { openTree } from '../../replay/tile-reader.ts';
@@ -26,7 +26,13 @@ import { TABLES } from '../tables.ts';
 import { clearMarkers, setMarker } from '../../node/safety/marker-files.ts';
 import { readFinalConfig, type FinalConfig } from './final-config.ts';
 import { CHECKPOINT, textOf } from '../../archive/signed-notes.ts';
-import { readPending } from '../../archive/largest-checkpoint.ts';
+import {
+  largestIn,
+  readAllRecords,
+  readPending,
+  shortfallOf,
+  type Largest,
+} from '../../archive/largest-checkpoint.ts';
 import { openPendingTree } from '../../archive/pending-checkpoint.ts';
 import { openPrivateReaders } from '../../archive/private-reader.ts';
 import { emptyCounts } from '../../replay/payload-rules.ts';
@@ -105,6 +111,8 @@ export interface LostLogOptions {
   /** Private keys of the old log. The one that is current in the archive signs. */
   readonly oldKeys: readonly KeyObject[];
   readonly successor: Verifier;
+  /** Proceeds although the archive shows that the log has signed more than it holds. */
+  readonly acceptsDataLoss?: boolean | undefined;
 }
 
 /**
@@ -116,6 +124,7 @@ export async function recordSuccessorAfterLoss({
   old,
   oldKeys,
   successor,
+  acceptsDataLoss = false,
 }: LostLogOptions): Promise<LogEnd> {
   const log = await resolveCurrentKey(files, old);
   const oldKey = oldKeys.find((key) => equalBytes(log.publicKey, publicKeyOf(key)));
@@ -132,9 +141,25 @@ export async function recordSuccessorAfterLoss({
   const known = await readClosure(files, log);
   if (known) return known;
   const last = await completeArchive(files, log);
+  await checkLoss(files, log, last.size, acceptsDataLoss);
   const named = JSON.stringify({ note: signSuccession(oldKey, { successor, last }) });
   await files.put(SUCCESSOR, encodeUtf8(named), 'new');
   return (await readClosure(files, log))!;
+}
+
+/** The largest record in `files`. Throws if it may exceed `size`, unless that loss is accepted. */
+export async function checkLoss(
+  files: Files,
+  log: Verifier,
+  size: number,
+  isAccepted: boolean,
+): Promise<Largest> {
+  const largest = largestIn(await readAllRecords(files), await resolveCurrentKey(files, log));
+  const shortfall = shortfallOf(files, largest, size);
+  if (shortfall === undefined || isAccepted) return largest;
+  throw new QedError('option-malformed', `--accept-data-loss is required: ${shortfall}`, {
+    hint: 'First look for a node, disk or archive that has the missing entries. See docs/guides/recovery.md.',
+  });
 }
 
 /**

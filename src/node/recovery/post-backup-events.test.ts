@@ -340,7 +340,8 @@ describe('after an archiver crashed before it replaced the checkpoint', () => {
       if (state === 'without headers') content.delete('private/headers/000/5');
       if (state === 'without payloads') content.delete('private/payloads/000/5');
       if (state === 'not yet erased') content.set('private/payloads/000/0', unerased);
-      expect(await recordSuccessorAfterLoss(options)).toMatchObject({ size });
+      const acceptsDataLoss = state !== 'complete';
+      expect(await recordSuccessorAfterLoss({ ...options, acceptsDataLoss })).toMatchObject({ size });
       expect(await verifyBackup({ ...options, scope: 'headers' }, undefined, () => undefined)).toMatchObject({
         size,
       });
