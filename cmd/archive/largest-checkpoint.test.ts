@@ -156,7 +156,9 @@ it('reports to a successor the entries that only a backup shows', () =>
     await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
     await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
     expect(
-      await qed('successor --from ~/a -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new'),
+      await qed(
+        'successor --from ~/a -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new --accept-data-loss',
+      ),
     ).toMatchObject({ oldSize: 3, missing: 1 });
   }));
 
@@ -168,7 +170,7 @@ it('creates no successor after a loss while the records of a source are unreadab
     await rm(at('b/next'));
     await symlink(at('b/next'), at('b/next'));
     await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
-    const successor = () => qed(`successor --from ~/a,${at('b')} -y ~/new.pem -p ~/new`);
+    const successor = () => qed(`successor --from ~/a,${at('b')} -y ~/new.pem -p ~/new --accept-data-loss`);
     expect(await successor()).toMatchObject(INCOMPLETE);
     await rm(at('b/next'));
     await writeFile(at('b/next'), noteOf(BATCHES));
@@ -283,6 +285,35 @@ describe('evidence', () => {
     }),
   );
 
+  it.each([
+    ['next', 'corrupt content', ''],
+    ['next', 'an unknown key', noteOf(BATCHES, { seed: 5 })],
+    ['successor', 'a later end', undefined],
+  ])('in %s with %s reaches a copy before its entries, at any crash point', (path, _name, content) =>
+    withArchives(async ({ at, archive, end, qed }) => {
+      await archive('a', 3);
+      await archive('whole', 4);
+      await end('whole');
+      await writeFile(at(`a/${path}`), content ?? (await readFile(at('whole/successor'))));
+      for (let crashAt = 0, isDone = false; !isDone; crashAt++) {
+        await archive(`copy${crashAt}`, 2);
+        const copy = openDirectory(at(`copy${crashAt}`));
+        let puts = 0;
+        const put: typeof copy.put = (...args) =>
+          puts++ < crashAt ? copy.put(...args) : Promise.reject(new Error('killed'));
+        const source = openDirectory(at('a'));
+        await createArchiver({ source, files: { ...copy, put }, log: trust.log, hash, now: () => 0 })
+          .advance()
+          .catch(() => undefined);
+        isDone = puts <= crashAt;
+        expect(await qed(`archive restore --from ~/copy${crashAt} -p ~/data${crashAt}`)).not.toMatchObject({
+          ...OK,
+          size: 3,
+        });
+      }
+    }),
+  );
+
   it('that is unverified does not replace a pending checkpoint', () =>
     withArchives(async ({ at, archive, qed }) => {
       await archive('a', 3);
@@ -351,7 +382,7 @@ describe('evidence', () => {
       await cp(at('ended/successor'), at('a/successor'));
       await rm(at('a/next'));
       await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
-      const successor = await qed('successor --from ~/a -y ~/new.pem -p ~/new');
+      const successor = await qed('successor --from ~/a -y ~/new.pem -p ~/new --accept-data-loss');
       const codes = await exitCodes(qed, [
         'archive restore --from ~/a -p ~/data',
         'archive backup verify --from ~/a',

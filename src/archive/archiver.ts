@@ -92,14 +92,17 @@ const STEP_EVENTS = 2 ** 16;
  * cosignatures are at least this much newer.
  */
 const FRESHER_S = 60;
+const RECHECK_MS = 60_000;
 
 export function createArchiver(options: ArchiverOptions): Archiver {
-  const { source, files, hash, onProgress = () => undefined, isLeader = false } = options;
+  const { source, files, hash, onProgress = () => undefined, isLeader = false, now = Date.now } = options;
   /** Tracks the latest verified key. */
   let { log } = options;
   let isClaimed = false;
   /** The largest archive size read or written, for rollback detection. */
   let sizeSeen = 0;
+  /** When the archive last passed that check, and its size if it has failed since. */
+  const lastRead: { time: number; shrunkTo?: number | undefined } = { time: 0 };
   /** The last processed `checkpoint` and `next` of the source, and the result. */
   let done: Pass | undefined;
   /** Set once the archive has a successor file. */
@@ -115,9 +118,10 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     if (note === undefined) return undefined;
     const next = records.get(NEXT)?.bytes ?? new Uint8Array(0);
     const payloads = emptyCounts();
-    // Fast path: an unchanged source needs no archive access.
+    // Fast path: an unchanged source needs only an occasional check for a rollback.
     let last = done?.note === note && equalBytes(done.next, next) ? done : undefined;
     let shortfall: string | undefined;
+    if (last && (lastRead.shrunkTo !== undefined || now() - lastRead.time >= RECHECK_MS)) await readCurrent();
     if (!last) {
       if (!isClaimed) await checkFormats();
       const rotations = await openRotationCopy({ source, files, hash });
@@ -133,8 +137,16 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       await checkRecords(files, ownRecords, log, tree);
       const verified = [stored, offered].filter(({ checkpoint }) => checkpoint);
       const largest = largestOf([{ ...target, checkpoint: target }, ...verified]);
-      const result = await syncTo(target, largest, tree, rotations, payloads);
-      await copyUnverified(files, log, offered, result.size);
+      // Precedes the entries, so that an interrupted copy never verifies better than its source.
+      const copyRecords = async (head: Checkpoint): Promise<void> => {
+        await recordLargest(largest, tree);
+        await copyUnverified(files, log, offered, head.size);
+        const end = isLeader ? undefined : await readClosure(source, log);
+        // The last entry of a closed log shows its end. No entry shows any other end.
+        if (end && (end.size > head.size || (end.size === head.size && end.closedAt === null)))
+          await copyClosure(source, files, log, head, false);
+      };
+      const result = await syncTo(target, copyRecords, tree, rotations, payloads);
       last = { note, next, tree, result };
       shortfall =
         shortfallOf(source, offered, result.size) ??
@@ -177,7 +189,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   /** Archives in steps until the target is covered. */
   async function syncTo(
     target: Signed,
-    largest: Largest,
+    copyRecords: (head: Checkpoint) => Promise<void>,
     tree: Tree,
     rotations: RotationCopy,
     counts: PayloadCounts,
@@ -193,7 +205,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         // The archive's checkpoint may have a retired key only if it is a prefix of the target.
         if (current.size > target.size) await openStored(current.note);
         await compare(current, target);
-        await recordLargest(largest, tree);
+        await copyRecords(current);
         await privateFiles.write(tree, tree.size, counts);
         // A new rotation can retire the key of the stored checkpoint.
         const isResigned = (await rotations.save()) && target.size === current.size;
@@ -208,7 +220,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         });
       if (ownEnd) checkEndRoot(files, ownEnd, target);
       if (!equalBytes(await tree.rootAt(current.size), current.root) && current.size > 0) throw forkError();
-      await recordLargest(largest, tree);
+      await copyRecords(target);
       const next = await nextStop(current.size, target, tree);
       const part =
         next === target
@@ -278,11 +290,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const { size, root } =
       note === undefined ? { size: 0, root: new Uint8Array(0) } : await openStored(note, includingRetired);
     const origin = log.name;
+    lastRead.shrunkTo = size < sizeSeen ? size : undefined;
     if (size < sizeSeen)
       throw new QedError('head-rollback', `${files.name} shrank to size ${size} from ${sizeSeen}`, {
         hint: 'The archive lost files or was rolled back. Audit it, or archive to another location.',
       });
     sizeSeen = size;
+    lastRead.time = now();
     return { file, note: note ?? '', origin, size, root };
   }
 
@@ -399,7 +413,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
 
   return {
     get size() {
-      return sizeSeen;
+      return lastRead.shrunkTo ?? sizeSeen;
     },
     advance: () => mutex.run(advance),
     repair: () => mutex.run(repair),

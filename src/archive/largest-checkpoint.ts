@@ -46,6 +46,14 @@ export function largestIn(records: Records, log: Verifier): Largest {
   return { ...largestOf(all), isCorrupt: all.some(({ isCorrupt }) => isCorrupt) };
 }
 
+/** The records that `log` has signed. */
+export function verifiedIn(records: Records, log: Verifier): readonly Required<Omit<Largest, 'isCorrupt'>>[] {
+  return [...records].flatMap(([path, file]) => {
+    const { size, note, checkpoint } = openFile(file, path, log);
+    return checkpoint ? { size, note, checkpoint } : [];
+  });
+}
+
 /** Throws if a record that is no larger than `tree` is from another history. */
 export async function checkRecords(files: Files, records: Records, log: Verifier, tree: Tree): Promise<void> {
   for (const [path, file] of records) {

@@ -112,12 +112,9 @@ it('is archived and restored with the log, and does not block new cosignatures',
 
 it('fails until the source of a closed log returns the file, and copies the verified bytes', () =>
   closedLog(async (honest) => {
-    const responses = [
-      undefined,
-      undefined,
-      await honest.get('successor'),
-      { bytes: encodeUtf8('{}'), tag: '' },
-    ];
+    // A sync reads the file before and after it copies the entries.
+    const responses = [undefined, undefined, await honest.get('successor')].flatMap((file) => [file, file]);
+    responses.push({ bytes: encodeUtf8('{}'), tag: '' });
     const source: Files = {
       ...honest,
       get: (path) => (path === 'successor' ? Promise.resolve(responses.shift()) : honest.get(path)),

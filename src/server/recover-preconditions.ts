@@ -2,7 +2,7 @@
 // checkpoint that the recovered log would lack.
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { readPending } from '../archive/largest-checkpoint.ts';
+import { readPending, readRecords, verifiedIn } from '../archive/largest-checkpoint.ts';
 import { readClosure } from '../archive/successor-file.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from '../archive/rotations.ts';
@@ -61,10 +61,12 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
       if ((await readClosure(files, log))?.closedAt === null)
         throw new QedError('head-rollback', 'a successor log has replaced this log');
       const key = await resolveCurrentKey(files, log);
-      const heads = openNotes([await readNote(files, CHECKPOINT), await readNote(files, NEXT)], key);
-      // After a rollback, only a backup or the end of the log shows its size.
-      const { size, checkpoint } = await readPending(files, key, Math.max(...heads.map((head) => head.size)));
-      return size > 0 ? [...heads, { size, root: checkpoint?.root }] : heads;
+      const archived = openNote(await readNote(files, CHECKPOINT), key);
+      const { size, isCorrupt } = await readPending(files, key, archived.size);
+      if (isCorrupt)
+        throw new QedError('busy', `its file ${NEXT} is corrupt, so the log may have signed more`);
+      const records = verifiedIn(await readRecords(files), includingRetired(key));
+      return [archived, ...records.map(({ checkpoint }) => checkpoint), { size, root: undefined }];
     },
   };
 }
@@ -73,18 +75,16 @@ export function mirrorCheck({ name, checkpoint, rotations }: Mirror, log: Verifi
   return {
     name,
     success: NOTHING_NEWER,
-    run: async (signal) =>
-      openNotes([await checkpoint(signal)], keyAfter(log, (await rotations?.(signal)) ?? [])),
+    run: async (signal) => [
+      openNote(await checkpoint(signal), keyAfter(log, (await rotations?.(signal)) ?? [])),
+    ],
   };
 }
 
 /** An empty source proves nothing: it may be a wrong path or a volume that is not mounted. */
-function openNotes(notes: readonly (string | undefined)[], key: Verifier): readonly TreeHead[] {
-  const heads = notes.flatMap((note) =>
-    note === undefined ? [] : openCheckpoint(note, includingRetired(key), nativeVerify),
-  );
-  if (heads.length === 0) throw new QedError('not-found', 'has no checkpoint');
-  return heads;
+function openNote(note: string | undefined, key: Verifier): TreeHead {
+  if (note === undefined) throw new QedError('not-found', 'has no checkpoint');
+  return openCheckpoint(note, includingRetired(key), nativeVerify);
 }
 
 /** A witness reveals its size only in response to a checkpoint, so `committed` is sent to it. */

@@ -132,6 +132,10 @@ describe('quorum loss', () => {
           isRecovered: false,
           checks: [{ name: 'data' }, { status: 'failed', code: 'head-rollback' }],
         });
+      const next = archive.files.content.get('next')!;
+      archive.files.content.set('next', new Uint8Array(0));
+      expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
+      archive.files.content.set('next', next);
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ isRecovered: true });
     }));
 

@@ -43,4 +43,34 @@ it('shows a backup that is newer than the checkpoint to the rollback check', () 
     const { registry } = metrics;
     const archive = createNodeArchive({ files, everyMs: 5, node, logger: silent, now: Date.now, registry });
     expect(await archive.mirror.checkpoint()).toBe(decodeUtf8(files.content.get('backups/new')!));
+    // A file that cannot be decoded must not disable the check.
+    files.content.set('next', Uint8Array.of(0xff));
+    expect(await archive.mirror.checkpoint()).toBe(latest());
+  }));
+
+it('reports a rollback of the archive while the log is idle', () =>
+  withApi({}, async (api) => {
+    const { node, metrics } = api;
+    const { registry } = metrics;
+    const files = memoryFiles();
+    const latest = () => node.reader.latest().signedSnapshot.checkpoint;
+    await clientOf(api).add('a');
+    const old = encodeUtf8(latest());
+    await clientOf(api).add('b');
+    let time = Date.now();
+    const now = (): number => (time += 60_000);
+    const archive = createNodeArchive({ files, everyMs: 5, node, logger: silent, now, registry });
+    const reports = (size: number) => async () =>
+      (await registry.getSingleMetricAsString('qed_archived_events')).endsWith(` ${size}`);
+    archive.start(latest);
+    try {
+      await until('the events are archived', reports(2));
+      files.content.set('checkpoint', old);
+      await until('the rollback is reported', reports(1));
+      expect(await registry.metrics()).not.toContain('qed_archive_failures_total 0');
+      files.content.set('checkpoint', encodeUtf8(latest()));
+      await until('the archive is whole again', reports(2));
+    } finally {
+      await archive.close();
+    }
   }));

@@ -26,7 +26,8 @@ import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
 import { openTileSource } from './tile-source.ts';
 import { resolveCurrentKey, readRotations } from '../../archive/rotations.ts';
-import { backupPaths, CHECKPOINT, NEXT, readNote } from '../../archive/signed-notes.ts';
+import { largestOf, readAllRecords, verifiedIn } from '../../archive/largest-checkpoint.ts';
+import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
 
 export interface ArchiveConfig {
   readonly files: WritableFiles;
@@ -79,9 +80,10 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   });
   const archived: Gauge = new Gauge({
     name: 'qed_archived_events',
-    help: 'Events in the archive as of the last sync by this node.',
+    help: 'Events in the archive as last seen by the leader. 0 on followers.',
     registers: [registry],
-    collect: () => archived.set(archiver?.size ?? 0),
+    // The stale size of a former leader would hide a rollback.
+    collect: () => archived.set(node.cluster.status().isLeader ? (archiver?.size ?? 0) : 0),
   });
   let lastError = '';
   let archiver: Archiver | undefined;
@@ -144,20 +146,14 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
 
   /** The largest signed checkpoint in the archive. */
   async function newest(): Promise<string | undefined> {
-    const found: { readonly size: number; readonly note: string }[] = [];
     // If the local data was rolled back, the key may have been rotated since.
     const key = await resolveCurrentKey(files, log);
-    for (const path of [CHECKPOINT, NEXT, ...(await backupPaths(files))]) {
-      const note = await readNote(files, path);
-      try {
-        if (note !== undefined)
-          found.push({ size: openCheckpoint(note, includingRetired(key), nativeVerify).size, note });
-      } catch (error) {
-        // The archive is untrusted: ignore anything that the log has not signed.
-        logger.warn({ err: error }, `${path} in the archive ${files.name} is not a checkpoint of this log`);
-      }
-    }
-    return found.sort((a, b) => b.size - a.size)[0]?.note;
+    const records = await readAllRecords(files);
+    // A retired key may be stolen, so its checkpoints must not hide those of the current key.
+    const current = verifiedIn(records, key);
+    return (
+      largestOf(current.length > 0 ? current : verifiedIn(records, includingRetired(key))).note || undefined
+    );
   }
 
   return {
@@ -185,6 +181,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
         },
         onFailure(error) {
           failures.inc();
+          polledSize = 0;
           if (lastError === String(error)) return;
           lastError = String(error);
           logger.error({ err: error }, `cannot archive to ${files.name}; retrying`);
