@@ -60,7 +60,7 @@ const conflictsResponse = z
     conflicts: z.array(
       z.strictObject({
         version: z.int(),
-        stored: signedSnapshotResponse.nullable(),
+        stored: signedSnapshotResponse,
         refused: signedSnapshotResponse,
       }),
     ),
@@ -198,9 +198,7 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
     async (_request, reply) => {
       const list = await database.conflicts();
       const json = list.map(
-        // The stored snapshot is empty once it has been evicted.
-        ({ version, stored, refused }) =>
-          `{"version":${version},"stored":${stored || 'null'},"refused":${refused}}`,
+        ({ version, stored, refused }) => `{"version":${version},"stored":${stored},"refused":${refused}}`,
       );
       return sendJson(reply, `{"conflicts":[${json.join(',')}]}`);
     },

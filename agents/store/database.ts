@@ -138,11 +138,12 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
   async function addAll(list: readonly SignedSnapshot[], previous: number | null): Promise<Added> {
     const { added, contradictions } = await index.insert(list, async (inserted, writes) => {
       const refused = inserted.contradictions
-        .map(({ other }) => other)
-        .filter((other) => store.get(conflictKey(other)) === undefined)
+        .filter(({ other }) => store.get(conflictKey(other)) === undefined)
         .slice(0, CONFLICTS_MAX - conflictCount);
-      const also = refused.map((other): Write => {
-        return { type: 'put', key: conflictKey(other), value: encodeUtf8(formatLine(other)) };
+      const also = refused.map(({ known, other }): Write => {
+        // Both sides, because the stored snapshot may be evicted.
+        const value = encodeUtf8(`${formatLine(known)}\n${formatLine(other)}`);
+        return { type: 'put', key: conflictKey(other), value };
       });
       also.push(...writes, ...gapWrites(list, inserted.added, previous));
       if (also.length > 0) await store.write(also);
@@ -182,8 +183,10 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
         .flatMap(([version, list]) => list.map((before) => ({ missing: version, before }))),
     async conflicts() {
       const found: Conflict[] = [];
-      for await (const { number: version, value } of rowsOf(store, CONFLICT))
-        found.push({ version, stored: index.line(version) ?? '', refused: textOf(value) });
+      for await (const { number: version, value } of rowsOf(store, CONFLICT)) {
+        const [stored = '', refused = ''] = textOf(value).split('\n');
+        found.push({ version, stored, refused });
+      }
       return found;
     },
     addAlert: (json) => alerts.append([encodeUtf8(json)]),

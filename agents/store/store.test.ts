@@ -134,6 +134,16 @@ it('keeps the first snapshot of a version, and both sides of a conflict', async 
   expect(store.database.stats().conflicts).toBe(1);
 });
 
+it('keeps both sides of a conflict after the stored snapshot is evicted', async () => {
+  const store = await open({ snapshotsMax: 1 });
+  await post(store, '/batch', batch([7]));
+  await post(store, '/batch', batch([7, 9], 5, twoFaced));
+  expect(await get(store, '/conflicts')).toMatchObject({
+    json: { conflicts: [{ version: 7, stored: log.signedSnapshot(7), refused: twoFaced.signedSnapshot(7) }] },
+  });
+  expect((await verifySnapshotDatabase(store.database, log.trust)).conflicts).toHaveLength(1);
+});
+
 it('treats a snapshot with added cosignatures as a duplicate', async () => {
   const store = await open();
   const { snapshot, audit, checkpoint } = log.signedSnapshot(1);
