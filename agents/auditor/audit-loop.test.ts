@@ -738,6 +738,66 @@ describe('--sample', () => {
   });
 });
 
+describe('a restart', () => {
+  const fork = snapshotOf(2, forkOf(0, [3]));
+
+  it.each([
+    ['the replay', false, 'tile'],
+    ['a withheld proof', true, 'incremental'],
+  ])('keeps a snapshot that awaits %s', async (_name, sample, withheld) => {
+    const at = world({ rejection: (query) => (query === withheld ? 'busy' : undefined) });
+    const { audit } = await start(at, { sample });
+    await looksOn(at);
+    audit.offer(fork, 'gossip');
+    await looksOn(at);
+    await stop(at);
+    expect(kinds(at)).toEqual([]);
+    at.rejection = () => undefined;
+    await start(at, { sample });
+    expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
+  });
+
+  it('keeps a snapshot whose proof was invalid, but none that is settled', async () => {
+    const at = world();
+    at.lies = { incremental: (start, end) => Promise.resolve({ start, end, hashes: [] }) };
+    const { audit } = await start(at, { sample: true });
+    await looksOn(at);
+    audit.offer(fork, 'gossip');
+    await raised(at, 'inconsistent', 'history');
+    await stop(at);
+    at.lies = {};
+    await start(at, { sample: true });
+    await raised(at, 'tampering');
+    await looksOn(at);
+    await stop(at);
+    expect(at.disk.values.size).toBe(1); // The head.
+  });
+});
+
+it('is an outage while a slow log keeps the auditor behind, even before it has caught up', async () => {
+  const at = world();
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const { tile } = clientOf(at);
+  at.lies = { tile: (name) => released.then(() => tile(name)) };
+  const { audit } = await start(at);
+  await until('the head', () => audit.stats().waiting > 0);
+  at.skewMs += 300_000;
+  await raised(at, 'outage', 'backlog').finally(release);
+  await until('the alert clears', () => at.cleared.includes('outage backlog'));
+});
+
+it('proves a fork from a bare checkpoint', async () => {
+  const at = world();
+  const { coverage } = await start(at);
+  await reaches(coverage, last + 1);
+  for (const of of [log, forkOf(3)]) {
+    const { snapshot, checkpoint: note } = snapshotOf(ends[8]!, of);
+    coverage.observe({ size: snapshot.version + 1, root: snapshot.historyDigest, note });
+    expect(at.alerts.map(conclusive)).toEqual(of === log ? [] : ['inconsistent']);
+  }
+});
+
 describe('membership probes', () => {
   async function client(at: World, options: Options = {}): Promise<Map<string, number>> {
     const { audit, coverage } = await start(at, options);
@@ -820,6 +880,19 @@ describe('a backlog', () => {
     offerAll(audit, 600, 1_100);
     await until('the fork', () => isRaised(at, 'tampering history'));
     expect(audit.stats().dropped).toBe(0);
+  });
+
+  it('keeps its age when the oldest snapshots are evicted', async () => {
+    const at = world({ log: long, size: 1, rejection: (query) => (query === 'tile' ? 'busy' : undefined) });
+    const { audit } = await start(at);
+    await looksOn(at);
+    at.rejection = (query) => (query === 'incremental' ? undefined : 'busy');
+    at.skewMs += 10_000;
+    offerAll(audit, 1, 600);
+    await until('they are pending', () => audit.stats().newest === 599);
+    offerAll(audit, 600, 1_030);
+    await until('the eviction', () => audit.stats().newest === 1_029);
+    expect(audit.stats().behindMs).toBeGreaterThanOrEqual(10_000);
   });
 
   it('is an outage for a while if snapshots were dropped unchecked', async () => {

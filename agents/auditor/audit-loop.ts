@@ -2,24 +2,25 @@
 // that history when a snapshot is ahead of it. All work runs sequentially in one loop.
 //
 // Alert kinds:
-// - `outage`: no response for some time.
+// - `outage`: no response for some time, or the auditor is far behind.
 // - `inconsistent`: a response failed verification. Responses are unsigned, so this is not proof.
 // - `tampering`: two signed snapshots conflict. The alert contains evidence.
 // - `stale`: the log serves an old snapshot.
 // - `lag`: the auditor is behind.
-import { sleep } from '../../src/base/sleep.ts';
+import { repeat, sleep } from '../../src/base/sleep.ts';
 import { backoffMs } from '../../src/base/retry.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
+import { encodeU64, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
-import { type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
+import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
+import { idOf, openUnsettled } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Coverage } from './coverage.ts';
@@ -38,6 +39,8 @@ export interface AuditTiming {
   readonly staleMs: number;
   /** Lag that raises an alert. Applies only after the initial catch-up. */
   readonly lagMs: number;
+  /** Lag that is an outage, because a slow log could otherwise postpone the audit forever. */
+  readonly backlogMs: number;
   /** Initial and maximum delay of the exponential backoff. */
   readonly backoffFirstMs: number;
   readonly backoffLastMs: number;
@@ -49,6 +52,7 @@ const auditTiming: AuditTiming = {
   rollbackMs: 10_000,
   staleMs: 60_000,
   lagMs: 60_000,
+  backlogMs: 300_000,
   backoffFirstMs: 100,
   backoffLastMs: 5_000,
 };
@@ -120,6 +124,10 @@ export function startAudit(options: AuditOptions): Audit {
   let newest = coverage.head?.snapshot.version ?? -1;
   let compared = 0;
   const drops = trackDrops(conditions, now);
+  const unsettled = openUnsettled(options, { durable: false, onFull: () => drops.add(1) });
+  /** The oldest snapshot that was evicted before the replay reached it. */
+  let evicted: Pending | undefined;
+  let turnedAt = now();
   let polledAt = -Infinity;
   let attempts = 0;
   /** Earliest time of the next attempt, even if new snapshots arrive. */
@@ -182,38 +190,56 @@ export function startAudit(options: AuditOptions): Audit {
     const known = pending.get(version);
     if (known === undefined) {
       pending.set(version, one);
+      await unsettled.add(one.signed);
       return evictPending();
     }
-    if (contradict(known.signed, one.signed))
-      raise(conflictAlert(log, { known: known.signed, other: one.signed }));
+    if (!contradict(known.signed, one.signed)) return;
+    raise(conflictAlert(log, { known: known.signed, other: one.signed }));
+    await unsettled.remove(one.signed);
   }
 
   /** Evicts the oldest pending snapshot. A proof ties it to the newest, which will be compared. */
   async function evictPending(): Promise<void> {
     if (pending.size <= PENDING_MAX) return;
     const last = Math.max(...pending.keys());
-    const [version, { signed }] = [...pending].find(([key]) => key !== last)!;
+    const [version, one] = [...pending].find(([key]) => key !== last)!;
+    const { signed } = one;
     pending.delete(version);
+    if (evicted === undefined || !isAhead(evicted)) evicted = one;
     try {
       const evidence = await options.prove(signed, pending.get(last)!.signed);
       if (evidence !== undefined) raise(forkAlert(log, evidence, [version, last]));
+      if (evidence !== undefined && !isConclusive(evidence)) return;
     } catch (error) {
       classifyFailure(error);
       drops.add(1);
     }
+    await unsettled.remove(signed);
+  }
+
+  function isAhead({ signed }: Pending): boolean {
+    return signed.snapshot.version >= coverage.size;
   }
 
   async function compareNow(one: Pending): Promise<void> {
-    if ((await attempt('proofs', () => compare(one, false))) !== undefined) return;
-    if (unproven.size >= PENDING_MAX) drops.add(1);
-    else unproven.set(encodeHex(one.signed.snapshot.historyDigest), one);
+    // Sampling must not skip a snapshot that has failed before.
+    if ((await attempt('proofs', () => compare(one, one.retryAt > 0))) !== undefined) return;
+    if (unproven.size < PENDING_MAX || unproven.has(idOf(one.signed))) {
+      unproven.set(idOf(one.signed), one);
+      return unsettled.add(one.signed);
+    }
+    drops.add(1);
+    await unsettled.remove(one.signed);
   }
 
   async function compare({ signed, origin }: Pending, isRetry: boolean): Promise<boolean> {
-    const fits = await coverage.compare(signed, isRetry);
+    const isSettled = await coverage.compare(signed, isRetry);
+    // An inconclusive alert ends with this run, so the next one checks again.
+    if (!isSettled) await unsettled.add(signed);
+    else if (isRetry || !unproven.has(idOf(signed))) await unsettled.remove(signed);
     compared += 1;
     options.onCompared(origin);
-    return fits;
+    return isSettled;
   }
 
   /** Has its own alert subject, which other comparisons cannot resolve. */
@@ -221,6 +247,7 @@ export function startAudit(options: AuditOptions): Audit {
     await attempt('pending proofs', async () => {
       for (const [key, one] of unproven) {
         if (stop.signal.aborted) return;
+        if (isAhead(one)) continue;
         await compare(one, true);
         unproven.delete(key);
       }
@@ -307,8 +334,17 @@ export function startAudit(options: AuditOptions): Audit {
   // --- the loop
 
   function behindMs(): number {
-    for (const { seenAt } of pending.values()) return now() - seenAt;
-    return 0;
+    const [first] = pending.values();
+    const evictedAt = evicted && isAhead(evicted) ? evicted.seenAt : now();
+    return now() - Math.min(first?.seenAt ?? now(), evictedAt);
+  }
+
+  /** Runs on its own timer, because slow responses can block the loop without any failing. */
+  function watchBacklog(): void {
+    const ageMs = Math.max(behindMs(), now() - turnedAt);
+    const message = `signed snapshots of ${log.name} have been unverified for ${Math.round(ageMs / 1000)} s`;
+    if (ageMs >= timing.backlogMs && !isStopped) conditions.set('outage', 'backlog', { message });
+    else if (ageMs < timing.lagMs) conditions.set('outage', 'backlog');
   }
 
   function watchLag(): void {
@@ -330,6 +366,7 @@ export function startAudit(options: AuditOptions): Audit {
 
   async function turn(): Promise<void> {
     wake = new AbortController();
+    turnedAt = now();
     for (const one of inbox.splice(0)) await handleSnapshot(one);
     if (now() - polledAt >= timing.pollMs) await poll();
     const next = now() < pausedUntil ? undefined : target();
@@ -340,8 +377,17 @@ export function startAudit(options: AuditOptions): Audit {
     if (inbox.length === 0 && idle > 0) await sleep(idle, wake.signal);
   }
 
+  async function resume(): Promise<void> {
+    for (const { signed, isRetired } of await unsettled.load()) {
+      const one = { ...pendingOf(signed, 'gossip'), retryAt: now() };
+      if (isRetired || !isAhead(one)) unproven.set(idOf(signed), one);
+      else await handleSnapshot(one);
+    }
+  }
+
   async function run(): Promise<void> {
     try {
+      await resume();
       if (coverage.head !== undefined && coverage.head.snapshot.version >= coverage.size)
         await handleSnapshot(pendingOf(coverage.head, 'log'));
       while (!stop.signal.aborted) await turn();
@@ -351,11 +397,19 @@ export function startAudit(options: AuditOptions): Audit {
   }
 
   const running = run();
+  const stopWatchdog = repeat(timing.pollMs, () => Promise.resolve().then(watchBacklog));
 
   return {
     offer(signed, origin) {
+      if (stop.signal.aborted) return;
       if (inbox.length >= PENDING_MAX) drops.add(1);
-      else inbox.push(pendingOf(signed, origin));
+      else {
+        inbox.push(pendingOf(signed, origin));
+        // Saved at once, because the log can keep the loop busy.
+        const replayed = coverage.rootAt(signed.snapshot.version + 1);
+        if (!replayed || !equalBytes(replayed, signed.snapshot.historyDigest))
+          unsettled.add(signed).catch(options.onFatal);
+      }
       wake.abort();
     },
     hasRoom: () => inbox.length + pending.size <= PENDING_MAX / 2,
@@ -376,7 +430,7 @@ export function startAudit(options: AuditOptions): Audit {
     async close() {
       stop.abort();
       wake.abort();
-      await running;
+      await Promise.all([running, stopWatchdog()]);
       await coverage.close();
     },
   };

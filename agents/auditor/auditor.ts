@@ -4,7 +4,6 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { sleep } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type Checkpoint } from '../../src/crypto/checkpoint.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
@@ -15,7 +14,7 @@ import { counter, gauge } from '../../src/base/metrics.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type Approve } from '../witness/witness.ts';
+import { type Approve, type SignedCheckpoint } from '../witness/witness.ts';
 import { createLogClient, type LogClient } from '../runtime/log/log-client.ts';
 import { startAudit, type Audit, type SnapshotOrigin } from './audit-loop.ts';
 import { createBootstrap } from '../../src/archive/bootstrap.ts';
@@ -57,6 +56,8 @@ export interface Auditor {
    * usually arrives before the replay has caught up.
    */
   readonly approve: Approve;
+  /** Submits a checkpoint that the log has signed. */
+  readonly observe: (checkpoint: SignedCheckpoint) => void;
   readonly status: () => Readonly<Record<string, unknown>>;
   readonly close: () => Promise<void>;
 }
@@ -119,6 +120,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
       return head && head.snapshot.version < size ? head : undefined;
     },
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
+    observe: (checkpoint) => running?.coverage.observe(checkpoint),
     status,
     async close() {
       clearTimeout(waiting);
@@ -139,7 +141,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
 
 /** With --sample, consistency with the previous checkpoint is sufficient. */
 async function approveCheckpoint(
-  { size, root }: Checkpoint,
+  checkpoint: SignedCheckpoint,
   running: Running | undefined,
   signal: AbortSignal,
 ): Promise<'yes' | 'later' | 'never'> {
@@ -147,8 +149,11 @@ async function approveCheckpoint(
   const { coverage, audit } = running;
   if (!coverage.isFull) return 'yes';
   for (let waitedMs = 0; waitedMs < APPROVAL_TIMEOUT_MS && !signal.aborted; waitedMs += APPROVAL_POLL_MS) {
-    const replayed = coverage.rootAt(size);
-    if (replayed !== undefined) return equalBytes(replayed, root) ? 'yes' : 'never';
+    const replayed = coverage.rootAt(checkpoint.size);
+    if (replayed !== undefined) {
+      coverage.observe(checkpoint);
+      return equalBytes(replayed, checkpoint.root) ? 'yes' : 'never';
+    }
     if (waitedMs % APPROVAL_RECHECK_MS === 0) audit.recheck();
     await sleep(APPROVAL_POLL_MS, signal);
   }

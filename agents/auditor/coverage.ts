@@ -1,6 +1,7 @@
 // The part of the log that the auditor has verified. full-coverage.ts replays every entry;
 // sampled-coverage.ts verifies only tree heads.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type SignedCheckpoint } from '../witness/witness.ts';
 
 export interface Coverage {
   /** The log size verified at this coverage level. */
@@ -17,10 +18,12 @@ export interface Coverage {
   /** How long to wait after a step. */
   readonly restMs: number;
   /**
-   * True if a snapshot that ends before `size` matches what is verified. Raises an alert otherwise.
-   * Sampling may skip a snapshot, except on a retry.
+   * Raises an alert unless a snapshot that ends before `size` matches what is verified. False if
+   * the result is inconclusive. Sampling may skip a snapshot, except on a retry.
    */
   readonly compare: (signed: SignedSnapshot, isRetry: boolean) => Promise<boolean>;
+  /** Raises an alert if a checkpoint differs from what is verified. Sends no request. */
+  readonly observe: (checkpoint: Pick<SignedCheckpoint, 'size' | 'root' | 'note'>) => void;
   /** Advances one step towards a snapshot beyond `size`. Rejects if the log does not respond. */
   readonly advance: (target: SignedSnapshot) => Promise<Step>;
   /** Picks a logged event for a membership probe. Undefined if there is none. */

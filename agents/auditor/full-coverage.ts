@@ -19,7 +19,7 @@ import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verifie
 import { type Coverage, type Step } from './coverage.ts';
 import { fetchEntries } from './fetch-entries.ts';
 import { type RateLimiter } from './rate-limiter.ts';
-import { type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
+import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { AUDIT_ENTRIES, type AuditReplica } from '../../src/replay/audit-replica.ts';
 import {
   headOf,
@@ -100,28 +100,30 @@ export function openFullCoverage(options: FullOptions): Coverage {
     const root = replica.rootAt(version + 1);
     // The audit proof has already tied the entry with the hyper digest to that root.
     if (equalBytes(root, historyDigest)) return true;
-    const evidence = await evidenceAgainst(signed, root);
+    const known = head ?? reached;
+    const evidence =
+      evidenceAgainst(version + 1, signed.checkpoint) ?? (known && (await prove(signed, known)));
+    reportFork(version, evidence);
+    return evidence !== undefined && isConclusive(evidence);
+  }
+
+  /** Evidence from the replica against a note that has a replayed size, but another root. */
+  function evidenceAgainst(size: number, note: string): Evidence | undefined {
+    const known = head ?? reached;
+    if (known === undefined) return undefined;
+    const knownSize = known.snapshot.version + 1;
+    if (knownSize === size) return splitView(log, known.checkpoint, note);
+    if (knownSize < size || knownSize > replica.size) return undefined;
+    const hashes = replica.consistency(size, knownSize);
+    return inconsistent(log, note, known.checkpoint, { startRoot: replica.rootAt(size), hashes });
+  }
+
+  function reportFork(version: number, evidence: Evidence | undefined): void {
     if (evidence !== undefined) raise(forkAlert(log, evidence, [version]));
     else {
       const message = `${log.name} signed a history at version ${version} that differs from the replica; no signed snapshot of the replica is stored`;
       raise({ kind: 'inconsistent', subject: 'history', code: 'consistency-mismatch', message });
     }
-    return false;
-  }
-
-  /** `signed` has a size that was replayed, but another root. */
-  function evidenceAgainst(
-    signed: SignedSnapshot,
-    root: Uint8Array,
-  ): Promise<Evidence | undefined> | Evidence {
-    const known = head ?? reached;
-    const size = signed.snapshot.version + 1;
-    const knownSize = (known?.snapshot.version ?? -1) + 1;
-    if (known === undefined) return Promise.resolve(undefined);
-    if (knownSize === size) return splitView(log, known.checkpoint, signed.checkpoint);
-    if (knownSize < size || knownSize > replica.size) return prove(signed, known);
-    const hashes = replica.consistency(size, knownSize);
-    return inconsistent(log, signed.checkpoint, known.checkpoint, { startRoot: root, hashes });
   }
 
   // --- replay
@@ -251,6 +253,10 @@ export function openFullCoverage(options: FullOptions): Coverage {
     rootAt: (size) => (size <= replica.size ? replica.rootAt(size) : undefined),
     restMs: 0,
     compare,
+    observe({ size, root, note }) {
+      if (size === 0 || size > replica.size || equalBytes(replica.rootAt(size), root)) return;
+      reportFork(size - 1, evidenceAgainst(size, note));
+    },
     advance,
     pick() {
       if (replica.distinct === 0 || stopped !== undefined) return Promise.resolve(undefined);

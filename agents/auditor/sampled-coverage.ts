@@ -4,13 +4,15 @@
 // Detects rewritten history and split views. Detects an invalid hyper tree only if a probe happens
 // to hit an affected event.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
+import { forkAlert, splitViewAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verified-head.ts';
 import { type Coverage, type Picked } from './coverage.ts';
-import { type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
+import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 
 export interface SampleOptions extends Omit<WatchContext, 'conditions'> {
   readonly client: LogClient;
@@ -28,12 +30,11 @@ export function openSampledCoverage(options: SampleOptions): Coverage {
   let head = readVerifiedHead(state, log, primitives);
   let comparedAt = -Infinity;
 
-  /** True if both snapshots belong to one history. */
-  async function join(signed: SignedSnapshot): Promise<boolean> {
+  /** Undefined if the snapshot and the head belong to one history. */
+  async function join(signed: SignedSnapshot): Promise<Evidence | undefined> {
     const evidence = head && (await prove(head, signed));
-    if (evidence === undefined) return true;
-    options.raise(forkAlert(log, evidence, [signed.snapshot.version]));
-    return false;
+    if (evidence !== undefined) options.raise(forkAlert(log, evidence, [signed.snapshot.version]));
+    return evidence;
   }
 
   async function pick(): Promise<Picked | undefined> {
@@ -54,14 +55,20 @@ export function openSampledCoverage(options: SampleOptions): Coverage {
     rootAt: () => undefined,
     restMs,
     async compare(signed, isRetry) {
-      // Needs no request, so it is not rate-limited.
-      if (signed.snapshot.version === head?.snapshot.version) return join(signed);
-      if (!isRetry && now() - comparedAt < restMs) return true;
-      comparedAt = now();
-      return join(signed);
+      // The head's version needs no request, so it is not rate-limited.
+      if (signed.snapshot.version !== head?.snapshot.version) {
+        if (!isRetry && now() - comparedAt < restMs) return true;
+        comparedAt = now();
+      }
+      const evidence = await join(signed);
+      return evidence === undefined || isConclusive(evidence);
+    },
+    observe({ size, root, note }) {
+      if (head?.snapshot.version !== size - 1 || equalBytes(head.snapshot.historyDigest, root)) return;
+      options.raise(splitViewAlert(log, size - 1, head.checkpoint, note));
     },
     async advance(target) {
-      if (!(await join(target))) return 'refused';
+      if ((await join(target)) !== undefined) return 'refused';
       await saveVerifiedHead(state, target);
       head = target;
       return 'grown';

@@ -1,14 +1,12 @@
 // Checks every signed snapshot for consistency and reports conflicts. Snapshots without a proof are
 // stored and retried, because the log may be withholding it.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { isCurrent } from '../../src/protocol/proofs/verify.ts';
-import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { trackDrops } from '../runtime/alerts/conditions.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { classifyFailure } from '../runtime/log/log-client.ts';
-import { textOf } from '../runtime/snapshots/snapshot-index.ts';
+import { isConclusive } from '../runtime/snapshots/check-consistency.ts';
+import { idOf, openUnsettled, type SavedSnapshot } from '../runtime/snapshots/unsettled.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type VerifiedHistory } from './verified-history.ts';
@@ -36,42 +34,21 @@ export interface ConsistencyChecker {
 }
 
 const UNPROVEN_MAX = 1_024;
-const UNPROVEN = 0x75; // u
-
-/** Includes the root, so that a proof for one snapshot does not settle a fork of its version. */
-function keyOf({ snapshot }: SignedSnapshot): Uint8Array {
-  return concat(Uint8Array.of(UNPROVEN), encodeU64(snapshot.version), snapshot.historyDigest);
-}
 
 export function openConsistencyChecker(options: ConsistencyCheckerOptions): ConsistencyChecker {
-  const { log, history, state, raise, conditions, watermarks, now } = options;
-  const unproven = new Map<string, SignedSnapshot>();
+  const { log, history, raise, conditions, watermarks, now } = options;
+  const unproven = new Map<string, SavedSnapshot>();
   const drops = trackDrops(conditions, now);
+  const unsettled = openUnsettled(options, { durable: true, onFull: () => drops.add(1) });
 
   async function keep(signed: SignedSnapshot): Promise<void> {
-    const key = keyOf(signed);
-    if (unproven.has(encodeHex(key))) return;
+    if (unproven.has(idOf(signed))) return;
     if (unproven.size >= UNPROVEN_MAX) {
       drops.add(1);
       return;
     }
-    unproven.set(encodeHex(key), signed);
-    await state.write([{ type: 'put', key, value: encodeUtf8(formatLine(signed)) }]);
-  }
-
-  async function settle(signed: SignedSnapshot): Promise<void> {
-    const key = keyOf(signed);
-    if (unproven.delete(encodeHex(key))) await state.write([{ type: 'del', key }]);
-  }
-
-  /** A snapshot of a key that was retired meanwhile must not become the head. */
-  function hasCurrentKey(signed: SignedSnapshot): boolean {
-    try {
-      return isCurrent(signed, log, options.primitives);
-    } catch (error) {
-      classifyFailure(error);
-      return false;
-    }
+    unproven.set(idOf(signed), { signed, isRetired: false });
+    await unsettled.add(signed);
   }
 
   async function verify(signed: SignedSnapshot): Promise<void> {
@@ -79,7 +56,9 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     const result = await history.verify(signed);
     if (result.kind === 'contradicts') {
       raise(forkAlert(log, result.evidence, [result.known.snapshot.version, version]));
-      return settle(signed);
+      unproven.delete(idOf(signed));
+      // Without conclusive evidence, the alert ends with this run, so the next one checks again.
+      return isConclusive(result.evidence) ? unsettled.remove(signed) : unsettled.add(signed);
     }
     // The size is signed, so it needs no proof.
     watermarks.record(version + 1);
@@ -89,7 +68,8 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       if (result.error.kind === 'unavailable') throw result.error;
       return;
     }
-    await settle(signed);
+    unproven.delete(idOf(signed));
+    await unsettled.remove(signed);
     for (const url of result.faultyNodes) raise(invalidProofAlert(url));
   }
 
@@ -102,18 +82,16 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     verify,
     tryVerify,
     async resume() {
-      const range = { from: Uint8Array.of(UNPROVEN), to: Uint8Array.of(UNPROVEN + 1) };
-      for await (const [key, value] of state.range(range)) {
-        const signed = parseLine(textOf(value));
-        if (hasCurrentKey(signed)) unproven.set(encodeHex(key), signed);
-        else await state.write([{ type: 'del', key }]);
-      }
+      for (const one of await unsettled.load()) unproven.set(idOf(one.signed), one);
     },
     async retry() {
       drops.watch();
-      for (const signed of [...unproven.values()]) await tryVerify(signed);
+      for (const { signed, isRetired } of [...unproven.values()]) {
+        const isAhead = signed.snapshot.version > (history.head?.snapshot.version ?? -1);
+        if (!(isRetired && isAhead)) await tryVerify(signed);
+      }
       const [first] = unproven.values();
-      const message = `${log.name} signed version ${first?.snapshot.version ?? -1}, but no node proves its consistency with version ${history.head?.snapshot.version ?? -1}`;
+      const message = `${log.name} signed version ${first?.signed.snapshot.version ?? -1}, but no node proves its consistency with version ${history.head?.snapshot.version ?? -1}`;
       conditions.set('outage', 'proofs', first && { message, code: 'version-unknown' }, options.maxOutageMs);
     },
     unproven: () => unproven.size,

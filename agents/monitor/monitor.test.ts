@@ -744,6 +744,23 @@ describe('a snapshot that is not verified', () => {
     await isReported(at, TAMPERING);
   });
 
+  it('is kept across a restart if its proof was invalid', async () => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    const node = at.nodes.get('http://a')!;
+    node.forgeries = (path, truth) =>
+      path === '/proofs/incremental' ? { ...(truth as object), hashes: ['00'.repeat(32)] } : truth;
+    node.rejection = { code: 'not-found', path: /^\/snapshots\/\d/ };
+    at.hear(received(snapshot(12, forked)));
+    await isReported(at, 'inconsistent history consistency-mismatch');
+    await until('the attempt', () => JSON.stringify(monitor.status()).includes('"snapshots":0'));
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    Object.assign(node, { forgeries: undefined, rejection: undefined });
+    await start(at);
+    await isReported(at, TAMPERING);
+  });
+
   it('raises an outage when it is evicted from the journal', async () => {
     const at = world({ a: {} });
     at.published.push(...range(0, 10));

@@ -7,13 +7,13 @@ import { createCosigner } from '../../src/crypto/signer.ts';
 import { createApp, type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
-import { splitViewAlert } from '../runtime/snapshots/fork-alert.ts';
+import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
 import { openWitness, type WitnessOptions, type Witness, type WitnessResponse } from './witness.ts';
 import { bytesOf } from '../../src/http/request-body.ts';
 
-export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'onSigned'> {
+export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'onSigned' | 'head'> {
   /** The state of the agent must be on disk. */
   readonly agent: Pick<
     Agent,
@@ -42,9 +42,9 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
   const witness = openWitness({
     ...options,
     log: () => trustResolver.log?.verifier,
-    onConflict(known, other) {
+    onConflict(evidence, version) {
       const { log } = trustResolver;
-      if (log) options.agent.alert(splitViewAlert(log.verifier, known.size - 1, known.note, other.note));
+      if (log) options.agent.alert(forkAlert(log.verifier, evidence, [version]));
     },
     cosigner,
     store: state,

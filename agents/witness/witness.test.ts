@@ -9,8 +9,12 @@ import { keyAfter } from '../../src/crypto/log-key.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
-import { splitView } from '../../src/protocol/evidence/evidence.ts';
-import { parseIncremental, parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import {
+  parseIncremental,
+  parseSignedSnapshot,
+  type SignedSnapshot,
+} from '../../src/protocol/proofs/proof.ts';
 import { parsePolicy } from '../../src/crypto/policy.ts';
 import { createWitnessClient, type Post } from '../../src/node/publish/witness-client.ts';
 import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
@@ -23,9 +27,10 @@ import {
   type SignedLog,
 } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
+import { closing } from '../../testutils/fixtures/replay-inputs.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { buildWitness } from './serve.ts';
-import { openWitness, type SignedCheckpoint, type Approve, type Witness } from './witness.ts';
+import { openWitness, type Approve, type Witness } from './witness.ts';
 
 const log = logOf(20);
 /** A log with the same key, but another history. */
@@ -36,7 +41,8 @@ const cosigner = cosignerOf(9);
 const silent = { logger: pino({ level: 'silent' }) };
 
 interface World {
-  readonly conflicts: [SignedCheckpoint, SignedCheckpoint][];
+  readonly conflicts: Evidence[];
+  head?: SignedSnapshot;
   readonly disk: MemoryDisk;
   now: number;
   approve: Approve | undefined;
@@ -57,7 +63,8 @@ function open(at: World, store = openMemoryStore(at.disk), known = () => log.tru
     primitives: NATIVE,
     now: () => at.now,
     approve: at.approve && ((checkpoint) => at.approve!(checkpoint)),
-    onConflict: (known, other) => at.conflicts.push([known, other]),
+    head: () => at.head,
+    onConflict: (evidence) => at.conflicts.push(evidence),
   });
 }
 
@@ -74,6 +81,8 @@ const body = (old: number | string, lines: readonly string[], checkpoint: string
 
 const grow = (from: number, to: number, of: SignedLog = log): Uint8Array =>
   body(from, proof(from, to, of), note(to, of));
+
+const verdictOf = (evidence: Evidence) => verifyEvidence(evidence, log.trust, NATIVE);
 
 /** A witness that has cosigned size 5. */
 async function opened(at = world()): Promise<Witness> {
@@ -180,9 +189,25 @@ describe('responses', () => {
     await witness.addCheckpoint(body(5, [], note(5, forked)));
     await witness.addCheckpoint(body(0, [], note(5, forked)));
     expect(at.conflicts).toHaveLength(2);
-    const [known, other] = at.conflicts[0]!;
-    const evidence = splitView(log.trust.log, known.note, other.note);
-    expect(verifyEvidence(evidence, log.trust, NATIVE)).toMatchObject({ conclusive: true });
+    expect(verdictOf(at.conflicts[0]!)).toMatchObject({ conclusive: true });
+  });
+
+  it('reports a proof that leads from another tree, but not an invalid proof', async () => {
+    const at = world();
+    const witness = await opened(at);
+    await witness.addCheckpoint(body(5, proof(5, 9).slice(1), note(9)));
+    await witness.addCheckpoint(body(4, proof(5, 9), note(9)));
+    expect(at.conflicts).toEqual([]);
+    expect((await witness.addCheckpoint(grow(5, 9, forked))).status).toBe(422);
+    expect(at.conflicts.map(verdictOf)).toMatchObject([{ kind: 'inconsistent', conclusive: true }]);
+  });
+
+  it('reports and rejects a checkpoint after the closing', async () => {
+    const at = world();
+    const witness = await opened(at);
+    at.head = parseSignedSnapshot(signedLog([[new Uint8Array(32)], closing]).signedSnapshot(1));
+    expect((await witness.addCheckpoint(grow(5, 9))).status).toBe(422);
+    expect(at.conflicts.map(verdictOf)).toMatchObject([{ kind: 'after-closing', conclusive: true }]);
   });
 
   it('cosigns only approved checkpoints', async () => {
@@ -203,6 +228,7 @@ describe('responses', () => {
       store: openMemoryStore(),
       primitives: NATIVE,
       now: () => 0,
+      head: () => undefined,
       onConflict: () => undefined,
     });
     expect((await witness.addCheckpoint(grow(0, 5))).status).toBe(404);

@@ -5,6 +5,14 @@
 // crash. Requests are therefore serialised, and the checkpoint is persisted before responding. A
 // crash in between loses only the response, and the log retries with the stored size.
 import { Mutex } from '../../src/base/mutex.ts';
+import {
+  afterClosing,
+  inconsistent,
+  splitView,
+  type Evidence,
+} from '../../src/protocol/evidence/evidence.ts';
+import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { openCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
 import {
@@ -21,7 +29,7 @@ import { type Cosigner } from '../../src/crypto/signer.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { checkConsistency } from '../../src/trees/history/verify.ts';
+import { checkConsistency, startRootOf } from '../../src/trees/history/verify.ts';
 import { emptyRoot } from '../../src/trees/history/merkle.ts';
 import { type Store } from '../../src/storage/store.ts';
 
@@ -46,12 +54,14 @@ export interface WitnessOptions {
    * unauthenticated.
    */
   readonly onSigned?: ((checkpoint: SignedCheckpoint) => void) | undefined;
-  /** Called when the log has signed two trees of one size. */
-  readonly onConflict: (known: SignedCheckpoint, other: SignedCheckpoint) => void;
+  /** The agent's latest verified snapshot. Nothing larger than a closing is cosigned. */
+  readonly head: () => SignedSnapshot | undefined;
+  /** Called with conclusive evidence against the checkpoint that ends at `version`. */
+  readonly onConflict: (evidence: Evidence, version: number) => void;
 }
 
 /** `later`: not verified yet. `never`: failed verification. */
-export type Approve = (checkpoint: Checkpoint) => Promise<'yes' | 'later' | 'never'>;
+export type Approve = (checkpoint: SignedCheckpoint) => Promise<'yes' | 'later' | 'never'>;
 
 export type WitnessResponse =
   | { readonly status: 200; readonly lines: string }
@@ -94,8 +104,13 @@ export function openWitness(options: WitnessOptions): Witness {
 
   async function verifyAndCosign(log: Verifier, request: AddCheckpoint, signed: SignedCheckpoint) {
     const latest = latestOf(log);
-    if (latest?.size === signed.size && !equalBytes(latest.root, signed.root))
-      options.onConflict(latest, signed);
+    const fork = latest && forkOf(log, latest, signed, request.proof, primitives);
+    if (fork) options.onConflict(fork, signed.size - 1);
+    const head = options.head();
+    if (head && isClosed(head.snapshot) && signed.size > head.snapshot.version + 1) {
+      options.onConflict(afterClosing(log, head, signed.note), signed.size - 1);
+      return rejected(422, 'the log is closed');
+    }
     const rejection = rejectionOf(request, signed, latest, primitives);
     if (rejection) return rejection;
     const verdict = await approve(signed);
@@ -166,6 +181,22 @@ function misused({ name }: Verifier): QedError {
     `this witness cosigned a checkpoint that a key of ${name} signed after its retirement`,
     { hint: 'That key was stolen. Restart the witness with a new key and an empty --state.' },
   );
+}
+
+/** Evidence that both checkpoints cannot be true. An invalid proof is none: anyone can send one. */
+function forkOf(
+  log: Verifier,
+  latest: SignedCheckpoint,
+  signed: SignedCheckpoint,
+  hashes: readonly Uint8Array[],
+  { hash }: Primitives,
+): Evidence | undefined {
+  if (latest.size === signed.size)
+    return equalBytes(latest.root, signed.root) ? undefined : splitView(log, latest.note, signed.note);
+  if (latest.size === 0 || latest.size > signed.size) return undefined;
+  const startRoot = startRootOf(hash, latest.size, signed.size, signed.root, hashes);
+  if (startRoot === undefined || equalBytes(startRoot, latest.root)) return undefined;
+  return inconsistent(log, latest.note, signed.note, { startRoot, hashes });
 }
 
 /** The protocol's error response, if the request must not be cosigned. */

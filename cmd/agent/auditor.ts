@@ -77,6 +77,6 @@ async function run(flags: Flags, following: Flags | undefined): Promise<string |
       bootstrapFrom,
       ...scope,
     });
-    return withWitness(auditor, flags, agent, { approve: auditor.approve });
+    return withWitness(auditor, flags, agent, { approve: auditor.approve, onSigned: auditor.observe });
   });
 }

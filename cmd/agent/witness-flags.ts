@@ -46,6 +46,7 @@ export async function withWitness(
   const witness = await serveWitness({
     ...options,
     agent,
+    head: role.head,
     wanted,
     name: flags['witness-name'],
     now: Date.now,

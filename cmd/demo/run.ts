@@ -91,7 +91,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         ...{ qedUrls: [url], apiKey: auditorKey, vkey: parseVkey(vkey) },
       }),
     );
-    const { approve } = keep(
+    const { approve, observe, head } = keep(
       startAuditor(agent, {
         pubUrls: [],
         isSample: false,
@@ -100,7 +100,14 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         wallClock: now,
       }),
     );
-    const witness = await serveWitness({ agent, approve, wanted: ANY_PORT, now: Date.now });
+    const witness = await serveWitness({
+      agent,
+      approve,
+      onSigned: observe,
+      head,
+      wanted: ANY_PORT,
+      now: Date.now,
+    });
     // Closed after the node, which keeps requesting cosignatures until then.
     opened.push(witness);
     setWitnessUrl!(`http://${String(fieldOf(witness.status()['witness'], 'address'))}/add-checkpoint`);
