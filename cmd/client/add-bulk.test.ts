@@ -142,6 +142,22 @@ it('resumes with another API key without duplicates, but not for another tenant'
     expect((await addBulk(log, log.url, RESUMED)).out).toContain('Added 23 events: versions 1 to 23');
   }));
 
+it.each<[string, (log: TestServer) => Promise<unknown>]>([
+  ['lost', (log) => withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { timeout: '2' }))],
+  ['rejected', (log) => addBulk(log, log.url, { key: 'wrong' })],
+])('does not take the events of an earlier run for those of a %s first request', (_how, interrupt) =>
+  withTestServer(async (log) => {
+    const progress = writeLines(log);
+    await addBulk(log, log.url, { more: ['--no-send-events'] });
+    await interrupt(log);
+    const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
+    writeFileSync(progress, JSON.stringify({ ...saved, sentBy: 'another key' }));
+    expect((await addBulk(log, log.url, RESUMED)).err).toContain('--resend');
+    const ran = await addBulk(log, log.url, { more: ['--resume', '--resend'] });
+    expect(ran.out).toContain('Added 23 events: versions 23 to 45');
+  }),
+);
+
 it('does not resume against a different log', async () => {
   await withTestServer(async (log) => {
     const progress = writeLines(log);

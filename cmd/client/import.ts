@@ -41,7 +41,9 @@ export const importFiles: Command<typeof options> = {
       (isPipe ? undefined : defaultProgress(context.configHome, [paths, endpoint, tenant]));
     // The run may have completed, or have had other arguments. Starting again would duplicate it.
     if (flags.resume && progressPath !== undefined && !hasProgress(progressPath))
-      throw usage('--resume: there is no interrupted import with these files, endpoint and tenant');
+      throw usage('--resume: there is no interrupted import with these files, endpoint and tenant', {
+        hint: 'To resume at another endpoint, pass its file in ~/.config/qed/imports as --progress-file.',
+      });
     const files = listFiles(paths).filter(({ path }) => path !== resolve(progressPath ?? ''));
     const skipped = { system: 0, erased: 0, expired: 0, missing: 0, labels: 0 };
     const onSkip = (reason: SkipReason): void => void (skipped[reason] += 1);

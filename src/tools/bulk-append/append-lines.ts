@@ -12,7 +12,7 @@ import { LABELS_MAX } from '../../protocol/labels.ts';
 import { REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
 import { QedError, usage } from '../../base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
-import { findChunk } from './find-chunk.ts';
+import { findChunk, readSize } from './find-chunk.ts';
 import { chunkKey, keyFingerprint, writeProgress, type Progress } from './progress-file.ts';
 
 /** Fits the body limit with one more event of maximum size, even if escaping doubles both. */
@@ -75,6 +75,12 @@ export async function appendLines(
     const tenants = chunk.events.map((event) => tenantOf(event, client));
     const payloads = chunk.events.map(({ payload }) => payload);
     const labels = chunk.events.map((event) => event.labels ?? []);
+    if (progressPath !== undefined && progress.events === 0 && !progress.pending) {
+      // Saved first, so that the run can be resumed if the log is unreachable.
+      saveProgress(progress);
+      progress = { ...progress, sizeBefore: await readSize(client) };
+    }
+    const after = progress.versionLast ?? (progress.sizeBefore ?? Infinity) - 1;
     const sentAt = progress.pending ? progress.sentAt : now();
     const sentBy = progress.pending && progress.sentBy !== sender ? '' : sender;
     saveProgress({ ...progress, pending, sentAt, sentBy });
@@ -82,7 +88,7 @@ export async function appendLines(
     const found =
       resend || (sentBy === sender && now() - sentAt < RESEND_MS)
         ? undefined
-        : await findChunk(client, { payloads, tenants, sentAt, after: progress.versionLast ?? -1 });
+        : await findChunk(client, { payloads, tenants, sentAt, after });
     if (found) resumedAt += pending.events;
     const { versionFirst, versionLast, signedSnapshot, verdict } =
       found ?? (await client.addBulk(payloads, { labels, tenants, idempotencyKey }));

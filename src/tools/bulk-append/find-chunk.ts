@@ -8,7 +8,7 @@ interface SentChunk {
   readonly payloads: readonly Uint8Array[];
   readonly tenants: readonly (string | undefined)[];
   readonly sentAt: number;
-  /** The last version of the previous chunk, or -1. */
+  /** Events up to this version were logged before the chunk was sent. */
   readonly after: number;
 }
 
@@ -38,9 +38,21 @@ export async function findChunk(client: Client, { payloads, tenants, sentAt, aft
   }
   const [versionFirst = -1] = starts;
   // Membership proves only the first version of a payload.
-  if (!proven || starts.size > 1 || versionFirst <= after) throw unknownOutcome('it repeats earlier events');
+  if (!proven || starts.size > 1 || versionFirst <= after)
+    throw unknownOutcome('it may repeat earlier events');
   const { signedSnapshot, verdict } = proven;
   return { versionFirst, versionLast: versionFirst + payloads.length - 1, signedSnapshot, verdict };
+}
+
+/** Returns null if the size cannot be read, because appending needs no read permission. */
+export async function readSize(client: Client): Promise<number | null> {
+  try {
+    return (await client.snapshot(undefined, { linearizable: true })).snapshot.version + 1;
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind === 'verification' || error.code === 'unreachable')
+      throw error;
+    return error.code === 'log-empty' ? 0 : null;
+  }
 }
 
 function unlessEmpty(error: unknown): undefined {

@@ -5,7 +5,7 @@
 //     "events", "digest",                       the events that are done: number, hash of digests
 //     "pending": null | { "events", "digest" }  a chunk that was sent, but may not have been done
 //     "head": null | { "events", "digest" }     size and root of the log in the last receipt
-//     "sentAt", "sentBy", "versionFirst", "versionLast" }
+//     "sizeBefore", "sentAt", "sentBy", "versionFirst", "versionLast" }
 //
 // A chunk's idempotency key is derived from `run` and the chunk's offset, so the log deduplicates a
 // chunk that is resent after a lost response or a failed progress write.
@@ -38,6 +38,8 @@ export interface Progress extends Chunk {
   /** The size and history digest of the log in the last receipt. */
   readonly head: Chunk | null;
   readonly pending: Chunk | null;
+  /** The size of the log before the first chunk was sent. Null if it is unknown. */
+  readonly sizeBefore: number | null;
   /** When the pending chunk was first sent. */
   readonly sentAt: number;
   /** The `keyFingerprint` of its sender. Empty if it was sent with several keys. */
@@ -57,6 +59,7 @@ export function newProgress(
     digest: encodeHex(hash('sha256', new Uint8Array(0), 'buffer')),
     head: null,
     pending: null,
+    sizeBefore: null,
     sentAt: 0,
     sentBy: '',
     versionFirst: null,
@@ -87,7 +90,8 @@ export function readProgress(path: string): Progress {
     throw corruptError(path, cause);
   }
   const fields = fieldsOf(json);
-  const { run, vkey, tenant, sendEvents, chunkEvents, versionFirst, versionLast, sentAt, sentBy } = fields;
+  const { run, vkey, tenant, sendEvents, chunkEvents, sentAt, sentBy } = fields;
+  const { sizeBefore, versionFirst, versionLast } = fields;
   const isValid =
     fields['format'] === FORMAT &&
     typeof run === 'string' &&
@@ -98,12 +102,13 @@ export function readProgress(path: string): Progress {
     typeof sentBy === 'string' &&
     isSize(chunkEvents) &&
     isSize(sentAt) &&
+    (sizeBefore === null || isSize(sizeBefore)) &&
     (versionFirst === null || isSize(versionFirst)) &&
     (versionLast === null || isSize(versionLast));
   if (!isValid) throw corruptError(path);
   const pending = fields['pending'] === null ? null : readChunk(fields['pending'], path);
   const head = fields['head'] === null ? null : readChunk(fields['head'], path);
-  const done = { ...readChunk(fields, path), versionFirst, versionLast };
+  const done = { ...readChunk(fields, path), sizeBefore, versionFirst, versionLast };
   return { run, vkey, tenant, sendEvents, chunkEvents, head, pending, sentAt, sentBy, ...done };
 }
 
