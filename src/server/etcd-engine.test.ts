@@ -1,5 +1,5 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { rmSync } from 'node:fs';
+import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { add, has, isReady, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
@@ -265,10 +265,15 @@ itHere('rotates the key on etcd, and needs the old key until the log is migrated
     for (const { node } of others) expect(node.identity.signer.vkey).toBe(vkey);
     await cluster.stop(b, ...others);
 
+    const oldKey = join(cluster.path, 'log_key.pem');
+    renameSync(oldKey, `${oldKey}.away`);
+    await expect(cluster.start('a', on)).rejects.toMatchObject({ code: 'node-mismatch' });
+    renameSync(`${oldKey}.away`, oldKey);
+
     const away = await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
     await untilAdded(away, 'four');
     await cluster.stop(away);
-    rmSync(join(cluster.path, 'log_key.pem'));
+    rmSync(oldKey);
     const etcd = { ...on.etcd!, prefix: 'elsewhere' };
     const back = await cluster.start('a', { ...on, etcd, isMoved: true });
     await untilAdded(back, 'five');

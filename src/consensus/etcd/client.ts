@@ -257,6 +257,10 @@ function unreachableError(endpoint: string, cause: unknown): QedError {
 }
 
 function errorOf(body: Uint8Array, status: number): QedError {
+  if (status === 400 && Buffer.from(body).toString().startsWith('CommonName'))
+    return new QedError('etcd-refused', 'etcd rejected the client certificate: it has a common name', {
+      hint: 'With authentication enabled in etcd, use a certificate without a common name, and --etcd-user.',
+    });
   const parsed = errorResponse.safeParse(decodeJson(body));
   const { message, code } = parsed.data ?? { message: `HTTP status ${status}`, code: 0 };
   const reason = `etcd request failed: ${message}`;

@@ -174,7 +174,11 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   /** Returns a fatal error if this node must stop using this etcd. */
   function validateView(next: ClusterView): QedError | undefined {
     if (next.lifeRevision === 0) return dataLossError('the metadata key is missing');
-    if (next.life?.id !== epoch.id || !(next.life.isOpen || options.isLeaving))
+    if (!next.life)
+      return new QedError('node-mismatch', `cannot authenticate etcd key ${logKeys.log} with the log key`, {
+        hint: 'After a rotation, nodes on etcd still need the old key: see docs/guides/keys.md.',
+      });
+    if (next.life.id !== epoch.id || !(next.life.isOpen || options.isLeaving))
       return new QedError(
         'engine-mismatch',
         'the log has moved away from this etcd, or was recovered without this node',
