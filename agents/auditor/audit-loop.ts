@@ -17,7 +17,7 @@ import { encodeU64, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
+import { BACKLOG_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { idOf, openUnsettled } from '../runtime/snapshots/unsettled.ts';
@@ -39,8 +39,6 @@ export interface AuditTiming {
   readonly staleMs: number;
   /** Lag that raises an alert. Applies only after the initial catch-up. */
   readonly lagMs: number;
-  /** Lag that is an outage, because a slow log could otherwise postpone the audit forever. */
-  readonly backlogMs: number;
   /** Initial and maximum delay of the exponential backoff. */
   readonly backoffFirstMs: number;
   readonly backoffLastMs: number;
@@ -52,7 +50,6 @@ const auditTiming: AuditTiming = {
   rollbackMs: 10_000,
   staleMs: 60_000,
   lagMs: 60_000,
-  backlogMs: 300_000,
   backoffFirstMs: 100,
   backoffLastMs: 5_000,
 };
@@ -343,7 +340,7 @@ export function startAudit(options: AuditOptions): Audit {
   function watchBacklog(): void {
     const ageMs = Math.max(behindMs(), now() - turnedAt);
     const message = `signed snapshots of ${log.name} have been unverified for ${Math.round(ageMs / 1000)} s`;
-    if (ageMs >= timing.backlogMs && !isStopped) conditions.set('outage', 'backlog', { message });
+    if (ageMs >= BACKLOG_MS && !isStopped) conditions.set('outage', 'backlog', { message });
     else if (ageMs < timing.lagMs) conditions.set('outage', 'backlog');
   }
 

@@ -761,6 +761,19 @@ describe('a snapshot that is not verified', () => {
     await isReported(at, TAMPERING);
   });
 
+  it('raises an outage when slow proofs keep it waiting', async () => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    let release = (): void => undefined;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    at.beforeProof = () => released;
+    at.hear(received(snapshot(12)));
+    await until('it waits', () => JSON.stringify(monitor.status()).includes('"snapshots":1'));
+    const isRaised = () => (at.now += 100_000) > 0 && alertsOf(at).includes('outage backlog');
+    await until('the alert', isRaised).finally(release);
+    await until('its end', () => at.cleared.includes('outage backlog'));
+  });
+
   it('raises an outage when it is evicted from the journal', async () => {
     const at = world({ a: {} });
     at.published.push(...range(0, 10));

@@ -11,6 +11,7 @@ import { equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { type Agent } from '../runtime/agent.ts';
+import { BACKLOG_MS, type Conditions } from '../runtime/alerts/conditions.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { splitViewAlert } from '../runtime/snapshots/fork-alert.ts';
 import {
@@ -228,9 +229,22 @@ function verifyJournal(
   });
 }
 
+/** Times how long the worker takes for the snapshots that were waiting when it last caught up. */
+function trackBacklog(worker: DeliveryWorker, conditions: Conditions, now: () => number): () => void {
+  let goal = { count: 0, since: now() };
+  return () => {
+    const { delivered, lost, waiting } = worker.stats();
+    const isLate = waiting > 0 && now() - goal.since >= BACKLOG_MS;
+    if (isLate) conditions.set('outage', 'backlog', { message: `${waiting} snapshots still await a proof` });
+    if (delivered + lost < goal.count) return;
+    if (!isLate) conditions.set('outage', 'backlog');
+    goal = { count: delivered + lost + waiting, since: now() };
+  };
+}
+
 /** Runs all periodic checks until the returned function is called. */
 function startPolling(
-  { checker, nodes, heartbeat, history }: MonitorComponents,
+  { checker, nodes, heartbeat, history, worker }: MonitorComponents,
   { logger, conditions }: Agent,
   everyMs: number,
   now: () => number,
@@ -250,9 +264,11 @@ function startPolling(
       logger.error({ err: error }, 'cannot poll the log');
     }
   });
+  const watchBacklog = trackBacklog(worker, conditions, now);
   // A separate timer, because a poll that is blocked or throws updates no condition.
   const stopWatchdog = repeat(Math.min(everyMs, monitorTiming.everyMs), async () => {
     await Promise.resolve();
+    watchBacklog();
     const ageMs = now() - polledAt;
     const message = `no poll of the log has completed for ${Math.round(ageMs / 1000)} s`;
     conditions.set('outage', 'monitor', ageMs > everyMs + POLL_OVERDUE_MS ? { message } : undefined);
