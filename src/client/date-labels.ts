@@ -5,7 +5,7 @@ import { CHAINS_MAX } from '../protocol/proofs/chain-query.ts';
 
 const DAY_MS = 86_400_000;
 
-/** The UTC days `first` to `last` (YYYY-MM-DD, inclusive). Incomplete unless `rule` is a date rule. */
+/** UTC days `first` to `last` (YYYY-MM-DD, inclusive). Incomplete unless `rule` is a date rule. */
 export interface DateRange {
   readonly rule: string;
   readonly first: string;
