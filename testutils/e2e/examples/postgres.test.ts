@@ -51,6 +51,7 @@ if (binaries === undefined) {
         const setup = readFileSync(join(example, 'audit.sql'), 'utf8');
         const [slot] = /audit_\d+/.exec(sql(setup))!;
         sql(`SELECT pg_copy_logical_replication_slot('${slot}', 'as_it_was')`);
+        expect(() => sql('SELECT audit(NULL)')).toThrow('Command failed');
         const first = startRelay();
         sql(`${paid(0, 40)} BEGIN; ${pay(-1)} ROLLBACK; BEGIN; ${pay(40)} ${pay(41)} COMMIT;`);
         await until('some events are in the log', async () => (await payments()).length > 0);
