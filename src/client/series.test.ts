@@ -234,12 +234,31 @@ describe('a malicious server', () => {
       path === '/proofs/membership' ? response(early) : undefined,
     );
     await expect(open({ transport }).membership({ event: 'late in the first' })).rejects.toMatchObject({
-      code: 'unreachable',
-      message: expect.stringContaining('did not return its final snapshot') as string,
+      code: 'head-rollback',
     });
-    await expect(open({ transport }).membership({ event: 'in two of them' })).rejects.toMatchObject({
-      kind: 'verification',
+  });
+
+  it.each([
+    ['closed', 'consistency-mismatch'],
+    ['lost', 'unreachable'],
+  ])('cannot serve queries from a fork of a %s log', async (how, code) => {
+    const [own, fork] = [await openTestSeries(), await openTestSeries()];
+    await own.logs[0]!.add('real');
+    const { verifier: successor } = (await own.rollOver()).node.identity.signer;
+    for (const event of ['other', 'forged']) await fork.logs[0]!.add(event, alice);
+    const options = { endpoints: own.logs.map(({ url }) => url), transport: own.transport, acceptLoss: true };
+    const last = { ...(await open(options).logs())[0]!.end!, origin: 'example.org/1' };
+    const note = signSuccession(keyOfSeed(101), { successor, last });
+    const truth = own.hosts.get('log1.example.org')!;
+    own.hosts.set('log1.example.org', (method, url, ...rest) => {
+      const isNote = how === 'lost' && url.endsWith('/successor');
+      const source = url.includes('/proofs/') ? fork.transport : truth;
+      return (isNote ? response(encodeUtf8(JSON.stringify({ note }))) : source)(method, url, ...rest);
     });
+    for (const event of ['real', 'forged'])
+      await expect(open(options).membership({ event })).rejects.toMatchObject({ code });
+    await expect(open(options).find(alice).next()).rejects.toMatchObject({ code });
+    await Promise.all([own.close(), fork.close()]);
   });
 
   it('cannot hide the successor with a 404 response', async () => {

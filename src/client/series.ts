@@ -7,11 +7,11 @@
 // event.
 //
 // Every node has the log key, so a single node can forge a closure. With a policy, the quorum must
-// therefore cosign the final snapshot. Without one, a majority of the log's configured endpoints
-// must agree.
+// therefore cosign the final snapshot. Without one, a majority of the endpoints that report the
+// log must agree. An unreachable endpoint does not count, because it may serve another log.
 import { type Predecessor, encodePredecessor, isClosed } from '../protocol/system-events/closing.ts';
 import { twoSuccessors } from '../protocol/evidence/evidence.ts';
-import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
+import { parseSignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts';
 import { isSameEnd, type LogEnd } from '../protocol/proofs/succession.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
@@ -23,7 +23,7 @@ import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVer
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
 import { requirePassed } from './checks.ts';
 import { type FindOptions } from './find.ts';
-import { type HeadStore } from './verified-head.ts';
+import { isSameState, type HeadStore } from './verified-head.ts';
 import { type LoggedEvent } from './logged-event.ts';
 import { resolveEndpoints, fetchOrigin } from './endpoint-resolver.ts';
 import { type Content } from './session.ts';
@@ -271,18 +271,19 @@ export function openSeries(options: SeriesOptions): Series {
     for (const log of (await logs()).toReversed()) {
       const { origin, client, end } = log;
       const found = client.find(label, { ...rest, limit: left, linearizable: end !== undefined });
-      // Also checked before each event, or an old snapshot would leave a gap in the stream.
-      const checkFinal = (): void => {
-        if (end && (found.proven?.to ?? -1) < end.size - 1)
+      const checkFinal = async (): Promise<void> => {
+        if (end && (found.proven?.to !== end.size - 1 || !isFinal(await headOf(client), end)))
           throw queryFailed(origin, finalSnapshotMissing(end));
       };
+      let count = 0;
       for await (const event of found) {
-        checkFinal();
+        // Also before the first event, or an old snapshot would leave a gap in the stream.
+        if (count++ === 0) await checkFinal();
         left -= 1;
         yield { ...event, origin };
       }
       await checkStillOpen(log);
-      checkFinal();
+      await checkFinal();
       requirePassed(found.verdict.checks.filter(({ name }) => name === 'label'));
       if (left <= 0) return;
     }
@@ -318,7 +319,16 @@ export function seriesVerdict(
 
 /** Throws if a response from the supposedly last log came from its closed state. */
 async function checkStillOpen({ origin, client, end }: SeriesLog): Promise<void> {
-  if (!end && isClosed(parseSignedSnapshot(await client.head()).snapshot)) throw successorMissing(origin);
+  if (!end && isClosed(await headOf(client))) throw successorMissing(origin);
+}
+
+async function headOf(client: Client): Promise<Snapshot> {
+  return parseSignedSnapshot(await client.head()).snapshot;
+}
+
+/** A successor note has no snapshot that could become the head, so the root is compared. */
+function isFinal(snapshot: Snapshot, { size, root }: LogEnd): boolean {
+  return isSameState(snapshot, { version: size - 1, historyDigest: root });
 }
 
 /** Throws unless the log's first event references its predecessor's final state. */
@@ -339,7 +349,7 @@ async function queryLog(
     // A lagging node may lack the last entries.
     for (const linearizable of [false, true]) {
       const found = await client.membership(query, { linearizable });
-      if (found.exists || !end || found.queryVersion >= end.size - 1) return found;
+      if (!end || isFinal(found.signedSnapshot.snapshot, end)) return found;
     }
     return queryFailed(origin, finalSnapshotMissing(end!));
   } catch (error) {

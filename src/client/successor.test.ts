@@ -112,3 +112,18 @@ it('requires the final state to extend the verified head', async () => {
   expect(await codeOfPromise(client.end())).toBe('consistency-mismatch');
   expect(found).toHaveLength(1);
 });
+
+it('rejects a fork after it has verified the final state, also by a retired key', async () => {
+  const fork = await attackerLog('a', 'b', 'c');
+  const transport: Transport = (method, url, ...rest) =>
+    (url.includes('/proofs/') ? fork.transport : injectTransport(log.app))(method, url, ...rest);
+  const client = clientOf({ transport });
+  await client.end();
+  expect(await codeOfPromise(client.membership('a'))).toBe('consistency-mismatch');
+});
+
+it('stores the final state as its head', async () => {
+  const [{ transport }, headStore] = [await attackerLog('one'), memoryStore()];
+  await clientOf({ transport, headStore }).end();
+  expect(await headStore.load()).toMatchObject({ snapshot: { version: 1 } });
+});

@@ -1,7 +1,12 @@
 // Fetches and verifies the final state and the successor of a log.
 import { isClosed } from '../protocol/system-events/closing.ts';
 import { parseList } from '../protocol/proofs/list-proof.ts';
-import { formatIncremental, type SignedSnapshot, type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
+import {
+  formatIncremental,
+  parseSignedSnapshot,
+  type SignedSnapshot,
+  type SignedSnapshotJson,
+} from '../protocol/proofs/proof.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
 import { openEnd, type LogEnd } from '../protocol/proofs/succession.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
@@ -17,7 +22,8 @@ import { fetchIncremental, deadline, linearizableSession, get, type Session } fr
 
 /**
  * Works with nodes and archives. Returns undefined while the log is open. The final snapshot must
- * be consistent with the verified head and, with a policy, cosigned by the quorum.
+ * be consistent with the verified head and, with a policy, cosigned by the quorum. It then becomes
+ * the head.
  */
 export async function fetchLogEnd(session: Session): Promise<LogEnd | undefined> {
   const { trust, head, primitives, caller } = session;
@@ -37,12 +43,17 @@ export async function fetchLogEnd(session: Session): Promise<LogEnd | undefined>
   }
   const log = await currentKey(session, trust.log, until);
   const end = openEnd(json, log, primitives);
-  if (known && end.closedAt !== null)
-    await checkExtendsHead(session, log, known, parseList(json).signedSnapshot, until);
+  const last = end.closedAt === null ? undefined : parseList(json).signedSnapshot;
+  if (known && last) await checkExtendsHead(session, log, known, last, until);
   if (trust.policy) {
     // The last published checkpoint, with all cosignatures collected so far.
     const { bytes } = await caller.call(get('/checkpoint'), until);
     checkCosigned(bytes, { ...trust, log }, end, primitives.verify);
+  }
+  // Otherwise a holder of the key could serve later queries from a fork.
+  if (last) {
+    const prefix = known && parseSignedSnapshot(known).snapshot;
+    await head.acceptFinal(last, log, (start, to) => fetchIncremental(session, start, to, until), prefix);
   }
   return end;
 }

@@ -20,7 +20,7 @@ import {
 } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
+import { isSameKey, keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
 import { isClosed } from '../protocol/system-events/closing.ts';
@@ -91,6 +91,16 @@ export interface VerifiedHead {
     fetchProof: FetchIncremental,
     prefix?: Prefix,
   ) => Promise<VerifiedSnapshot>;
+  /**
+   * Like `accept`, for a closed snapshot that the caller has verified with `signer`. If that is a
+   * later key, the store gets the snapshot only once the client follows the rotation.
+   */
+  readonly acceptFinal: (
+    signed: SignedSnapshot,
+    signer: Verifier,
+    fetchProof: FetchIncremental,
+    prefix: Prefix | undefined,
+  ) => Promise<void>;
   /** Switches to the key that results from these rotations, which must already be verified. */
   readonly follow: (next: Verifier, rotations: readonly LoggedRotation[]) => Promise<void>;
 }
@@ -139,6 +149,7 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     since: number,
     fetchProof: FetchIncremental,
     prefix?: Prefix,
+    signer = log,
   ): Promise<void> {
     const { version } = signed.snapshot;
     if (version < since) throw rolledBack(`version ${version} as its latest`, since);
@@ -155,7 +166,7 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
         });
       } catch (error) {
         if (error instanceof QedError && error.kind === 'verification') {
-          options.onEvidence?.(contradiction(log, [known, signed], incremental, primitives.hash));
+          options.onEvidence?.(contradiction(signer, [known, signed], incremental, primitives.hash));
         }
         throw error;
       }
@@ -163,7 +174,7 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     accepted.set(signed.snapshot.version, signed);
     if (head !== undefined && head.snapshot.version >= version) return;
     head = signed;
-    await save(signed);
+    if (isSameKey(signer, log)) await save(signed);
   }
 
   return {
@@ -181,6 +192,10 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
       checked.set(signed, verified);
       await mutex.run(() => checkAndAdvance(signed, since, fetchProof, prefix));
       return verified;
+    },
+    async acceptFinal(signed, signer, fetchProof, prefix) {
+      await open();
+      await mutex.run(() => checkAndAdvance(signed, -1, fetchProof, prefix, signer));
     },
     follow: (next, chain) =>
       mutex.run(async () => {
