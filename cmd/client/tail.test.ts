@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { httpRequest } from '../../src/base/http-client.ts';
@@ -62,19 +62,20 @@ it('rejects a cursor that is corrupt, or for another log, tenant or labels', () 
     expect((await qed(line)).err).toContain('cannot read the cursor');
   }));
 
-it('detects a fork that happened while the feed was stopped', () =>
+it.each(['tail', 'tail --label none'])('%s detects a fork that happened while it was stopped', (command) =>
   withLog(async (qed, cursor, { vkey }) => {
-    await qed(`tail --cursor ${cursor}`);
+    await qed(`${command} --cursor ${cursor}`);
     await withTestServer(
       async (server) => {
         expect(server.vkey).toBe(vkey);
         const fork = commandOf(server);
         for (const i of [5, 6, 7, 8, 9]) await fork(`add --event event-${i}`);
-        expect(await fork(`tail --cursor ${cursor}`)).toMatchObject({ events: '', exitCode: 1 });
+        expect(await fork(`${command} --cursor ${cursor}`)).toMatchObject({ events: '', exitCode: 1 });
       },
       { storeEvents: true },
     );
-  }));
+  }),
+);
 
 it('reports events that precede the rule of a label', () =>
   withLog(async (qed, cursor, { url }) => {
@@ -92,7 +93,7 @@ const withholding: Transport = async (...request) => {
   const response = await fetchTransport()(...request);
   const text = Buffer.from(response.bytes).toString();
   const json: unknown = JSON.parse(text, (_, value: unknown) =>
-    fieldsOf(value)['event'] === 'event-2'
+    String(fieldsOf(value)['event']).includes('event-2')
       ? { ...fieldsOf(value), event: undefined, labels: undefined }
       : value,
   );
@@ -107,6 +108,27 @@ it.each(['tail', 'tail --label all'])('%s stops at a withheld payload and resume
     expect(await qed(line)).toMatchObject({ events: '23', exitCode: 0 });
   }),
 );
+
+it('stops at a withheld payload that a rule could not index', () =>
+  withLog(async (qed, cursor, { url }) => {
+    const body = JSON.stringify({ rules: [{ name: 'n', pointer: '/n', type: 'value' }] });
+    await httpRequest(`${url}/rules`, { body, apiKey: API_KEY });
+    for (const [i, length] of [1, 20, 1].entries())
+      await qed(`add --event ${JSON.stringify({ id: `event-${i + 1}`, n: [...Array(length).keys()] })}`);
+    const line = `tail --since 5 --label n:0 --cursor ${cursor}`;
+    expect(await qed(line, withholding)).toMatchObject({ events: '1', exitCode: 2 });
+    expect(await qed(`${line} -f`, withholding)).toMatchObject({ events: '', exitCode: 2 });
+    expect(await qed(line)).toMatchObject({ events: '23', exitCode: 0 });
+  }));
+
+it('rejects an export with invalid UTF-8 in place of a replacement character', () =>
+  withLog(async (qed, path, { vkey }) => {
+    await qed('add --event \ufffd');
+    await qed(`export -o ${path}`);
+    expect(await qed(`verify ${path} --vkey ${vkey}`)).toMatchObject({ exitCode: 0 });
+    writeFileSync(path, readFileSync(path, 'latin1').replace('\xef\xbf\xbd', '\xe9'), 'latin1');
+    expect((await qed(`verify ${path} --vkey ${vkey}`)).err).toContain('not UTF-8');
+  }));
 
 it('sends headers, stops at a rejection, retries and splits batches', () =>
   withLog(async (qed, cursor) => {

@@ -1,6 +1,6 @@
 // qed client tail: shows the latest events and, with -f, follows new ones.
 import { type InferredOptionTypes } from 'yargs';
-import { UNCHECKED, type ClientVerdict } from '../../src/client/checks.ts';
+import { UNCHECKED, type Check, type ClientVerdict } from '../../src/client/checks.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/client/logged-event.ts';
 import { type Clauses } from '../../src/client/query.ts';
@@ -116,11 +116,21 @@ async function feed(
   // Otherwise a restart before the first delivery would move a relative start.
   await save?.(from);
   const stop = new AbortController();
-  const stream = { label, from, onVerdict: verdictReporter(flags, context) };
+  const report = verdictReporter(flags, context);
+  let withheld: number | undefined;
+  function onVerdict(verdict: ClientVerdict): void {
+    report(verdict);
+    const checks: readonly Check[] = verdict.checks;
+    withheld ??= checks.find(({ name }) => name === 'label')?.withheldAt;
+    if (withheld !== undefined) stop.abort();
+  }
+  const stream = { label, from, onVerdict };
   const events = flags.follow
     ? client.follow({ ...stream, signal: stop.signal, ...errorReporter(context) })
     : client.list(stream);
-  await runFeed(events, { format: formatter(flags), deliver, save }).finally(() => stop.abort());
+  await runFeed(events, { format: formatter(flags), deliver, save, withheldAt: () => withheld }).finally(() =>
+    stop.abort(),
+  );
 }
 
 function receiverOf({ post: url, header = [], timeout }: Flags, context: ProcessContext): Deliver {

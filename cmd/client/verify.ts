@@ -104,13 +104,27 @@ export const verify: Command<typeof options> = {
 
 function readProofFile(path: string): ProofFile {
   // An export can be larger than memory.
-  if (isExport(path)) return { kind: 'export', parts: createReadStream(path, 'utf8') };
+  if (isExport(path)) return { kind: 'export', parts: readParts(path) };
   const text = decodeUtf8(readBytes(path, '<proof>'));
   if (text === undefined) throw malformed('it is not UTF-8 text');
   if (text.startsWith(TLOG_PROOF_MARK)) return { kind: 'tlog-proof', text };
   const json = decodeJson(text);
   if (json === undefined) throw malformed('it is neither JSON nor a tlog-proof');
   return { kind: 'proof', json };
+}
+
+/** A lenient decoder would accept any invalid bytes in place of a logged U+FFFD. */
+async function* readParts(path: string): AsyncGenerator<string, void> {
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  function decode(bytes?: Uint8Array): string {
+    try {
+      return decoder.decode(bytes, { stream: bytes !== undefined });
+    } catch {
+      throw malformed('it is not UTF-8 text');
+    }
+  }
+  for await (const bytes of createReadStream(path) as AsyncIterable<Uint8Array>) yield decode(bytes);
+  yield decode();
 }
 
 function fieldsOf(proven: FileContent): Readonly<Record<string, string | number | boolean | null>> {

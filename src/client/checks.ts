@@ -26,6 +26,8 @@ export interface Check extends CheckResult<CheckName> {
   readonly payloads?: PayloadCounts;
   /** For a query by field: the events in its interval that no rule could read. */
   readonly unparsed?: number;
+  /** For a query by field: the first version that may match, but whose payload is withheld. */
+  readonly withheldAt?: number;
 }
 
 export interface ClientVerdict extends ScopedVerdict<Check> {

@@ -48,6 +48,7 @@ export class FieldQuery {
   #matchers: readonly ReturnType<typeof createMatcher>[] = [];
   #unparsed: number | undefined;
   #undecided = 0;
+  #withheldAt: number | undefined;
 
   constructor(hash: Hash, clauses: Clauses, dateRules: readonly string[]) {
     this.#hash = hash;
@@ -109,6 +110,7 @@ export class FieldQuery {
     if (open.length === 0) return true;
     if (!event.payload) {
       this.#undecided++;
+      if (event.status === 'withheld') this.#withheldAt ??= event.version;
       return false;
     }
     const labels = uncappedLabels(this.#rulesAt(event.version), event.payload);
@@ -124,6 +126,7 @@ export class FieldQuery {
       ...check,
       ...(gaps.length > 0 && { status: 'incomplete' }),
       ...(this.#unparsed !== undefined && { unparsed: this.#unparsed }),
+      ...(this.#withheldAt !== undefined && { withheldAt: this.#withheldAt }),
       message: [check.message, ...gaps, ...this.#notes].join('; '),
     };
   }

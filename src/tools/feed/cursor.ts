@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { writeFileAtomic } from '../../base/atomic-file.ts';
 import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { type Client } from '../../client/client.ts';
 import { type RangeBound } from '../../client/list.ts';
 import { type Clauses } from '../../client/query.ts';
@@ -36,6 +37,9 @@ export interface Cursor {
 export function openCursor(path: string): Cursor {
   const saved = readCursor(path);
   let head = saved?.head;
+  /** Writes the last saved position with the current head. */
+  let write: (() => Promise<void>) | undefined;
+  const mutex = new Mutex();
   const mismatch = (what: string, value: unknown): QedError =>
     usage(`the cursor ${path} belongs to ${what}: ${JSON.stringify(value)}`, {
       hint: 'Use the flags that created the cursor, or a new file.',
@@ -45,9 +49,10 @@ export function openCursor(path: string): Cursor {
     next: saved?.next,
     headStore: (pinned) => ({
       load: async () => (head ??= await pinned?.load()),
-      save(latest) {
+      // Without matching events, no delivery would record the head or a rotation.
+      async save(latest) {
         head = latest;
-        return Promise.resolve();
+        await write?.();
       },
     }),
     bind({ trust, tenant: name }, clauses) {
@@ -59,7 +64,7 @@ export function openCursor(path: string): Cursor {
         if (saved.tenant !== tenant) throw mismatch('a different tenant', saved.tenant);
         if (canonical(saved.labels) !== canonical(labels)) throw mismatch('different labels', saved.labels);
       }
-      return async (next) => {
+      const writeAt = async (next: RangeBound): Promise<void> => {
         const vkeys = [...new Set([...vkeysOf(trust.log), ...(saved?.vkeys ?? [])])];
         const text = JSON.stringify({ format: FORMAT, vkeys, tenant, labels, next, head });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
@@ -67,6 +72,10 @@ export function openCursor(path: string): Cursor {
             cause,
           });
         });
+      };
+      return (next) => {
+        write = () => mutex.run(() => writeAt(next));
+        return write();
       };
     },
   };

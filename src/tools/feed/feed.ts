@@ -15,11 +15,13 @@ export interface FeedOptions {
   readonly deliver: Deliver;
   /** Called after each delivery with the version to resume from. */
   readonly save: ((next: number) => Promise<void>) | undefined;
+  /** The version of a withheld event that may match, and so is not in the stream. */
+  readonly withheldAt: () => number | undefined;
 }
 
 export async function runFeed(
   events: AsyncIterator<LoggedEvent, void>,
-  { format, deliver, save }: FeedOptions,
+  { format, deliver, save, withheldAt }: FeedOptions,
 ): Promise<void> {
   const lines: string[] = [];
   let [bytes, next] = [0, 0];
@@ -35,12 +37,13 @@ export async function runFeed(
     const pending = events.next();
     if (pageEnd && (await Promise.race([pending, pageEnd])) === 'idle') await flush();
     const { done, value: event } = await pending;
-    if (done === true) return flush();
-    if (event.payload === 'withheld') {
+    const stop = Math.min(withheldAt() ?? Infinity, event?.payload === 'withheld' ? event.version : Infinity);
+    if (done === true && stop === Infinity) return flush();
+    if (done === true || event.version >= stop) {
       await flush();
       throw new QedError(
         'payload-withheld',
-        `the feed stopped at version ${event.version}: the log withheld its payload`,
+        `the feed stopped at version ${stop}: the log withheld its payload`,
         {
           hint: 'All earlier events were delivered. Resume from a node that has the payload.',
         },
