@@ -81,3 +81,44 @@ it('verifies a file of a retired key only if the key file or the log confirms it
       expect(await verify(older[0]!, ...online)).toMatchObject({ exitCode: 0 });
     }),
   ));
+
+/** Returns the new vkey, and a file with it and the rotation. */
+async function rotate(log: TestServer, seed: number): Promise<readonly [string, string]> {
+  const key = formatPrivateKey(keyOfSeed(seed));
+  writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), key, { mode: 0o600 });
+  await runCommand(addRotate, ['rotate', '--stolen', '--mgmt-endpoint', log.url, '-k', API_KEY]);
+  const [text, file] = [await run(log, 'vkey'), join(log.directory, 'log.vkey')];
+  writeFileSync(file, text);
+  return [text.split('\n')[0]!, file];
+}
+
+it('keeps the stored head when the user passes the new vkey', () =>
+  withTestServer((log) =>
+    withTestServer(async (fork) => {
+      const pins = ['--pins', join(log.directory, 'pins.json')];
+      const get = async ({ url }: TestServer, vkey: string, ...flags: string[]) =>
+        (await runClient(['get', '-e', url, '--vkey', vkey, '-k', API_KEY, ...pins, ...flags])).exitCode;
+      await run(log, 'add', '--event', 'real', ...pins);
+      await run(fork, 'add', '--event', 'forged');
+      const [[next], [forged, file]] = [await rotate(log, 2), await rotate(fork, 3)];
+      expect([await get(fork, forged), await get(fork, file)]).toEqual([1, 1]);
+      expect((await runClient(['series', '-e', fork.url, '--vkey', file, ...pins])).exitCode).toBe(2);
+      expect(await get(log, next)).toBe(0);
+      expect(await get(fork, forged)).not.toBe(0);
+      expect(await get(fork, forged, '--forget')).toBe(0);
+    }),
+  ));
+
+it('remembers a rotation in a cursor that has delivered nothing', () =>
+  withTestServer((log) =>
+    withTestServer(async (attacker) => {
+      const tail = ['tail', '--label', 'a', '--cursor', join(log.directory, 'cursor')];
+      await run(log, 'add', '--event', 'real');
+      await run(attacker, 'add', '--event', 'forged', '--label', 'a');
+      await rotate(log, 2);
+      await run(log, ...tail);
+      const ran = await runClient([...tail, '-e', attacker.url, '--vkey', log.vkey, '-k', API_KEY]);
+      expect(ran.exitCode).toBe(1);
+      expect(ran.out).not.toContain('forged');
+    }),
+  ));

@@ -7,7 +7,13 @@ import { openSeries, seriesVerdict, type SeriesLog, type Series } from '../../sr
 import { print, type Command } from '../cli/command.ts';
 import { readPolicy, readVkey, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { connectionOptions, readConnection, tenantOptions, payloadOptions } from './connect.ts';
+import {
+  checkHeadKept,
+  connectionOptions,
+  readConnection,
+  tenantOptions,
+  payloadOptions,
+} from './connect.ts';
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
 import { queryOptions, readEventDigest } from './event-flags.ts';
@@ -58,9 +64,11 @@ export const series: Command<typeof options> = {
     if (flags.limit !== undefined && flags.label === undefined) throw usage('--limit requires --label');
     const { options: shared, pins, close } = readConnection(flags, context);
     try {
+      const trust = formatVkey(readVkey(flags.vkey));
+      checkHeadKept(flags, pins, trust);
       const seriesClient = openSeries({
         ...shared,
-        trust: formatVkey(readVkey(flags.vkey)),
+        trust,
         policies: (flags.policy ?? []).map((path) => readPolicy(path, '--policy')!),
         acceptLoss: flags['accept-loss'],
         findByName: true,

@@ -31,6 +31,8 @@ export interface Pins {
   /** Removes the pins for these endpoints and the heads of their logs. */
   readonly forget: (endpoints: readonly string[], vkey: string | undefined) => void;
   readonly headStore: (vkey: string) => HeadStore;
+  /** The other keys of this origin that have a head. Empty if the vkey has one itself. */
+  readonly unlinkedKeys: (vkey: string) => readonly string[];
   /** The last known current key of this log, with its earlier keys. */
   readonly currentKey: (known: Verifier) => Verifier;
 }
@@ -59,10 +61,10 @@ export function openPins(path: string): Pins {
     },
     forget(endpoints, vkey) {
       change(({ vkeys, heads }) => {
-        const forgotten = new Set([vkey, ...endpoints.map((endpoint) => vkeys.get(endpoint))]);
+        const forgotten = new Set([vkey, ...endpoints.map((endpoint) => vkeys.get(endpoint))].map(originOf));
         return {
           vkeys: new Map([...vkeys].filter(([endpoint]) => !endpoints.includes(endpoint))),
-          heads: new Map([...heads].filter(([of]) => !forgotten.has(of))),
+          heads: new Map([...heads].filter(([of]) => !forgotten.has(originOf(of)))),
         };
       });
     },
@@ -82,9 +84,15 @@ export function openPins(path: string): Pins {
         return Promise.resolve();
       },
     }),
+    unlinkedKeys(vkey) {
+      const { heads } = readPins(path);
+      return heads.has(vkey) ? [] : [...heads.keys()].filter((one) => originOf(one) === originOf(vkey));
+    },
     currentKey: (known) => keyAfter(known, rotationsOf(readPins(path).heads.get(formatVkey(known)))),
   };
 }
+
+const originOf = (vkey: string | undefined): string | undefined => vkey?.split('+', 1)[0];
 
 function rotationsOf(head: unknown): readonly LoggedRotation[] {
   const fields = object(head);
