@@ -33,6 +33,7 @@ import {
 } from './largest-checkpoint.ts';
 import { checkArchiveFormat, FORMAT, FORMAT_CONTENT } from './format-file.ts';
 import { createPrivateWriter, type PrivateWriterOptions } from './private-writer.ts';
+import { checkUnrecordedTiles } from './unrecorded-tiles.ts';
 
 export const OWNER = 'log.vkey';
 
@@ -135,16 +136,15 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       const tree = await openTree({ files: source, hash, checkpoint: target });
       await checkRecords(source, records, log, tree);
       await checkRecords(files, ownRecords, log, tree);
+      if (!done) await checkUnrecordedTiles(files, log, source, tree);
       const verified = [stored, offered].filter(({ checkpoint }) => checkpoint);
       const largest = largestOf([{ ...target, checkpoint: target }, ...verified]);
       // Precedes the entries, so that an interrupted copy never verifies better than its source.
       const copyRecords = async (head: Checkpoint): Promise<void> => {
         await recordLargest(largest, tree);
         await copyUnverified(files, log, offered, head.size);
-        const end = isLeader ? undefined : await readClosure(source, log);
-        // The last entry of a closed log shows its end. No entry shows any other end.
-        if (end && (end.size > head.size || (end.size === head.size && end.closedAt === null)))
-          await copyClosure(source, files, log, head, false);
+        // Otherwise the end would be unverifiable, and the unknown key of `next` shows the gap.
+        if (rotations.isSaved()) await copyEnd(head);
       };
       const result = await syncTo(target, copyRecords, tree, rotations, payloads);
       last = { note, next, tree, result };
@@ -164,6 +164,18 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
     const skipped = await privateFiles.maintain(tree, payloads);
     return { ...result, payloads, shortfall: shortfall ?? skipped };
+  }
+
+  /** The last entry of a closed log shows its end. No entry shows any other end. */
+  async function copyEnd(head: Checkpoint): Promise<void> {
+    const end = isLeader ? undefined : await readClosure(source, log);
+    if (end && (end.size > head.size || (end.size === head.size && end.closedAt === null)))
+      await copyClosure(source, files, log, head, false);
+  }
+
+  async function saveRotations(rotations: RotationCopy, head: Checkpoint): Promise<boolean> {
+    if (!rotations.isSaved()) await copyEnd(head);
+    return rotations.save();
   }
 
   /** Records `largest` in `next`, unless that file has another history than the source's tree. */
@@ -206,9 +218,9 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         if (current.size > target.size) await openStored(current.note);
         await compare(current, target);
         await copyRecords(current);
-        await privateFiles.write(tree, tree.size, counts);
+        await privateFiles.write(tree, current.size, counts);
         // A new rotation can retire the key of the stored checkpoint.
-        const isResigned = (await rotations.save()) && target.size === current.size;
+        const isResigned = (await saveRotations(rotations, current)) && target.size === current.size;
         if (!isResigned && !isFresher(target, current))
           return { from, size: current.size, note: current.note };
         if (!(await replace(current.file, target.note))) continue;
@@ -230,7 +242,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       // Erased payloads must be removed before the checkpoint covers the erasure.
       await privateFiles.write(part, current.size, counts);
       // Readers need the rotations to open the new checkpoint, but they retire the old one.
-      await rotations.save();
+      await saveRotations(rotations, target);
       if (!(await replace(current.file, next.note))) continue;
       sizeSeen = next.size;
       if (next === target) return { from, size: target.size, note: target.note };

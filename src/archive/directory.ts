@@ -24,6 +24,8 @@ import { PRIVATE } from './chunks.ts';
 
 /** Dotfiles are not part of the archive. */
 const TEMP_PREFIX = '.new-';
+/** The temporary name of a private file includes its path. */
+const NAME_SEPARATOR = '+';
 /** New tiles and chunks become durable in batches, before the file that refers to them. */
 const BULK = new RegExp(`^(?:tile|${PRIVATE}/[^/]+)/`);
 const LOCK = '.lock';
@@ -69,7 +71,9 @@ export function openDirectory(path: string): WritableFiles {
 
   /** Writes and syncs a temporary file. */
   async function writeTemporary(target: string, bytes: Uint8Array): Promise<string> {
-    const path = join(root, `${TEMP_PREFIX}${encodeHex(randomBytes(8))}`);
+    const name = relative(root, target).split(sep);
+    const suffix = name[0] === PRIVATE ? name : [];
+    const path = join(root, [`${TEMP_PREFIX}${encodeHex(randomBytes(8))}`, ...suffix].join(NAME_SEPARATOR));
     const file = await fs.open(path, 'wx', 0o600);
     try {
       await inheritMode(path, target, 0o644);
@@ -85,15 +89,31 @@ export function openDirectory(path: string): WritableFiles {
   }
 
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
-    const temporary = await writeTemporary(path, bytes);
+    let temporary: string | undefined;
     try {
+      temporary = await writeTemporary(path, bytes);
       await fs.link(temporary, path);
       return true;
     } catch (error) {
-      if (codeOf(error) === 'EEXIST') return false;
+      // `removeSuperseded` removes the temporary file of a writer that has lost the race.
+      if (codeOf(error) === 'EEXIST' || (codeOf(error) === 'ENOENT' && (await exists(path)))) return false;
       throw error;
     } finally {
-      await fs.rm(temporary, { force: true });
+      if (temporary !== undefined) await fs.rm(temporary, { force: true });
+    }
+  }
+
+  /**
+   * A crashed writer leaves a copy of a chunk, which erasures would miss. Once the chunk exists,
+   * only the holder of the lock can need a temporary file for it.
+   */
+  async function removeSuperseded(): Promise<void> {
+    for (const name of await fs.readdir(root)) {
+      const [prefix, ...target] = name.split(NAME_SEPARATOR);
+      if (!prefix!.startsWith(TEMP_PREFIX) || target.length === 0) continue;
+      if (!(await exists(join(root, ...target)))) continue;
+      await fs.rm(join(root, name), { force: true });
+      touched.add(root);
     }
   }
 
@@ -102,6 +122,7 @@ export function openDirectory(path: string): WritableFiles {
     const unlock = await lock();
     try {
       if (typeof condition === 'object' && (await read(path))?.tag !== condition.tag) return false;
+      await removeSuperseded();
       await syncTouched();
       if (condition === 'new') {
         const isWritten = await create(path, bytes);
@@ -190,7 +211,14 @@ export function openDirectory(path: string): WritableFiles {
   };
 }
 
-/** Removes temporary files left by crashed writers. Their names do not identify their targets. */
+function exists(path: string): Promise<boolean> {
+  return fs.access(path).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Removes temporary files left by crashed writers. */
 async function removeUnfinished(root: string, now: number): Promise<number> {
   let removed = 0;
   for (const name of await fs.readdir(root).catch(() => [])) {

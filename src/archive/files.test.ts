@@ -61,6 +61,18 @@ it.each(['checkpoint', 'successor', 'backups/one'])('makes a new %s durable afte
   }),
 );
 
+it('removes the temporary copy of a chunk that a crashed writer left', () =>
+  withTempDir(async (path) => {
+    const [files, chunk] = [openDirectory(path), 'private/payloads/000/0'];
+    const temporary = async () => (await fs.readdir(path)).filter((name) => name.startsWith('.new-'));
+    const original = fs.rm;
+    fs.rm = () => Promise.resolve();
+    await files.put(chunk, Uint8Array.of(1), 'new').finally(() => (fs.rm = original));
+    expect(await temporary()).toHaveLength(1);
+    await files.put(chunk, Uint8Array.of(2), { tag: (await files.get(chunk))!.tag });
+    expect(await temporary()).toEqual([]);
+  }));
+
 if (noObjectStore === undefined) {
   describe('with an object store', () => {
     let store: ObjectStore;

@@ -3,6 +3,7 @@ import { archivedPayloads } from '../../testutils/fixtures/archived-payloads.ts'
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { readersOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { createArchiver, type ArchiverOptions } from './archiver.ts';
@@ -12,19 +13,16 @@ import { SYNC_STATE } from './sync-state.ts';
 
 const [START, lifetimeMs] = [1_000_000, 10_000];
 const DUE = START + lifetimeMs + SKEW_MS;
+const batches = [
+  secret,
+  retention({ lifetimeMs }),
+  payloadRequest(['default', 'named'], { tenants: [undefined, 'acme'], labels: [[], ['user:1']] }),
+  retention({ hold: true }),
+  retention({ tenant: 'acme' }),
+  retention(),
+];
 /** The first `early` batches precede the expiry. */
-const logWith = (early: number) =>
-  signedLog(
-    [
-      secret,
-      retention({ lifetimeMs }),
-      payloadRequest(['default', 'named'], { tenants: [undefined, 'acme'], labels: [[], ['user:1']] }),
-      retention({ hold: true }),
-      retention({ tenant: 'acme' }),
-      retention(),
-    ],
-    { timeOf: (index) => (index <= early ? START : DUE) },
-  );
+const logWith = (early: number) => signedLog(batches, { timeOf: (index) => (index <= early ? START : DUE) });
 const log = logWith(3);
 const location = (files: MemoryFiles) => ({ files, hash, log: log.trust.log, now: () => DUE });
 const archiver = (files: MemoryFiles, published: number, more?: Partial<ArchiverOptions>) =>
@@ -107,4 +105,26 @@ it.each([
     payloads: { withheld: 0 },
   });
   expect(await storedIn(files)).toHaveLength(withheld);
+});
+
+it('does not add payloads from a source that lacks the later entries of a public copy', async () => {
+  const files = memoryFiles();
+  await archiver(files, 4, { scope: 'public' }).advance();
+  expect(await codeOf(archiver(files, 3).advance())).toBe('busy');
+  expect([...files.content.keys()].filter((path) => path.startsWith('private/'))).toEqual([]);
+  await archiver(files, 4).advance();
+  expect(await archiver(files, 3).advance()).toMatchObject({ size: 5, shortfall: undefined });
+});
+
+it('continues an archive whose files exceed its checkpoints only with the same history', async () => {
+  const files = memoryFiles();
+  await archiver(files, 3).advance();
+  const early = ['checkpoint', 'next'].map((path) => [path, files.content.get(path)!] as const);
+  await archiver(files, 5).advance();
+  for (const [path, bytes] of early) files.content.set(path, bytes);
+  const before = new Map(files.content);
+  for (const source of [filesOfLog(log, 3), filesOfLog(logWith(4), 6)])
+    await expect(archiver(files, 0, { source }).advance()).rejects.toThrow(/beyond its checkpoints/);
+  expect(files.content).toEqual(before);
+  expect(await archiver(files, 6).advance()).toMatchObject({ from: 4, size: 7 });
 });

@@ -29,7 +29,7 @@ export interface PrivateWriterOptions {
 }
 
 export interface PrivateWriter {
-  /** Copies the tree from version `from`, or earlier if the private files end earlier. */
+  /** Copies from the archive's size `from`, or earlier if the private files end earlier. */
   readonly write: (tree: Tree, from: number, counts: PayloadCounts) => Promise<void>;
   /**
    * Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. Resolves
@@ -67,6 +67,13 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
       let copied = emptyCounts();
       await update(tree, async (context) => {
         const { state } = context;
+        // Such a source may have payloads that the archive's later entries erase.
+        if (tree.size < from && state.size < from)
+          throw new QedError(
+            'busy',
+            `cannot complete the private files of ${from} entries: ${source.name} has only ${tree.size}`,
+            { hint: 'Use a source that has the whole log.' },
+          );
         const createFrom = Math.min(from, state.size);
         copied = await copyRange({ ...context, createFrom }, createFrom, tree.size);
         state.size = Math.max(state.size, tree.size);

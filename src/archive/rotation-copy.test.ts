@@ -4,11 +4,13 @@ import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/fakes
 import { retiredKeyLogs } from '../../testutils/fixtures/rotated-log.ts';
 import { keyOfSeed, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { rotationsJson } from '../protocol/system-events/rotation.ts';
-import { encodeUtf8 } from '../crypto/encoding.ts';
+import { openCheckpoint } from '../crypto/checkpoint.ts';
+import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { signRotation } from '../crypto/signer.ts';
+import { createLogSigner, signRotation, signSuccession } from '../crypto/signer.ts';
 import { createArchiver } from './archiver.ts';
 import { deleteBackup, verifyBackup } from './backups.ts';
+import { readClosure, SUCCESSOR } from './successor-file.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey, ROTATIONS } from './rotations.ts';
 
@@ -110,4 +112,20 @@ it('completes the copy of an archive whose archiver crashed before a rotation', 
   expect(await verifyBackup(options, 'old', () => undefined)).toMatchObject({ size: 3 });
   await deleteBackup(options, 'old');
   expect(files.content.has('backups/old')).toBe(false);
+});
+
+it('stays verifiable if a copy fails before the rotation that the successor file needs', async () => {
+  const source = await archiveOf(honest);
+  const key = await resolveCurrentKey(source, log);
+  const last = openCheckpoint(decodeUtf8(source.content.get('checkpoint')!)!, key);
+  const successor = createLogSigner('example.org/next', keyOfSeed(9)).verifier;
+  const note = signSuccession(keyOfSeed(2), { successor, last });
+  source.content.set(SUCCESSOR, encodeUtf8(JSON.stringify({ note })));
+  const files = await archiveOf(filesOfLog(before));
+  const failingAt = (prefix: string) =>
+    memoryFiles({ content: files.content, onPut: (path) => (path.startsWith(prefix) ? 'lost' : undefined) });
+  expect(await codeOf(archiver(source, failingAt('tile/')).advance())).toBe('store-failed');
+  expect(await verify(files)).toMatchObject({ size: 3 });
+  expect(await codeOf(archiver(source, failingAt('checkpoint')).advance())).toBe('store-failed');
+  expect(await readClosure(files, log)).toMatchObject({ size: 7 });
 });

@@ -22,6 +22,8 @@ interface RotationCopyOptions {
 export interface RotationCopy {
   /** The list that the archive has after `save`. */
   readonly list: readonly LoggedRotation[];
+  /** The archive has the list, and can verify what the latest key has signed. */
+  readonly isSaved: () => boolean;
   /** Checks every change to the stored list against the source's entries. */
   readonly verify: (checkpoint: Checkpoint) => Promise<void>;
   /** Resolves with false if there was nothing to write. */
@@ -57,6 +59,7 @@ export async function openRotationCopy({
 
   return {
     list: isSaved ? stored : offered,
+    isSaved: () => isSaved,
     async verify(checkpoint) {
       if (changed.length === 0) return;
       const tree = await openTree({ files: source, hash, checkpoint });
