@@ -6,6 +6,8 @@ import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { keyAfter } from '../../src/crypto/log-key.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
 import { tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
@@ -161,11 +163,12 @@ interface Options {
   readonly path?: string;
   readonly keepsFiles?: boolean;
   readonly archived?: ArchivedEntries;
+  readonly vkey?: Verifier;
 }
 
 async function start(
   at: World,
-  { sample = false, path, keepsFiles = true, archived }: Options = {},
+  { sample = false, path, keepsFiles = true, archived, vkey = log.trust.log }: Options = {},
 ): Promise<Started> {
   const client: LogClient = clientOf(at);
   const now = (): number => performance.now() + at.skewMs;
@@ -176,7 +179,7 @@ async function start(
     if (!active.has(key)) at.alerts.push(alert);
     active.add(key);
   };
-  const prove = createConsistencyCheck(log.trust.log, client, NATIVE);
+  const prove = createConsistencyCheck(vkey, client, NATIVE);
   const below = (limit: number): number => Math.floor(Math.random() * limit);
   const conditions = watchConditions({
     raise,
@@ -185,7 +188,7 @@ async function start(
     },
     now,
   });
-  const watch = { log: log.trust.log, primitives: NATIVE, raise, conditions, now };
+  const watch = { log: vkey, primitives: NATIVE, raise, conditions, now };
   const parts = { ...watch, client, prove, state, below };
   const limiter = createRateLimiter({ widthMax: 4, slowMs: 1_000, now, sleep: () => Promise.resolve() });
   const coverage = sample
@@ -755,6 +758,29 @@ describe('a restart', () => {
     at.rejection = () => undefined;
     await start(at, { sample });
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
+  });
+
+  it('is an outage while the log withholds a saved snapshot of a retired key', async () => {
+    const at = world({ size: 1 });
+    const { audit } = await start(at);
+    await looksOn(at);
+    await until('it is settled', audit.isSettled);
+    audit.offer(fork, 'gossip');
+    await looksOn(at);
+    await stop(at);
+    const [old, next] = [log.trust.log, signedLog(batches([1]), { seed: 2 })];
+    const rotation = { old, next: next.trust.log, until: 0, version: 9, event: new Uint8Array(0) };
+    at.log = next;
+    const restarted = await start(at, { vkey: keyAfter(old, [rotation]) });
+    expect(restarted.audit.isSettled()).toBe(false);
+    await looksOn(at);
+    expect(restarted.audit.isSettled()).toBe(false);
+    expect(kinds(at)).toEqual([]);
+    for (let step = 0; step < 2; step++) {
+      at.skewMs += 150_000;
+      await looksOn(at);
+    }
+    expect(kinds(at)).toEqual(['outage backlog undefined']);
   });
 
   it('keeps a snapshot whose proof was invalid, but none that is settled', async () => {

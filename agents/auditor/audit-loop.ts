@@ -76,6 +76,8 @@ export interface Audit {
   /** Polls the log immediately. */
   readonly recheck: () => void;
   readonly stats: () => AuditStats;
+  /** True if no snapshot awaits a comparison. */
+  readonly isSettled: () => boolean;
   /**
    * Runs a request. On a missing or invalid response, sets an alert condition and returns
    * undefined.
@@ -338,7 +340,9 @@ export function startAudit(options: AuditOptions): Audit {
 
   /** Runs on its own timer, because slow responses can block the loop without any failing. */
   function watchBacklog(): void {
-    const ageMs = Math.max(behindMs(), now() - turnedAt);
+    // A snapshot of a retired key waits here until the replay reaches it.
+    const [oldest] = unproven.values();
+    const ageMs = Math.max(behindMs(), now() - Math.min(turnedAt, oldest?.seenAt ?? turnedAt));
     const message = `signed snapshots of ${log.name} have been unverified for ${Math.round(ageMs / 1000)} s`;
     if (ageMs >= BACKLOG_MS && !isStopped) conditions.set('outage', 'backlog', { message });
     else if (ageMs < timing.lagMs) conditions.set('outage', 'backlog');
@@ -416,6 +420,7 @@ export function startAudit(options: AuditOptions): Audit {
       wake.abort();
     },
     attempt,
+    isSettled: unsettled.isEmpty,
     stats: () => ({
       newest,
       behindEvents: Math.max(0, newest + 1 - coverage.size),

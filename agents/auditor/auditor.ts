@@ -51,6 +51,7 @@ export interface AuditorOptions extends AuditScope {
 export interface Auditor {
   /** The newest snapshot, once everything up to it is replayed. */
   readonly head: () => SignedSnapshot | undefined;
+  readonly isSettled: () => boolean;
   /**
    * Approves a checkpoint for cosigning once it is replayed. Waits briefly, because the request
    * usually arrives before the replay has caught up.
@@ -119,6 +120,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
       const { head, size = 0 } = running?.coverage ?? {};
       return head && head.snapshot.version < size ? head : undefined;
     },
+    isSettled: () => running?.audit.isSettled() ?? false,
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
     observe: (checkpoint) => running?.coverage.observe(checkpoint),
     status,

@@ -1,12 +1,13 @@
 // Checks every signed snapshot for consistency and reports conflicts. Snapshots without a proof are
 // stored and retried, because the log may be withholding it.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { trackDrops } from '../runtime/alerts/conditions.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { classifyFailure } from '../runtime/log/log-client.ts';
 import { isConclusive } from '../runtime/snapshots/check-consistency.ts';
-import { idOf, openUnsettled, type SavedSnapshot } from '../runtime/snapshots/unsettled.ts';
+import { idOf, openUnsettled, UNSETTLED_MAX, type SavedSnapshot } from '../runtime/snapshots/unsettled.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type VerifiedHistory } from './verified-history.ts';
@@ -24,6 +25,10 @@ export interface ConsistencyChecker {
   readonly verify: (signed: SignedSnapshot) => Promise<void>;
   /** Best-effort variant for snapshots that will be seen again. Ignores remote failures. */
   readonly tryVerify: (signed: SignedSnapshot) => Promise<void>;
+  /** Saves a snapshot, and verifies it if the journal is late: a log can stall a backfill. */
+  readonly expect: (signed: SignedSnapshot) => Promise<void>;
+  /** True if no snapshot awaits a proof. */
+  readonly isSettled: () => boolean;
   /** Queues the snapshots that an earlier run left unproven. */
   readonly resume: () => Promise<void>;
   readonly retry: () => Promise<void>;
@@ -34,10 +39,13 @@ export interface ConsistencyChecker {
 }
 
 const UNPROVEN_MAX = 1_024;
+const EXPECTED_MS = 5_000;
 
 export function openConsistencyChecker(options: ConsistencyCheckerOptions): ConsistencyChecker {
   const { log, history, raise, conditions, watermarks, now } = options;
   const unproven = new Map<string, SavedSnapshot>();
+  const expected = new Map<string, { readonly signed: SignedSnapshot; readonly at: number }>();
+  let verifying = 0;
   const drops = trackDrops(conditions, now);
   const unsettled = openUnsettled(options, { durable: true, onFull: () => drops.add(1) });
 
@@ -45,6 +53,7 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     if (unproven.has(idOf(signed))) return;
     if (unproven.size >= UNPROVEN_MAX) {
       drops.add(1);
+      await unsettled.remove(signed);
       return;
     }
     unproven.set(idOf(signed), { signed, isRetired: false });
@@ -53,7 +62,9 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
 
   async function verify(signed: SignedSnapshot): Promise<void> {
     const { version } = signed.snapshot;
-    const result = await history.verify(signed);
+    verifying += 1;
+    const result = await history.verify(signed).finally(() => (verifying -= 1));
+    expected.delete(idOf(signed));
     if (result.kind === 'contradicts') {
       raise(forkAlert(log, result.evidence, [result.known.snapshot.version, version]));
       unproven.delete(idOf(signed));
@@ -81,11 +92,20 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
   return {
     verify,
     tryVerify,
+    async expect(signed) {
+      const known = history.known(signed.snapshot.version);
+      if (known && !contradict(known, signed)) return;
+      if (expected.size < UNSETTLED_MAX) expected.set(idOf(signed), { signed, at: now() });
+      await unsettled.add(signed);
+    },
+    isSettled: () => verifying === 0 && unsettled.isEmpty(),
     async resume() {
       for (const one of await unsettled.load()) unproven.set(idOf(one.signed), one);
     },
     async retry() {
       drops.watch();
+      for (const { signed, at } of [...expected.values()])
+        if (now() - at >= EXPECTED_MS && expected.has(idOf(signed))) await tryVerify(signed);
       for (const { signed, isRetired } of [...unproven.values()]) {
         const isAhead = signed.snapshot.version > (history.head?.snapshot.version ?? -1);
         if (!(isRetired && isAhead)) await tryVerify(signed);

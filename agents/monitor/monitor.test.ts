@@ -13,7 +13,8 @@ import { type Transport } from '../../src/client/transport.ts';
 import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
+import { keyAfter } from '../../src/crypto/log-key.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { errorTable, type ErrorCode } from '../../src/base/errors.ts';
 import { formatLine, type Received } from '../../src/gossip/snapshots.ts';
 import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
@@ -80,6 +81,8 @@ interface World {
   isUnknown?: boolean;
   /** Delays the responses to proof requests. */
   beforeProof?: () => Promise<void>;
+  beforeList?: () => Promise<void>;
+  vkey?: Verifier;
 }
 
 const open: Monitor[] = [];
@@ -176,6 +179,7 @@ function transportOf(at: World): Transport {
     await Promise.resolve();
     const { origin, pathname, searchParams } = new URL(url);
     if (pathname === '/proofs/incremental') await at.beforeProof?.();
+    if (pathname === '/snapshots') await at.beforeList?.();
     const node = at.nodes.get(origin);
     if (node) return nodeResponse(at, node, pathname, searchParams, body);
     const store = at.stores.get(origin);
@@ -198,7 +202,7 @@ async function agentOf(at: World): Promise<Agent> {
     identity: openAgentIdentity(undefined, 'monitor0'),
     trustResolver: await openTrustResolver({
       store: state,
-      given: at.isUnknown === true ? undefined : log.trust.log,
+      given: at.isUnknown === true ? undefined : (at.vkey ?? log.trust.log),
       onLearned: () => undefined,
     }),
     source: createSnapshotSource({ ...clock, urls, transport }),
@@ -772,6 +776,58 @@ describe('a snapshot that is not verified', () => {
     const isRaised = () => (at.now += 100_000) > 0 && alertsOf(at).includes('outage backlog');
     await until('the alert', isRaised).finally(release);
     await until('its end', () => at.cleared.includes('outage backlog'));
+  });
+
+  it.each([false, true])('is checked while a backfill never ends (restart: %s)', async (restarts) => {
+    const at = world({ a: { size: 20 } });
+    let release = (): void => undefined;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    at.beforeList = () => released;
+    await start(at);
+    at.hear(received(snapshot(12, forked)));
+    try {
+      if (restarts) {
+        await rounds(at);
+        at.disk = { ...memoryDisk(), values: new Map(at.disk.values) };
+        await start(at);
+      } else await pass(at, 20);
+      expect(alertsOf(at)).toContain(TAMPERING);
+    } finally {
+      release();
+    }
+  });
+
+  it('delays the switch to a successor, also after a restart', async () => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    await until('it is settled', monitor.isSettled);
+    at.nodes.get('http://a')!.rejection = rejection;
+    at.hear(received(snapshot(12)));
+    await until('the attempt', () => /"snapshots":0,"unproven":1/.test(JSON.stringify(monitor.status())));
+    expect(monitor.isSettled()).toBe(false);
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    const restarted = await start(at, 0);
+    expect(restarted.isSettled()).toBe(false);
+    at.nodes.get('http://a')!.rejection = undefined;
+    await until('it is settled', restarted.isSettled);
+  });
+
+  it.each([
+    ['a saved snapshot', 25, 'inconsistent retired key retired-key-misused'],
+    ['the verified head', 10, 'outage monitor store-corrupt'],
+  ])('is reported when a rotation voids %s', async (_name, version, alert) => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    at.hear(received(snapshot(30, forked)));
+    await until('the attempt', () => JSON.stringify(monitor.status()).includes('"unproven":1'));
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    const old = log.trust.log;
+    const next = outsider.trust.log;
+    at.vkey = keyAfter(old, [{ old, next, until: 0, version, event: new Uint8Array(0) }]);
+    await start(at, 0);
+    await isReported(at, alert);
   });
 
   it('raises an outage when it is evicted from the journal', async () => {

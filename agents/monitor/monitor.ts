@@ -11,6 +11,7 @@ import { equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { type Agent } from '../runtime/agent.ts';
+import { startFailure } from '../runtime/alerts/alerts.ts';
 import { BACKLOG_MS, type Conditions } from '../runtime/alerts/conditions.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { splitViewAlert } from '../runtime/snapshots/fork-alert.ts';
@@ -66,6 +67,7 @@ const monitorTiming: MonitorTiming = {
 
 export interface Monitor {
   readonly head: () => SignedSnapshot | undefined;
+  readonly isSettled: () => boolean;
   /** Submits a checkpoint that the log has signed. */
   readonly observe: (checkpoint: SignedCheckpoint) => void;
   readonly status: () => Readonly<Record<string, unknown>>;
@@ -106,12 +108,11 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
     conditions.set('outage', 'log', { message, code: 'vkey-unknown' }, timing.maxOutageMs);
   });
 
-  trustResolver.known
-    .then(start)
-    .catch((error: unknown) => logger.error({ err: error }, 'cannot start the monitor'));
+  trustResolver.known.then(start).catch((error: unknown) => agent.alert(startFailure('monitor', error)));
 
   return {
     head: () => parts?.history.head,
+    isSettled: () => parts?.worker.stats().waiting === 0 && parts.checker.isSettled(),
     observe({ size, root, note }) {
       const { log } = trustResolver;
       const known = size > 0 ? parts?.history.known(size - 1) : undefined;
@@ -169,13 +170,14 @@ function openParts(
   });
   if (history.head) watermarks.record(history.head.snapshot.version + 1);
   const checker = openConsistencyChecker({ ...shared, history, state });
+  const onFailure = (error: unknown): void => logger.error({ err: error }, 'cannot save a snapshot');
   const stores = watchStores({
     ...shared,
     urls: options.stores,
     apiKey: options.storeKey,
     onOlder: checker.tryVerify,
     onDropped: () => checker.drop(1),
-    onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
+    onFailure,
   });
   const heartbeat = trackHeartbeat({ ...shared, policy });
   const ingester = subscribeToLog({
@@ -188,8 +190,9 @@ function openParts(
     onGossip(received) {
       const { kind, signedSnapshot } = received;
       heartbeat.onGossip(received);
-      if (kind === 'new' && signedSnapshot.snapshot.version < journal.versionLast)
-        stores.offerOlder(signedSnapshot);
+      if (kind !== 'new') return;
+      checker.expect(signedSnapshot).catch(onFailure);
+      if (signedSnapshot.snapshot.version < journal.versionLast) stores.offerOlder(signedSnapshot);
     },
   });
   const worker = verifyJournal(agent, options, journal, checker);

@@ -2,6 +2,7 @@
 // do not wait for each other. If a snapshot contradicts another one, even one in a sink, that is an
 // alert with both as evidence.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { startFailure } from '../runtime/alerts/alerts.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { closedOf } from '../runtime/log-closure.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
@@ -64,9 +65,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     );
   }
 
-  trustResolver.known
-    .then(start)
-    .catch((error: unknown) => logger.error({ err: error }, 'cannot start the publisher'));
+  trustResolver.known.then(start).catch((error: unknown) => agent.alert(startFailure('publisher', error)));
   agent.setStatus(() => statusOf(journal, workers, servers, ingester));
   return {
     head: () => (workers.every((one) => one.stats().waiting === 0) ? journal.head : undefined),

@@ -18,6 +18,8 @@ const stop = new AbortController();
 let verified: SignedSnapshot | undefined;
 let health: 'ready' | 'degraded' | 'tampering' = 'ready';
 
+let isSettled = true;
+
 const follow = (
   next: ClosureOptions['next'],
   of = series,
@@ -32,7 +34,14 @@ const follow = (
     logger,
     health: () => health,
   } as unknown as ClosureOptions['agent'];
-  return waitForSuccessor({ agent, head: () => verified, next, signal, everyMs: 5 });
+  return waitForSuccessor({
+    agent,
+    head: () => verified,
+    isSettled: () => isSettled,
+    next,
+    signal,
+    everyMs: 5,
+  });
 };
 const says = (text: string): Promise<void> => until(text, () => lines.some((line) => line.includes(text)));
 
@@ -75,7 +84,10 @@ it('follows the successor once the log is verified and no alert is open', async 
   await says('Review and acknowledge the evidence');
   health = 'degraded';
   await says('once its open alerts are resolved');
+  isSettled = false;
   health = 'ready';
+  await says('once every signed state is verified');
+  isSettled = true;
   await expect(following).resolves.toBe(next.vkey);
   await says('start the agent with --successor-config');
   stop.abort();

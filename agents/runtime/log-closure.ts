@@ -12,6 +12,8 @@ export interface ClosureOptions {
   readonly agent: Pick<Agent, 'trustResolver' | 'source' | 'transport' | 'primitives' | 'logger' | 'health'>;
   /** The latest snapshot, once everything up to it is processed. */
   readonly head: () => SignedSnapshot | undefined;
+  /** False while a signed state awaits a proof. Its alert may not have been raised yet. */
+  readonly isSettled?: (() => boolean) | undefined;
   /**
    * The successor's endpoints and the witness policies for both logs. Undefined disables following.
    */
@@ -30,7 +32,7 @@ export function closedOf(head: SignedSnapshot | undefined): unknown {
 
 /** Resolves with the successor's vkey, or undefined if aborted. */
 export async function waitForSuccessor(options: ClosureOptions): Promise<string | undefined> {
-  const { agent, head, next, signal, everyMs = EVERY_MS } = options;
+  const { agent, head, isSettled = () => true, next, signal, everyMs = EVERY_MS } = options;
   const { logger, trustResolver } = agent;
   let lastMessage = '';
   const logOnce = (text: string): void => {
@@ -48,9 +50,12 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<string 
       logOnce(`${closed}. Review and acknowledge the evidence before the agent can continue`);
     else if (agent.health() !== 'ready')
       logOnce(`${closed}. The agent continues once its open alerts are resolved`);
+    else if (!isSettled()) logOnce(`${closed}. The agent continues once every signed state is verified`);
     else {
       const found = await findSuccessor(options, log.vkey, last);
       if (typeof found === 'string') {
+        // The log controls how long the search takes.
+        if (agent.health() !== 'ready' || !isSettled()) continue;
         logger.info(`${closed}, and verified. Continuing with ${found}`);
         return found;
       }

@@ -7,6 +7,9 @@ import { createCosigner } from '../../src/crypto/signer.ts';
 import { createApp, type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
+import { repeat } from '../../src/base/sleep.ts';
+import { createLogClient } from '../runtime/log/log-client.ts';
+import { createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
@@ -17,8 +20,18 @@ export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'o
   /** The state of the agent must be on disk. */
   readonly agent: Pick<
     Agent,
-    'identity' | 'trustResolver' | 'state' | 'primitives' | 'registry' | 'logger' | 'alert'
+    | 'identity'
+    | 'trustResolver'
+    | 'state'
+    | 'primitives'
+    | 'registry'
+    | 'logger'
+    | 'alert'
+    | 'source'
+    | 'conditions'
   >;
+  /** True if `approve` accepts only checkpoints that the agent has replayed. */
+  readonly replays?: boolean;
   readonly wanted: ListenConfig;
   /** The name in its vkey. The default is the name of the agent's key. */
   readonly name?: string | undefined;
@@ -28,18 +41,21 @@ export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'o
 export interface ServedWitness {
   /** The witness's part of the agent's status. */
   readonly status: () => Readonly<Record<string, unknown>>;
+  /** False while a cosigned checkpoint is not linked to the agent's head. */
+  readonly isSettled: () => boolean;
   readonly close: () => Promise<void>;
 }
 
 /** Enough for a checkpoint of 16 KB with a proof of 63 lines. */
 const BODY_BYTES_MAX = 32 * 1024;
 const REQUESTS_A_SECOND = 100;
+const CHECK_MS = 2_000;
 const TEXT = 'text/plain; charset=utf-8';
 
 export async function serveWitness(options: ServeWitnessOptions): Promise<ServedWitness> {
-  const { identity, trustResolver, state, primitives, registry, logger } = options.agent;
+  const { identity, trustResolver, state, primitives, registry, logger, source, conditions } = options.agent;
   const cosigner = createCosigner(options.name ?? identity.verifier.name, identity.privateKey);
-  const witness = openWitness({
+  const parts: WitnessOptions = {
     ...options,
     log: () => trustResolver.log?.verifier,
     onConflict(evidence, version) {
@@ -49,16 +65,25 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
     cosigner,
     store: state,
     primitives,
-  });
+  };
+  const witness = openWitness(parts);
   const responses = registerMetrics(registry, witness);
   const app = await buildWitness(options.agent, witness, cosigner.vkey, (status) =>
     responses.inc({ status }),
   );
   const address = formatAddress(await listenOrClose(app, options.wanted));
   logger.info(`witness at http://${address}, its vkey is ${cosigner.vkey}`);
+  const client = createLogClient(source, Date.now);
+  const check = options.replays
+    ? undefined
+    : createCosignedCheck({ ...parts, latest: witness.latest, client, conditions });
+  const stopCheck = check && repeat(CHECK_MS, check.run);
   return {
     status: () => ({ witness: { vkey: cosigner.vkey, address, size: witness.size() } }),
-    close: () => app.close(),
+    isSettled: () => check?.isSettled() ?? true,
+    async close() {
+      await Promise.all([app.close(), stopCheck?.()]);
+    },
   };
 }
 

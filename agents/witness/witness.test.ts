@@ -29,6 +29,7 @@ import {
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { closing } from '../../testutils/fixtures/replay-inputs.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { createCosignedCheck } from './cosigned-check.ts';
 import { buildWitness } from './serve.ts';
 import { openWitness, type Approve, type Witness } from './witness.ts';
 
@@ -372,3 +373,51 @@ function extended(): string {
   const text = `${note(9).split('\n\n')[0]!}\nand more\n`;
   return formatNote(text, [{ ...log.trust.log, signature: sign(keyOfSeed(1), encodeUtf8(text)) }]);
 }
+
+describe('a cosigned checkpoint of size 5', () => {
+  async function checked() {
+    const at = world();
+    const witness = await opened(at);
+    const served = { log, failure: undefined as string | undefined };
+    const check = createCosignedCheck({
+      log: () => log.trust.log,
+      head: () => at.head,
+      primitives: NATIVE,
+      onConflict: (evidence) => at.conflicts.push(evidence),
+      latest: witness.latest,
+      client: {
+        incremental: (start, end) => Promise.resolve(served.log.incremental(start, end)),
+        failover: () => undefined,
+      },
+      conditions: { set: (_kind, _subject, failure) => void (served.failure = failure?.code) },
+    });
+    async function verify(size: number, of: SignedLog, proofs = of): Promise<void> {
+      at.head = parseSignedSnapshot(of.signedSnapshot(size - 1));
+      served.log = proofs;
+      await check.run();
+    }
+    return { at, witness, served, check, verify };
+  }
+
+  it.each([
+    [5, 'split-view'],
+    [9, 'inconsistent'],
+  ])('proves a fork against a verified head of size %s', async (size, kind) => {
+    const { at, verify } = await checked();
+    await verify(size, forked);
+    expect(at.conflicts.map(verdictOf)).toMatchObject([{ kind, conclusive: true }]);
+  });
+
+  it('is an outage until it is proven, even if the witness stays ahead', async () => {
+    const { at, witness, served, check, verify } = await checked();
+    await verify(3, log);
+    expect(served.failure).toBe('version-unknown');
+    await verify(9, log, forked);
+    expect(served.failure).toBe('consistency-mismatch');
+    await witness.addCheckpoint(grow(5, 12));
+    await verify(9, log);
+    expect([served.failure, check.isSettled()]).toEqual([undefined, false]);
+    await verify(12, log);
+    expect([served.failure, check.isSettled(), at.conflicts]).toEqual([undefined, true, []]);
+  });
+});

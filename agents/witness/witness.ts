@@ -73,6 +73,8 @@ export interface Witness {
   readonly addCheckpoint: (body: Uint8Array) => Promise<WitnessResponse>;
   /** The last cosigned size, persisted across restarts. 0 if there is none. */
   readonly size: () => number;
+  /** The last cosigned checkpoint. */
+  readonly latest: () => SignedCheckpoint | undefined;
 }
 
 interface AddCheckpoint {
@@ -121,6 +123,11 @@ export function openWitness(options: WitnessOptions): Witness {
     return { status: 200, lines } as const;
   }
 
+  function lastCosigned(): SignedCheckpoint | undefined {
+    const log = options.log();
+    return log && latestOf(log);
+  }
+
   return {
     async addCheckpoint(body) {
       let request: AddCheckpoint;
@@ -138,10 +145,8 @@ export function openWitness(options: WitnessOptions): Witness {
       if (request.oldSize > signed.size) return rejected(400, 'the old size is larger than the checkpoint');
       return mutex.run(() => verifyAndCosign(log, request, signed));
     },
-    size() {
-      const log = options.log();
-      return (log && latestOf(log)?.size) ?? 0;
-    },
+    size: () => lastCosigned()?.size ?? 0,
+    latest: lastCosigned,
   };
 }
 
@@ -184,7 +189,7 @@ function misused({ name }: Verifier): QedError {
 }
 
 /** Evidence that both checkpoints cannot be true. An invalid proof is none: anyone can send one. */
-function forkOf(
+export function forkOf(
   log: Verifier,
   latest: SignedCheckpoint,
   signed: SignedCheckpoint,

@@ -77,6 +77,7 @@ async function run(flags: Flags, following: Flags | undefined): Promise<string |
       bootstrapFrom,
       ...scope,
     });
-    return withWitness(auditor, flags, agent, { approve: auditor.approve, onSigned: auditor.observe });
+    const { approve, observe: onSigned } = auditor;
+    return withWitness(auditor, flags, agent, { approve, onSigned, replays: !flags.sample });
   });
 }

@@ -106,6 +106,7 @@ export interface RoleOptions {
 export interface Role {
   /** The latest head, once everything up to it has been processed. */
   readonly head: ClosureOptions['head'];
+  readonly isSettled?: ClosureOptions['isSettled'];
   readonly close: () => Promise<void>;
 }
 
@@ -207,7 +208,8 @@ export async function runAgent(
     const running = await start(agent);
     const stop = new AbortController();
     const { waitForSuccessor } = await import('../../agents/runtime/log-closure.ts');
-    const followed = waitForSuccessor({ agent, head: running.head, next, signal: stop.signal });
+    const { head, isSettled } = running;
+    const followed = waitForSuccessor({ agent, head, isSettled, next, signal: stop.signal });
     const stopped = waitForShutdown().then(() => stop.abort());
     await Promise.race([followed, stopped]);
     const vkey = await followed;

@@ -37,7 +37,7 @@ export async function withWitness(
   role: Role & { readonly status: () => Readonly<Record<string, unknown>> },
   flags: WitnessFlags,
   agent: Agent,
-  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned'>,
+  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays'>,
 ): Promise<Role> {
   agent.setStatus(role.status);
   if (flags['witness-addr'] === undefined) return role;
@@ -54,6 +54,7 @@ export async function withWitness(
   agent.setStatus(() => ({ ...role.status(), ...witness.status() }));
   return {
     head: role.head,
+    isSettled: () => role.isSettled?.() !== false && witness.isSettled(),
     async close() {
       await witness.close();
       await role.close();

@@ -104,6 +104,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
       agent,
       approve,
       onSigned: observe,
+      replays: true,
       head,
       wanted: ANY_PORT,
       now: Date.now,

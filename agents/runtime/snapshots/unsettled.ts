@@ -20,9 +20,11 @@ export interface Unsettled {
   readonly load: () => Promise<readonly SavedSnapshot[]>;
   readonly add: (signed: SignedSnapshot) => Promise<void>;
   readonly remove: (signed: SignedSnapshot) => Promise<void>;
+  /** False until `load` has finished. */
+  readonly isEmpty: () => boolean;
 }
 
-const UNSETTLED_MAX = 4_096;
+export const UNSETTLED_MAX = 4_096;
 const PREFIX = 0x75; // u
 
 /** Includes the root, so that a proof for one snapshot does not settle a fork of its version. */
@@ -36,10 +38,16 @@ export function idOf(signed: SignedSnapshot): string {
 
 /** Calls `onFull` for each snapshot that exceeds the limit. */
 export function openUnsettled(
-  { log, primitives, state }: Pick<WatchContext, 'log' | 'primitives'> & { readonly state: Store },
+  {
+    log,
+    primitives,
+    state,
+    raise,
+  }: Pick<WatchContext, 'log' | 'primitives' | 'raise'> & { readonly state: Store },
   { durable, onFull }: { readonly durable: boolean; readonly onFull: () => void },
 ): Unsettled {
   const saved = new Set<string>();
+  let isLoaded = false;
 
   /** Undefined if a rotation has voided the signature. */
   function check(signed: SignedSnapshot): SavedSnapshot | undefined {
@@ -47,6 +55,9 @@ export function openUnsettled(
       return { signed, isRetired: !isCurrent(signed, log, primitives) };
     } catch (error) {
       classifyFailure(error);
+      const message = `a retired key of ${log.name} signed version ${signed.snapshot.version}, which is after its rotation`;
+      const alert = { subject: 'retired key', code: 'retired-key-misused', message } as const;
+      raise({ ...alert, kind: 'inconsistent' });
       return undefined;
     }
   }
@@ -63,8 +74,10 @@ export function openUnsettled(
           found.push(one);
         }
       }
+      isLoaded = true;
       return found;
     },
+    isEmpty: () => isLoaded && saved.size === 0,
     async add(signed) {
       if (saved.has(idOf(signed))) return;
       if (saved.size >= UNSETTLED_MAX) {

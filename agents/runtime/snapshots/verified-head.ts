@@ -22,6 +22,10 @@ export function readVerifiedHead(
     checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
     return signed;
   } catch (cause) {
+    if (cause instanceof QedError && cause.code === 'note-unsigned' && log.earlier?.length) {
+      const message = `a retired key of ${log.name} signed the verified head after its rotation: the log has forked, or that key was stolen`;
+      throw new QedError('store-corrupt', message, { cause });
+    }
     throw new QedError('store-corrupt', "the verified head in the agent's state is corrupt", { cause });
   }
 }
