@@ -103,6 +103,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   if (ignored.length < named)
     lines.push(
       'Nodes remove them within seconds, or when they return. Exports and other copies are not affected.',
+      'The response is not signed. To verify the erasure, list these versions with qed client list.',
     );
   if (ignored.length > 0) {
     lines.push(

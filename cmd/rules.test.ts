@@ -22,6 +22,8 @@ it('logs, applies and verifies rules, with inheritance', () =>
       await client(`add --event ${RECORD}`);
       const found = await client('find --label actor:alice --label day:2026-03-02');
       expect(JSON.parse(found.out)).toMatchObject({ events: [{ version: 1 }] });
+      await client('add --event unparsed');
+      expect((await client('series --label actor:alice')).out).toContain('(qed:unparsed): 1');
 
       expect(await rules(`set --none --tenant acme ${admin}`)).toMatchObject({ exitCode: 0 });
       const defaults = {

@@ -17,6 +17,7 @@ import {
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
 import { queryOptions, readEventDigest } from './event-flags.ts';
+import { unparsedNote } from '../../src/client/field-query.ts';
 import { PayloadTally } from '../../src/client/logged-event.ts';
 
 const { forget: _forget, verify: _verify, ...connection } = connectionOptions;
@@ -146,20 +147,21 @@ async function findLabel(
   const logs = await seriesClient.logs();
   const events: unknown[] = [];
   const tally = new PayloadTally();
-  for await (const event of seriesClient.find(
-    label,
-    flags.limit === undefined ? {} : { limit: flags.limit },
-  )) {
+  let unparsed = 0;
+  const onVerdict = (verdict: ClientVerdict): void => void (unparsed += verdict.unparsed ?? 0);
+  for await (const event of seriesClient.find(label, { limit: flags.limit, onVerdict })) {
     tally.add(event);
     events.push({ log: event.origin, ...eventJson(event) });
     if (!flags.json) context.out(`${event.origin}  ${eventLine(event)}`);
   }
   const extent =
     events.length === flags.limit ? `the newest ${counted(events.length, 'event')}` : 'all events';
+  const check = passed('label', `${extent} of ${JSON.stringify(label)}`);
+  const message = `${check.message}; ${unparsedNote(unparsed)}`;
   return {
     json: { events, logs: logs.map(logJson) },
     lines: [`${counted(events.length, 'event')} in ${counted(logs.length, 'log')}`],
-    verdict: decide(logs, passed('label', `${extent} of ${JSON.stringify(label)}`), tally.check()),
+    verdict: decide(logs, unparsed > 0 ? { ...check, message, unparsed } : check, tally.check()),
   };
 }
 

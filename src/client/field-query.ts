@@ -34,6 +34,10 @@ export function fieldNames(labels: readonly string[]): readonly string[] {
   return [...new Set(labels.map(prefixOf))].filter(isRuleName);
 }
 
+export function unparsedNote(count: number): string {
+  return `events not searched because they are not stored as JSON (${UNPARSED_LABEL}): ${count}`;
+}
+
 export class FieldQuery {
   /** The first request proves the heads of these chains, after those of the labels. */
   readonly chains: readonly ChainSelector[];
@@ -85,10 +89,7 @@ export class FieldQuery {
     if (bounds?.first && bounds.last)
       for (const name of fields) this.#checkInterval(name, bounds.first.version, bounds.last.version);
     this.#unparsed = unparsed ? (yield unparsed).count : 0;
-    if (this.#unparsed > 0)
-      this.#notes.push(
-        `events not searched because they are not stored as JSON (${UNPARSED_LABEL}): ${this.#unparsed}`,
-      );
+    if (this.#unparsed > 0) this.#notes.push(unparsedNote(this.#unparsed));
 
     const unindexed = new Set(fields.filter((name) => chain(UNINDEXED + this.#names.indexOf(name))));
     if (unindexed.size === 0) return undefined;

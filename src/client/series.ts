@@ -90,7 +90,10 @@ export interface SeriesEvent extends LoggedEvent {
 }
 
 export type EventQuery = { readonly event: Content } | { readonly eventDigest: Uint8Array };
-export type SeriesFindOptions = Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField'>;
+export interface SeriesFindOptions extends Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField'> {
+  /** Called after the last event of each log. */
+  readonly onVerdict?: ((verdict: ClientVerdict, origin: string) => void) | undefined;
+}
 
 export interface Series {
   /** All logs, the oldest first. Throws if one of them cannot be reached. */
@@ -114,6 +117,7 @@ const FIND_OPTIONS: OptionNames<SeriesFindOptions> = {
   limit: true,
   digestsOnly: true,
   byField: true,
+  onVerdict: true,
 };
 
 export function openSeries(options: SeriesOptions): Series {
@@ -266,7 +270,7 @@ export function openSeries(options: SeriesOptions): Series {
   }
 
   async function* find(label: LabelQuery, given: SeriesFindOptions = {}) {
-    const { limit = Infinity, ...rest } = rejectUnknownOptions('find', given, FIND_OPTIONS);
+    const { limit = Infinity, onVerdict, ...rest } = rejectUnknownOptions('find', given, FIND_OPTIONS);
     let left = limit;
     for (const log of (await logs()).toReversed()) {
       const { origin, client, end } = log;
@@ -285,6 +289,7 @@ export function openSeries(options: SeriesOptions): Series {
       await checkStillOpen(log);
       await checkFinal();
       requirePassed(found.verdict.checks.filter(({ name }) => name === 'label'));
+      onVerdict?.(found.verdict, origin);
       if (left <= 0) return;
     }
   }
