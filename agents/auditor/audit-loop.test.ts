@@ -790,6 +790,9 @@ describe('a restart', () => {
     await looksOn(at);
     audit.offer(fork, 'gossip');
     await raised(at, 'inconsistent', 'history');
+    // Sampling skips the copies, which must not settle it.
+    for (let copies = 0; copies < 3; copies++) audit.offer(fork, 'log');
+    await looksOn(at);
     await stop(at);
     at.lies = {};
     await start(at, { sample: true });

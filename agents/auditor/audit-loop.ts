@@ -20,7 +20,7 @@ import { type Store } from '../../src/storage/store.ts';
 import { BACKLOG_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
-import { idOf, openUnsettled } from '../runtime/snapshots/unsettled.ts';
+import { idOf, openUnsettled, UNSETTLED_MAX } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Coverage } from './coverage.ts';
@@ -118,6 +118,8 @@ export function startAudit(options: AuditOptions): Audit {
   const inbox: Pending[] = [];
   /** Snapshots whose comparison lacks a proof. The log could be withholding it to hide a fork. */
   const unproven = new Map<string, Pending>();
+  /** Snapshots with an invalid proof. They stay saved for the next run. */
+  const disputed = new Set<string>();
   let wake = new AbortController();
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
@@ -232,10 +234,13 @@ export function startAudit(options: AuditOptions): Audit {
   }
 
   async function compare({ signed, origin }: Pending, isRetry: boolean): Promise<boolean> {
-    const isSettled = await coverage.compare(signed, isRetry);
+    const id = idOf(signed);
+    const isSettled = await coverage.compare(signed, isRetry || disputed.has(id));
+    if (isSettled) disputed.delete(id);
+    else if (disputed.size < UNSETTLED_MAX) disputed.add(id);
     // An inconclusive alert ends with this run, so the next one checks again.
     if (!isSettled) await unsettled.add(signed);
-    else if (isRetry || !unproven.has(idOf(signed))) await unsettled.remove(signed);
+    else if (isRetry || !unproven.has(id)) await unsettled.remove(signed);
     compared += 1;
     options.onCompared(origin);
     return isSettled;
