@@ -206,7 +206,7 @@ export async function connect(
   const { options: shared, pins, close } = readConnection(flags, context);
   const options = { ...shared, ...extra };
   const { endpoints } = options;
-  if (flags.forget) pins?.forget(endpoints, given);
+  if (flags.forget) pins?.forget(endpoints, given ?? logOf(policy));
   try {
     if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), vkey: undefined, close };
     const known =

@@ -94,7 +94,7 @@ const withholding: Transport = async (...request) => {
   const text = Buffer.from(response.bytes).toString();
   const json: unknown = JSON.parse(text, (_, value: unknown) =>
     String(fieldsOf(value)['event']).includes('event-2')
-      ? { ...fieldsOf(value), event: undefined, labels: undefined }
+      ? { ...fieldsOf(value), event: undefined, labels: undefined, tenant: undefined }
       : value,
   );
   return { ...response, bytes: Buffer.from(JSON.stringify(json)) };
@@ -119,6 +119,20 @@ it('stops at a withheld payload that a rule could not index', () =>
     expect(await qed(line, withholding)).toMatchObject({ events: '1', exitCode: 2 });
     expect(await qed(`${line} -f`, withholding)).toMatchObject({ events: '', exitCode: 2 });
     expect(await qed(line)).toMatchObject({ events: '23', exitCode: 0 });
+  }));
+
+it('does not hide a withheld match that precedes the last events', () =>
+  withLog(async (qed, cursor, { url }) => {
+    const body = JSON.stringify({ tenant: 'acme', rules: [{ name: 'n', pointer: '/n', type: 'value' }] });
+    await httpRequest(`${url}/rules`, { body, apiKey: API_KEY });
+    for (const [i, length] of [20, 1].entries()) {
+      const event = JSON.stringify({ id: `event-${i + 2}`, n: [...Array(length).keys()] });
+      await qed(`add --tenant acme --event ${event}`);
+    }
+    const line = 'tail --tenant acme --label n:0 -n 5';
+    expect(await qed(line)).toMatchObject({ events: '23', exitCode: 0 });
+    expect(await qed(line, withholding)).toMatchObject({ events: '3', exitCode: 2 });
+    expect(await qed(`${line} --cursor ${cursor}`, withholding)).toMatchObject({ events: '', exitCode: 2 });
   }));
 
 it('rejects an export with invalid UTF-8 in place of a replacement character', () =>

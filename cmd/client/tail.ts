@@ -163,14 +163,15 @@ async function startOf(
 ): Promise<number> {
   if (count === 0 || end === 0) return end;
   if (client.tenant === undefined && !label) return Math.max(0, end - count);
-  let from = 0;
+  let [from, found] = [0, 0];
   for await (const { version } of client.find(label ?? [], {
     until: end - 1,
     limit: count,
     digestsOnly: true,
   }))
-    from = version;
-  return from;
+    [from, found] = [version, found + 1];
+  // With fewer matches, the verdict must also cover earlier events, which may be withheld.
+  return found < count ? 0 : from;
 }
 
 /** The version of the next event. `log-empty` is unsigned, so it is only a reason to wait. */

@@ -73,7 +73,7 @@ func openHead(log *verifierKey, config Config) (*head, error) {
 		return h, nil
 	}
 	if err := checkSnapshot(*known, h.log.Load()); err != nil {
-		return nil, withHint(err, "The saved head is corrupt or belongs to another log. If its key was rotated, VKey has to be the new one.")
+		return nil, withHint(err, "The saved head is corrupt or belongs to another log. After a key rotation, use the VKey with which the head was saved.")
 	}
 	h.remember(*known)
 	return h, nil

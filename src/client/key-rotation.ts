@@ -18,7 +18,7 @@ import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { find } from './find.ts';
 import { createVerifiedHead, rolledBack, type VerifiedHead } from './verified-head.ts';
-import { linearizableSession, get, type Session } from './session.ts';
+import { fetchIncremental, linearizableSession, get, type Session } from './session.ts';
 import { createQuorumTracker } from './witness-quorum.ts';
 
 export interface RotationFollowerOptions {
@@ -51,7 +51,7 @@ export function createRotationFollower({
     const isNew = next.id !== verifier.id;
     if (!isNew && next.earlier?.length === verifier.earlier?.length) return;
     await checkRotationsLogged(session, head, { log: next, policy }, rotations);
-    await head.follow(next, rotations);
+    await head.follow(next, rotations, (start, end) => fetchIncremental(session, start, end, until));
     fetchedAt = -Infinity;
     if (isNew) onRotated?.(formatVkey(next));
   }

@@ -31,7 +31,19 @@ import { openRotations, rotationsJson, type RotationsJson } from '../protocol/sy
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
   readonly load: () => Promise<unknown>;
-  readonly save: (head: SavedHead) => Promise<void>;
+  /** `previous` is the value that this client last loaded or saved. See `checkUnchanged`. */
+  readonly save: (head: SavedHead, previous?: unknown) => Promise<void>;
+}
+
+class HeadChangedError extends Error {}
+
+/**
+ * A store that several clients share calls this atomically with each write. If another client has
+ * saved a head, the writer then loads it, compares it with its own, and retries.
+ */
+export function checkUnchanged(current: unknown, previous: unknown): void {
+  if (current !== undefined && JSON.stringify(current) !== JSON.stringify(previous))
+    throw new HeadChangedError('another client has saved a head');
 }
 
 /** A head with the rotation chain from the configured key to its signing key. */
@@ -102,7 +114,11 @@ export interface VerifiedHead {
     prefix: Prefix | undefined,
   ) => Promise<void>;
   /** Switches to the key that results from these rotations, which must already be verified. */
-  readonly follow: (next: Verifier, rotations: readonly LoggedRotation[]) => Promise<void>;
+  readonly follow: (
+    next: Verifier,
+    rotations: readonly LoggedRotation[],
+    fetchProof: FetchIncremental,
+  ) => Promise<void>;
 }
 
 /** Cache size for verified snapshots, which need no further consistency proof. */
@@ -114,6 +130,8 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
   const accepted = new Recent<SignedSnapshot>(ACCEPTED_MAX);
   let head: SignedSnapshot | undefined;
   let rotations: readonly LoggedRotation[] = [];
+  /** The last value of the store that the head is known to cover. */
+  let stored: unknown;
   /** Coalesced appends share one snapshot object. Valid only for the current key. */
   let checked = new WeakMap<SignedSnapshot, VerifiedSnapshot>();
   let opened: Promise<void> | undefined;
@@ -135,13 +153,64 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     rotations = followed;
     key.update(keyAfter(log, followed));
     checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
-    head = signed;
+    [head, stored] = [signed, saved];
     accepted.set(signed.snapshot.version, signed);
   }
 
-  async function save(signed: SignedSnapshot): Promise<void> {
-    const chain = rotations.length === 0 ? {} : rotationsJson(rotations);
-    await options.store?.save({ ...formatSignedSnapshot(signed), ...chain });
+  /** Saves a head. Returns it, or a consistent later one that another client has saved. */
+  async function save(
+    signed: SignedSnapshot,
+    chain: readonly LoggedRotation[],
+    fetchProof: FetchIncremental,
+  ): Promise<{ readonly signed: SignedSnapshot; readonly followed: readonly LoggedRotation[] }> {
+    const { store } = options;
+    for (let previous = stored; store;) {
+      const value = { ...formatSignedSnapshot(signed), ...(chain.length === 0 ? {} : rotationsJson(chain)) };
+      try {
+        await store.save(value, previous);
+        stored = value;
+        break;
+      } catch (error) {
+        if (!(error instanceof HeadChangedError)) throw error;
+      }
+      previous = await store.load();
+      if (previous === undefined) continue;
+      const other = readSaved(previous, primitives);
+      chain = longerChain(chain, other.followed);
+      const signer = keyAfter(log, chain);
+      checkSignedSnapshot(other.signed, { log: includingRetired(signer) }, primitives);
+      await compare(other.signed, signed, fetchProof, signer);
+      if (other.signed.snapshot.version >= signed.snapshot.version) signed = other.signed;
+      // The other client may have learned that the key of this snapshot is retired.
+      else if (chain === other.followed) checkSignedSnapshot(signed, { log: signer }, primitives);
+    }
+    return { signed, followed: chain };
+  }
+
+  function switchKey(next: Verifier, chain: readonly LoggedRotation[]): void {
+    rotations = chain;
+    key.update(keyAfter(next, chain));
+    checked = new WeakMap();
+  }
+
+  /** Throws unless the snapshots are consistent, after reporting any evidence. */
+  async function compare(
+    known: SignedSnapshot,
+    signed: SignedSnapshot,
+    fetchProof: FetchIncremental,
+    signer: Verifier,
+  ): Promise<void> {
+    let incremental: unknown = null;
+    try {
+      await checkConsistent(known.snapshot, signed.snapshot, primitives, async (start, end) => {
+        incremental = await fetchProof(start, end);
+        return incremental;
+      });
+    } catch (error) {
+      if (error instanceof QedError && error.kind === 'verification')
+        options.onEvidence?.(contradiction(signer, [known, signed], incremental, primitives.hash));
+      throw error;
+    }
   }
 
   async function checkAndAdvance(
@@ -154,27 +223,14 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     const { version } = signed.snapshot;
     if (version < since) throw rolledBack(`version ${version} as its latest`, since);
     const known = accepted.get(version) ?? head;
-    if (
-      known !== undefined &&
-      !(prefix && isSameState(known.snapshot, prefix) && !isClosed(known.snapshot))
-    ) {
-      let incremental: unknown = null;
-      try {
-        await checkConsistent(known.snapshot, signed.snapshot, primitives, async (start, end) => {
-          incremental = await fetchProof(start, end);
-          return incremental;
-        });
-      } catch (error) {
-        if (error instanceof QedError && error.kind === 'verification') {
-          options.onEvidence?.(contradiction(signer, [known, signed], incremental, primitives.hash));
-        }
-        throw error;
-      }
+    if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix) && !isClosed(known.snapshot)))
+      await compare(known, signed, fetchProof, signer);
+    if (head === undefined || head.snapshot.version < version) {
+      const saved = isSameKey(signer, log) ? await save(signed, rotations, fetchProof) : undefined;
+      head = saved?.signed ?? signed;
+      if (saved && saved.followed !== rotations) switchKey(log, saved.followed);
     }
-    accepted.set(signed.snapshot.version, signed);
-    if (head !== undefined && head.snapshot.version >= version) return;
-    head = signed;
-    if (isSameKey(signer, log)) await save(signed);
+    accepted.set(version, signed);
   }
 
   return {
@@ -197,14 +253,24 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
       await open();
       await mutex.run(() => checkAndAdvance(signed, -1, fetchProof, prefix, signer));
     },
-    follow: (next, chain) =>
+    follow: (next, chain, fetchProof) =>
       mutex.run(async () => {
-        rotations = chain;
-        key.update(next);
-        checked = new WeakMap();
-        if (head) await save(head);
+        const longest = longerChain(rotations, chain);
+        const saved = head && (await save(head, longest, fetchProof));
+        head = saved?.signed;
+        switchKey(next, saved?.followed ?? longest);
       }),
   };
+}
+
+/** Throws unless one chain extends the other. Returns `own` if they are equal. */
+function longerChain(
+  own: readonly LoggedRotation[],
+  other: readonly LoggedRotation[],
+): readonly LoggedRotation[] {
+  if (own.some(({ next }, i) => other[i] && !isSameKey(next, other[i].next)))
+    throw new QedError('consistency-mismatch', 'the log key was rotated to two different keys');
+  return other.length > own.length ? other : own;
 }
 
 function readSaved(

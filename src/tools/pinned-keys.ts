@@ -11,13 +11,12 @@
 // so any of them resolves to the current key.
 //
 // An unreadable file is an error: silently recreating it would trust whichever log responds next.
-import { mkdirSync, readFileSync } from 'node:fs';
+import { lstatSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fieldOf, isObject } from '../base/json.ts';
-import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
 import { writeFileAtomicSync } from '../base/atomic-file.ts';
-import { type HeadStore, type SavedHead } from '../client/verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../client/verified-head.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
@@ -38,6 +37,9 @@ export interface Pins {
 }
 
 const FORMAT = 'qed-pins/v1';
+const LOCK_RETRY_MS = 5;
+/** A lock covers one write, so an older one was left by a killed process. */
+const LOCK_STALE_MS = 10_000;
 
 interface Content {
   readonly vkeys: ReadonlyMap<string, string>;
@@ -46,7 +48,8 @@ interface Content {
 
 /** Every method reads the file again, because another command may have changed it. */
 export function openPins(path: string): Pins {
-  const change = (edit: (content: Content) => Content): void => writePins(path, edit(readPins(path)));
+  const change = (edit: (content: Content) => Content): void =>
+    withLock(path, () => writePins(path, edit(readPins(path))));
   return {
     path,
     vkeys(endpoints) {
@@ -70,16 +73,11 @@ export function openPins(path: string): Pins {
     },
     headStore: (vkey) => ({
       load: () => Promise.resolve(readPins(path).heads.get(vkey)),
-      save(head) {
+      save(head, previous) {
         change(({ vkeys, heads }) => {
-          const known = heads.get(vkey);
+          checkUnchanged(heads.get(vkey), previous);
           const all = [vkey, ...rotationsOf(head).flatMap(({ old, next }) => [old, next].map(formatVkey))];
-          // With concurrent commands, the newer head wins, not the last write.
-          const isOlder = isBehind(head, known);
-          return {
-            vkeys,
-            heads: isOlder ? heads : new Map([...heads, ...all.map((one) => [one, head] as const)]),
-          };
+          return { vkeys, heads: new Map([...heads, ...all.map((one) => [one, head] as const)]) };
         });
         return Promise.resolve();
       },
@@ -101,12 +99,32 @@ function rotationsOf(head: unknown): readonly LoggedRotation[] {
     : openRotations({ rotations: fields['rotations'] }, nativeVerify);
 }
 
-/** True if the known head is of a later key, or of a later version under the same one. */
-function isBehind(head: SavedHead, known: unknown): boolean {
-  if (known === undefined) return false;
-  const keys = rotationsOf(known).length - rotationsOf(head).length;
-  const { rotations: _, ...signed } = { ...object(known) };
-  return keys > 0 || (keys === 0 && parseSignedSnapshot(signed).snapshot.version > head.snapshot.version);
+/** Without the lock, a concurrent command could overwrite a head that it never compared. */
+function withLock(path: string, work: () => void): void {
+  const lock = `${path}.lock`;
+  try {
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    while (!tryLock(lock)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_RETRY_MS);
+  } catch (cause) {
+    throw unwritable(path, cause);
+  }
+  try {
+    work();
+  } finally {
+    rmSync(lock, { force: true });
+  }
+}
+
+function tryLock(lock: string): boolean {
+  try {
+    writeFileSync(lock, '', { flag: 'wx' });
+    return true;
+  } catch (error) {
+    if (fieldOf(error, 'code') !== 'EEXIST') throw error;
+  }
+  const stat = lstatSync(lock, { throwIfNoEntry: false });
+  if (stat && Math.abs(Date.now() - stat.mtimeMs) > LOCK_STALE_MS) rmSync(lock, { force: true });
+  return false;
 }
 
 function readPins(path: string): Content {
@@ -130,14 +148,17 @@ function readPins(path: string): Content {
 function writePins(path: string, { vkeys, heads }: Content): void {
   const json = { format: FORMAT, vkeys: Object.fromEntries(vkeys), heads: Object.fromEntries(heads) };
   try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     writeFileAtomicSync(path, `${JSON.stringify(json, null, 2)}\n`);
   } catch (cause) {
-    throw new QedError('store-failed', `the pins could not be written to ${path}: ${reasonOf(cause)}`, {
-      cause,
-      hint: 'Specify a writable file with --pins.',
-    });
+    throw unwritable(path, cause);
   }
+}
+
+function unwritable(path: string, cause: unknown): QedError {
+  return new QedError('store-failed', `the pins could not be written to ${path}: ${reasonOf(cause)}`, {
+    cause,
+    hint: 'Specify a writable file with --pins.',
+  });
 }
 
 function isMissing(error: unknown): boolean {

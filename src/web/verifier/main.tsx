@@ -6,7 +6,7 @@ import { QedError } from '../../base/errors.ts';
 import { checkFromError } from '../../base/verdict.ts';
 import { needsQuorum } from '../../client/checks.ts';
 import { type LoggedEvent } from '../../client/logged-event.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { portableHash } from '../../crypto/hash.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
 import { Checks, fieldOf, Note, sentence } from '../console/components.tsx';
@@ -35,7 +35,13 @@ async function verify(file: File, trust: Trust, expectation: Expectation): Promi
       .getReader();
     for (let part = await reader.read(); !part.done; part = await reader.read()) yield part.value;
   }
-  const saved = { size: file.size, text: () => file.text(), parts };
+  // `file.text()` would accept any invalid bytes in place of a logged U+FFFD.
+  async function text(): Promise<string> {
+    const decoded = decodeUtf8(new Uint8Array(await file.arrayBuffer()));
+    if (decoded === undefined) throw new QedError('proof-malformed', 'the file is not UTF-8 text');
+    return decoded;
+  }
+  const saved = { size: file.size, text, parts };
   return verifySavedFile(kind, saved, trust, Date.now(), requestOf(expectation));
 }
 

@@ -1,0 +1,57 @@
+// Clients that share a pins file compare their heads, also if they run at the same time.
+import { utimesSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { addRotate } from '../rotate.ts';
+import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
+import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import { createClient, type Client } from '../../src/client/client.ts';
+import { formatPrivateKey } from '../../src/crypto/keys.ts';
+import { openPins } from '../../src/tools/pinned-keys.ts';
+
+/** Returns a client that has loaded the stored head. */
+async function open({ url, vkey }: TestServer, directory?: string): Promise<Client> {
+  const headStore = directory ? openPins(join(directory, 'pins.json')).headStore(vkey) : undefined;
+  const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, headStore });
+  await client.head();
+  return client;
+}
+
+async function rotate(log: TestServer, seed: number): Promise<void> {
+  const key = formatPrivateKey(keyOfSeed(seed));
+  writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), key, { mode: 0o600 });
+  await runCommand(addRotate, ['rotate', '--stolen', '--mgmt-endpoint', log.url, '-k', API_KEY]);
+}
+
+it.each([false, true])('rejects a fork of a head stored meanwhile; rotated: %s', (isRotated) =>
+  withTestServer((log) =>
+    withTestServer(async (fork) => {
+      const { directory } = log;
+      const running = await open(fork, directory);
+      await (await open(log, directory)).add('real');
+      await (await open(fork)).addBulk(['a', 'b', 'c']);
+      if (isRotated) {
+        await Promise.all([rotate(log, 2), rotate(fork, 3)]);
+        await (await open(log, directory)).snapshot();
+      }
+      for (const _retry of [0, 1])
+        expect(await codeOfPromise(running.snapshot())).toBe('consistency-mismatch');
+      expect((await (await open(log, directory)).snapshot()).verified).toBe(true);
+    }),
+  ),
+);
+
+it('lets clients of an honest log take turns, across a rotation and a stale lock', () =>
+  withTestServer(async (log) => {
+    const lock = join(log.directory, 'pins.json.lock');
+    writeFileSync(lock, '');
+    utimesSync(lock, 0, 0);
+    const clients = await Promise.all([0, 1, 2].map(() => open(log, log.directory)));
+    for (const round of [0, 1, 2, 3]) {
+      if (round === 2) await rotate(log, 2);
+      const added = await Promise.all(clients.map((client, i) => client.add(`${round} ${i}`)));
+      expect(added.map(({ verified }) => verified)).toEqual([true, true, true]);
+    }
+    expect(await (await open(log, log.directory)).head()).toMatchObject({ snapshot: { version: 12 } });
+  }));
