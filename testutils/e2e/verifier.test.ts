@@ -37,6 +37,9 @@ describeInBrowser((browserPath) => {
           const limited = client.find(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
           for await (const event of limited) expect(event.text).toBe(HOSTILE);
           const proof = JSON.stringify(formatMembershipBundle(await client.membership('plain'), vkey));
+          await client.add('\ufffd', { labels: ['odd'] });
+          const replacement = client.find('odd', { keepProof: true });
+          for await (const event of replacement) expect(event.text).toBe('\ufffd');
           const address = pathToFileURL(join(folder, 'dist/web/verifier.html')).href;
 
           await withPageAt(browserPath, 'about:blank', async (page) => {
@@ -44,7 +47,7 @@ describeInBrowser((browserPath) => {
             await page.goto(address);
             const result = page.locator('[aria-live]');
             let files = 0;
-            async function choose(text: string): Promise<void> {
+            async function choose(text: string | Buffer): Promise<void> {
               const name = `file-${++files}`;
               await page
                 .getByLabel(/file here, or choose one$/)
@@ -83,6 +86,13 @@ describeInBrowser((browserPath) => {
             expect(await expectTitle('Verified: 2 events')).toContain('confirmed by your tenant key');
             await page.getByRole('button', { name: 'Clear' }).click();
 
+            const odd = JSON.stringify(await replacement.proof());
+            await choose(odd);
+            await expectTitle('Verified: 1 event');
+            const bytes = Buffer.from(odd).toString('latin1');
+            await choose(Buffer.from(bytes.replaceAll('\xef\xbf\xbd', '\xe9'), 'latin1'));
+            await expectTitle(FAILED);
+
             const doctored = [
               honest.replace('pays 10', 'pays 11'),
               honest.slice(honest.indexOf('\n') + 1),
@@ -109,7 +119,7 @@ describeInBrowser((browserPath) => {
             await expectTitle('The file could not be verified');
 
             await choose(await exported(client, { format: 'csv' }));
-            expect(await expectTitle('Verified: 6 events')).toContain('Every entry of the log');
+            expect(await expectTitle('Verified: 7 events')).toContain('Every entry of the log');
             await choose(proof);
             await expectTitle('Verified: Logged at version 0');
             await compare({ event: 'other' });
