@@ -1,7 +1,14 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { add, has, isReady, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import {
+  add,
+  has,
+  isReady,
+  joining,
+  withTestCluster,
+  type TestCluster,
+} from '../../testutils/fixtures/servers.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -170,6 +177,28 @@ itHere('lets no second node continue a log that has left etcd', () =>
     const moved = { ...on, isMoved: true };
     expect(await codeOfPromise(cluster.start('b', { ...moved, engine: 'embedded' }))).toBe('engine-mismatch');
     expect(await codeOfPromise(cluster.start('b', moved))).toBe('etcd-lost');
+    expect(await codeOfPromise(cluster.start('empty', on))).toBe('engine-mismatch');
+  }),
+);
+
+itHere('creates no log when an empty node is told to migrate one', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const moved = { ...on, isMoved: true };
+    expect(await codeOfPromise(cluster.start('c', { ...moved, engine: 'embedded' }))).toBe('not-found');
+
+    const a = await cluster.start('a');
+    await untilAdded(a, 'one');
+    let isWaiting = false;
+    const starting = cluster.start('b', {
+      ...moved,
+      ...joining(a),
+      onEvent: ({ kind }) => void (isWaiting ||= kind === 'join-retried'),
+    });
+    await until('b waits for the log', () => isWaiting);
+    await cluster.stop(a);
+    await cluster.start('a', moved);
+    const b = await starting;
+    await until('b has the log', () => isReady(b) && has(b, 'one'));
   }),
 );
 
@@ -189,9 +218,6 @@ itHere('switches engines only on request, and as a single node', () =>
 
 itHere('migrates a log to etcd and back with a follower, preserving its history', () =>
   withEtcd(async (cluster, _etcd, on) => {
-    const joining = (to: Server): Partial<ServerOptions> => ({
-      join: { addresses: [to.addresses.mgmtAddr!], apiKey: 'key-of-the-operator', isTls: false },
-    });
     const events = ['embedded', 'on etcd', 'embedded again', 'on etcd again'];
     const signed: Snapshot[] = [];
     /** The previously signed history must be a prefix of the current one. */

@@ -55,6 +55,10 @@ async function chooseStart(context: StartupContext): Promise<EmbeddedEngineOptio
     }
     if (hasIdentity(path) || existsSync(marker)) return 'resume';
     if (isRestored(path)) return 'continue';
+    if (context.isMoved)
+      throw new QedError('not-found', `cannot migrate the log: ${path} has none`, {
+        hint: 'Check --path, or pass the --join-addr of a migrated node.',
+      });
     context.checkBootstrap();
     return 'found';
   }

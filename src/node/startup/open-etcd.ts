@@ -13,6 +13,7 @@ import {
   registerInEtcd,
   findNodes,
   findOpenEpoch,
+  inspectEtcd,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
 import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
@@ -111,7 +112,9 @@ async function register(
   const { path, raftPath, self, identity, state, joinContext, isMoved, now } = context;
   const node = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
   // A node that was on etcd may lack acknowledged records, so only `recover` continues from it.
-  const canBootstrap = !before && (isMoved || (engineOf(path) === undefined && !context.cluster));
+  const isEmpty = engineOf(path) === undefined && !isRestored(path);
+  // An empty node has nothing to migrate, so it waits for the node that has.
+  const canBootstrap = !before && !(isEmpty && (isMoved || context.cluster));
   for (let tries = 1; ; tries++) {
     try {
       const life = await findOpenEpoch(target);
@@ -119,6 +122,7 @@ async function register(
       if (life && isRestored(path) && life.base !== state.position) throw restoredCannotJoin(path, 'in etcd');
       if (!life && before && isMoved) throw notOnEtcd();
       const isFirst = canBootstrap && !life;
+      if (isFirst && isEmpty) await checkNotMoved(target);
       if (isFirst && state.position === 0) context.checkBootstrap();
       const isEmbedded = engineOf(path) === 'embedded' && isMoved;
       if (isFirst && isEmbedded) await leaveEmbedded(context);
@@ -138,6 +142,15 @@ async function register(
     }
     await wait(PAUSE_MS, undefined, { signal: joinContext.signal });
   }
+}
+
+/** The log continues elsewhere, so a new one would fork it. */
+async function checkNotMoved(target: EtcdTarget): Promise<void> {
+  const movedBy = (await inspectEtcd(target))?.life?.movedBy;
+  if (movedBy === undefined) return;
+  throw new QedError('engine-mismatch', `cannot create the log: ${movedBy} has moved it off this etcd`, {
+    hint: 'Start this node with the engine and settings of the other nodes, and --join-addr.',
+  });
 }
 
 function notOnEtcd(): QedError {
