@@ -23,7 +23,7 @@ export interface ConsistencyCheckerOptions extends WatchContext {
 export interface ConsistencyChecker {
   /** Verifies a snapshot. Rejects if no node is reachable, so that the caller retries. */
   readonly verify: (signed: SignedSnapshot) => Promise<void>;
-  /** Best-effort variant for snapshots that will be seen again. Ignores remote failures. */
+  /** Saves and verifies a snapshot that may not be in the journal. Ignores remote failures. */
   readonly tryVerify: (signed: SignedSnapshot) => Promise<void>;
   /** Saves a snapshot, and verifies it if the journal is late: a log can stall a backfill. */
   readonly expect: (signed: SignedSnapshot) => Promise<void>;
@@ -84,7 +84,14 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     for (const url of result.faultyNodes) raise(invalidProofAlert(url));
   }
 
+  function isVerified(signed: SignedSnapshot): boolean {
+    const known = history.known(signed.snapshot.version);
+    return known !== undefined && !contradict(known, signed);
+  }
+
   async function tryVerify(signed: SignedSnapshot): Promise<void> {
+    // Saved first, because the log can delay the proof until the monitor restarts.
+    if (!isVerified(signed)) await unsettled.add(signed);
     // Missing responses are reported elsewhere.
     await verify(signed).catch(classifyFailure);
   }
@@ -93,8 +100,7 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     verify,
     tryVerify,
     async expect(signed) {
-      const known = history.known(signed.snapshot.version);
-      if (known && !contradict(known, signed)) return;
+      if (isVerified(signed)) return;
       if (expected.size < UNSETTLED_MAX) expected.set(idOf(signed), { signed, at: now() });
       await unsettled.add(signed);
     },

@@ -797,6 +797,26 @@ describe('a snapshot that is not verified', () => {
     }
   });
 
+  it('is saved before its proof is requested', async () => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    await until('the head', () => monitor.head()?.snapshot.version === 19);
+    let release: (() => void) | undefined;
+    const blocked = new Promise<void>((requested) => {
+      at.beforeProof = () => new Promise<void>((resolve) => ((release = resolve), requested()));
+    });
+    Object.assign(at.nodes.get('http://a')!, { log: forked, size: 13 });
+    await blocked;
+    at.disk = { ...memoryDisk(), values: new Map(at.disk.values) };
+    at.beforeProof = () => Promise.resolve();
+    Object.assign(at.nodes.get('http://a')!, { log, size: 20 });
+    release?.();
+    await open.pop()!.close();
+    at.alerts.length = 0;
+    await start(at);
+    await isReported(at, TAMPERING);
+  });
+
   it('delays the switch to a successor, also after a restart', async () => {
     const at = world({ a: { size: 20 } });
     const monitor = await start(at);

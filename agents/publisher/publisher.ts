@@ -1,6 +1,7 @@
 // The publisher delivers every published snapshot to all sinks, at least once and in order. Sinks
 // do not wait for each other. If a snapshot contradicts another one, even one in a sink, that is an
 // alert with both as evidence.
+import { repeat } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { startFailure } from '../runtime/alerts/alerts.ts';
 import { type Agent } from '../runtime/agent.ts';
@@ -17,6 +18,7 @@ import { openFileSink } from './file-sink.ts';
 import { type Sink, type SinkName } from './sink.ts';
 import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
+import { createWatchdog } from './watchdog.ts';
 import { openWsServer, type WsServer } from './ws-sink.ts';
 
 export interface PublisherOptions {
@@ -35,8 +37,7 @@ export interface Publisher {
 }
 
 const BATCH = 256;
-/** A sink that fails for this long is reported as an alert. */
-const OUTAGE_MS = 30_000;
+const WATCH_MS = 1_000;
 
 /**
  * Resolves when the journal and the WebSocket sinks are open. Delivery starts when the log is
@@ -54,10 +55,17 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
   let ingester: Ingester | undefined;
   const metrics = registerMetrics(agent, journal, workers);
   let isClosed = false;
+  const watchdog = createWatchdog({
+    conditions: agent.conditions,
+    workers,
+    waitedMs: () => ingester?.waitedMs() ?? 0,
+    now: () => performance.now(),
+  });
+  const stopWatchdog = repeat(WATCH_MS, () => Promise.resolve().then(watchdog.watch));
 
   function start(log: TrustedLog): void {
     if (isClosed) return;
-    ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow });
+    ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow, onDropped: watchdog.drop });
     sinks.push(...openSinks(agent, options, log));
     for (const sink of sinks) workers.push(deliver(agent, journal, sink, metrics));
     logger.info(
@@ -71,6 +79,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     head: () => (workers.every((one) => one.stats().waiting === 0) ? journal.head : undefined),
     async close() {
       isClosed = true;
+      await stopWatchdog();
       await ingester?.close();
       await Promise.all(workers.map((one) => one.close()));
       await Promise.all([...sinks, ...servers].map((one) => one.close()));
@@ -116,7 +125,7 @@ function openSinks(
   const others = sinks.flatMap((sink): readonly Sink[] => {
     if (sink.kind === 'file') return [openFileSink(sink.path)];
     return sink.kind === 'sqlite'
-      ? [openSqliteSink({ path: sink.path, onContradiction, now: Date.now })]
+      ? [openSqliteSink({ path: sink.path, trust, onContradiction, now: Date.now })]
       : [];
   });
   return [...stores, ...others];
@@ -142,12 +151,9 @@ function deliver(agent: Agent, journal: Journal, sink: Sink, metrics: Metrics): 
       metrics.failures.inc({ sink: name });
       if (!hasWarned) agent.logger.warn({ err: error }, `${name}: delivery failed; retrying`);
       hasWarned = true;
-      const message = `cannot deliver snapshots to ${name}: ${error instanceof Error ? error.message : String(error)}`;
-      agent.conditions.set('outage', `sink ${name}`, { message }, OUTAGE_MS);
     },
     onRecovery() {
       hasWarned = false;
-      agent.conditions.set('outage', `sink ${name}`);
       agent.logger.info(`${name}: delivery resumed`);
     },
     onGap(count) {

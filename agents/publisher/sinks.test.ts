@@ -15,7 +15,7 @@ import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
 import { openWsServer, type WsServer } from './ws-sink.ts';
 import { codeOf, codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { NATIVE, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { NATIVE, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -108,6 +108,7 @@ describe('an SQLite database', () => {
   const openSink = (path: string, conflicts: string[] = []) =>
     openSqliteSink({
       path,
+      trust: log.trust,
       now: () => 1_700_000_000_000,
       onContradiction: ({ known }) => void conflicts.push(formatLine(known)),
     });
@@ -137,6 +138,15 @@ describe('an SQLite database', () => {
       expect(conflicts).toEqual([entries(2, 3)[0]!.line]);
     }));
 
+  it('does not report a row that the log has not signed as a fork', () =>
+    withTempDir(async (directory) => {
+      const conflicts: string[] = [];
+      const sink = openSink(join(directory, 'a.db'), conflicts);
+      await sink.send(entries(0, 1, signedLog([[new Uint8Array(32)]], { seed: 2 })), null, never);
+      expect(await codeOfPromise(sink.send(entries(0, 1), null, never))).toBe('note-unsigned');
+      expect(conflicts).toEqual([]);
+    }));
+
   it('breaks the lock of a dead process but not of a live one', () =>
     withTempDir(async (directory) => {
       const path = join(directory, 'a.db');
@@ -158,6 +168,7 @@ describe('an SQLite database', () => {
       const { default: sqlite } = await import('node-sqlite3-wasm');
       for (const [edit, code] of [
         ['UPDATE snapshots SET version = 77 WHERE version = 1', 'store-corrupt'],
+        ['UPDATE snapshots SET id = -7, version = 77 WHERE version = 1', 'store-corrupt'],
         ["UPDATE snapshots SET signatures = '' WHERE version = 1", 'store-corrupt'],
         [
           'UPDATE snapshots SET payload = replace(payload, \'"time":17\', \'"time":16\')',
@@ -181,6 +192,7 @@ describe('a snapshot store', () => {
     readonly posts: string[];
     status: number;
     shows: SignedLog;
+    readStatus?: number;
   }
 
   function openSink(fake: Fake, conflicts: [string, string][]) {
@@ -190,7 +202,7 @@ describe('a snapshot store', () => {
       if (method === 'GET') {
         const version = Number(new URL(url).searchParams.get('v'));
         return Promise.resolve({
-          status: 200,
+          status: fake.readStatus ?? 200,
           headers: {},
           bytes: bytes(JSON.stringify(fake.shows.signedSnapshot(version))),
         });
@@ -227,6 +239,11 @@ describe('a snapshot store', () => {
     expect(conflicts).toEqual(entries(0, 2).map(({ line }, at) => [line, entries(0, 2, other)[at]!.line]));
     fake.shows = logOf(3, 5);
     expect(conflicts).toHaveLength(2);
+  });
+
+  it.each([503, 404, 200])('is retried if it does not show the conflict (status %d)', async (readStatus) => {
+    const sink = openSink({ posts: [], status: 409, shows: log, readStatus }, []);
+    expect(await codeOfPromise(sink.send(entries(0, 2), null, never))).toBe('server-failed');
   });
 });
 

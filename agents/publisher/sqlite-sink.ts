@@ -12,9 +12,12 @@
 import { existsSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
+import { type Trust } from '../../src/protocol/proofs/verify.ts';
+import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
+import { verifyLine } from '../store/verify.ts';
 import { sinkError, type Sink } from './sink.ts';
 import { isRunning } from '../../src/base/is-running.ts';
 
@@ -32,6 +35,7 @@ const INSERT = `
 
 export interface SqliteOptions {
   readonly path: string;
+  readonly trust: Trust;
   /**
    * Called when a row and a new snapshot of the same version are both signed, but have different
    * histories.
@@ -41,7 +45,7 @@ export interface SqliteOptions {
   readonly now: () => number;
 }
 
-export function openSqliteSink({ path, onContradiction, now }: SqliteOptions): Sink {
+export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOptions): Sink {
   const name = `sqlite:${path}`;
   let db: Database | undefined;
 
@@ -69,7 +73,9 @@ export function openSqliteSink({ path, onContradiction, now }: SqliteOptions): S
     const stored = row === null ? undefined : row['payload'];
     if (typeof stored !== 'string' || stored === line) return;
     const found = { known: parseLine(stored), other: parseLine(line) };
-    if (contradict(found.known, found.other)) onContradiction(found);
+    if (!contradict(found.known, found.other)) return;
+    verifyLine(stored, { log: includingRetired(trust.log) });
+    onContradiction(found);
   }
 
   /**

@@ -1,5 +1,5 @@
 // Delivers to a snapshot store with POST /batch. A conflicting snapshot in the store is reported as
-// a fork, and delivery continues.
+// a fork, and delivery continues. A conflict that the store does not show is a failed delivery.
 import { httpRequest, requireSuccess, type HttpTransport } from '../../src/base/http-client.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -26,19 +26,22 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
   const { transport, apiKey } = options;
   const base = options.url.replace(/\/+$/, '');
 
-  async function findContradictions(entries: readonly SnapshotLine[], signal: AbortSignal): Promise<void> {
+  /** Returns false if the store shows no conflicting snapshot. */
+  async function reportConflicts(entries: readonly SnapshotLine[], signal: AbortSignal): Promise<boolean> {
+    let isFound = false;
     for (const { version, line } of entries) {
-      const { status, bytes } = await httpRequest(`${base}/snapshot?v=${version}`, {
-        transport,
-        apiKey,
-        signal,
-      });
-      if (status !== 200) continue;
-      const known = parseSignedSnapshot(JSON.parse(decodeUtf8(bytes) ?? ''));
+      const response = await httpRequest(`${base}/snapshot?v=${version}`, { transport, apiKey, signal });
+      // A store skips the snapshots of a retired key.
+      if (response.status === 404) continue;
+      requireSuccess(base, response);
+      const known = parseSignedSnapshot(JSON.parse(decodeUtf8(response.bytes) ?? ''));
       checkSignedSnapshot(known, { log: includingRetired(trust.log) }, primitives);
       const other = parseLine(line);
-      if (contradict(known, other)) onContradiction({ known, other });
+      if (!contradict(known, other)) continue;
+      isFound = true;
+      onContradiction({ known, other });
     }
+    return isFound;
   }
 
   return {
@@ -47,8 +50,8 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
       const lines = entries.map(({ line }) => line).join(',');
       const body = encodeUtf8(`{"previous":${JSON.stringify(previous)},"snapshots":[${lines}]}`);
       const response = await httpRequest(`${base}/batch`, { transport, apiKey, body, signal });
-      if (response.status === 409) await findContradictions(entries, signal);
-      else requireSuccess(base, response);
+      if (response.status === 409 && (await reportConflicts(entries, signal))) return;
+      requireSuccess(base, response);
     },
     close: () => Promise.resolve(),
   };

@@ -68,13 +68,10 @@ async function* sqliteLines(path: string): AsyncGenerator<string> {
   holdDatabase(path);
   const db = new sqlite.Database(path, { fileMustExist: true });
   try {
-    const PAGE = 500;
-    for (let after: number | bigint = -1; ;) {
-      const rows = db.all(
-        'SELECT id, version, payload, signatures FROM snapshots WHERE id > ? ORDER BY id LIMIT ?',
-        [after, PAGE],
-      );
-      for (const { id, version, payload, signatures } of rows) {
+    // One scan without a condition, so that no row can be skipped because of its id.
+    const statement = db.prepare('SELECT version, payload, signatures FROM snapshots ORDER BY id');
+    try {
+      for (const { version, payload, signatures } of statement.iterate()) {
         if (typeof payload !== 'string')
           throw new QedError('store-corrupt', 'the payload column is not text');
         const line = parseLine(payload);
@@ -84,10 +81,10 @@ async function* sqliteLines(path: string): AsyncGenerator<string> {
             `the columns of version ${line.snapshot.version} do not match its payload`,
           );
         }
-        if (typeof id === 'number' || typeof id === 'bigint') after = id;
         yield payload;
       }
-      if (rows.length < PAGE) return;
+    } finally {
+      statement.finalize();
     }
   } finally {
     db.close();

@@ -18,7 +18,7 @@ import { formatLine } from '../../src/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
-import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.ts';
+import { openSnapshotIndex, textOf, type SnapshotIndex } from '../runtime/snapshots/snapshot-index.ts';
 
 export interface SnapshotDatabaseOptions {
   /** Closed with the database. */
@@ -59,7 +59,7 @@ export interface DatabaseStats {
   readonly versionLast: number | undefined;
 }
 
-export interface SnapshotDatabase {
+export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
   /**
    * Adds snapshots after checking all of them. `previous` is the version of the snapshot before the
    * first of these, or null if there is none.
@@ -168,6 +168,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       const skipped = accepted[0] && list[list.indexOf(accepted[0]) - 1];
       return mutex.run(() => addAll(accepted, skipped?.snapshot.version ?? previous));
     },
+    from: index.from,
     async covering(version) {
       for await (const { line } of index.from(version, 1)) return line;
       return undefined;

@@ -9,6 +9,7 @@ import { signRotation } from '../../src/crypto/signer.ts';
 import { confirmRetired } from '../../src/crypto/retired-key.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type App } from '../../src/http/create-server.ts';
+import { rowKey } from '../../src/storage/numbered-rows.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
@@ -243,6 +244,14 @@ it('follows a key rotation and stops accepting the retired key', async () => {
   );
   expect(verified).toMatchObject({ snapshots: 3, last: 7 });
   expect(await codeOfPromise(open({ trust: impostor.trust }, store))).toBe('node-mismatch');
+});
+
+it('fails verification if a snapshot is stored under another version', async () => {
+  const store = openMemoryStore();
+  const value = new TextEncoder().encode(JSON.stringify(log.signedSnapshot(7)));
+  await store.write([{ type: 'put', key: rowKey(0x73, 1), value }]);
+  const database = await openSnapshotDatabase({ store, trust: log.trust });
+  expect(await codeOfPromise(verifySnapshotDatabase(database, log.trust))).toBe('store-corrupt');
 });
 
 it('persists to disk, is bound to one log, and detects edits', () =>

@@ -17,8 +17,6 @@ export interface VerifiedDatabase {
   readonly conflicts: readonly Conflict[];
 }
 
-const PAGE = 256;
-
 /** Throws on the first invalid snapshot, or if there is none to verify. */
 export async function verifySnapshotDatabase(
   database: SnapshotDatabase,
@@ -27,21 +25,13 @@ export async function verifySnapshotDatabase(
   let snapshots = 0;
   let first: number | undefined;
   let last: number | undefined;
-  for (;;) {
-    const page = await database.list((last ?? -1) + 1, PAGE);
-    for (const line of page) {
-      const { version } = verifyLine(line, trust).snapshot;
-      if (last !== undefined && version <= last) {
-        throw new QedError(
-          'store-corrupt',
-          `snapshot out of order: version ${version} follows version ${last}`,
-        );
-      }
-      first ??= version;
-      last = version;
-    }
-    snapshots += page.length;
-    if (page.length < PAGE) break;
+  for await (const row of database.from(0)) {
+    const { version } = verifyLine(row.line, trust).snapshot;
+    if (version !== row.version || version === last)
+      throw new QedError('store-corrupt', `the snapshot of version ${version} is stored under a wrong key`);
+    first ??= version;
+    last = version;
+    snapshots += 1;
   }
   const conflicts = await database.conflicts();
   for (const { stored, refused } of conflicts) verifyConflict(stored, refused, trust);

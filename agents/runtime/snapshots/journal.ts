@@ -14,7 +14,7 @@ import {
   type SnapshotLine,
 } from './snapshot-index.ts';
 
-export interface Journal extends Pick<SnapshotIndex, 'from' | 'versionBefore'> {
+export interface Journal extends Pick<SnapshotIndex, 'from' | 'line' | 'versionBefore'> {
   /** The items can be read with `lineOf`. */
   readonly queue: Queue;
   readonly lineOf: (item: Row) => SnapshotLine;
@@ -42,15 +42,20 @@ export async function openJournal(store: Store, itemsMax: number): Promise<Journ
     store,
     prefix: ITEMS,
     itemsMax,
-    alsoDrop(value) {
-      const version = readU64(value)!;
-      index.ignoreBefore(version + 1);
-      return [index.evict(version)];
-    },
+    alsoDrop: (value) => [index.evict(readU64(value)!)],
   });
-  if (queue.first > 1) index.ignoreBefore(index.versionFirst ?? 0);
+
+  /**
+   * Eviction follows the order of arrival, so an evicted version says nothing about lower ones:
+   * they may be retained, or still await a backfill.
+   */
+  async function ignoreEvicted(): Promise<void> {
+    for await (const { version } of index.from(0, 1)) index.ignoreBefore(Math.min(version, complete + 1));
+  }
+  if (queue.first > 1) await ignoreEvicted();
 
   return {
+    line: index.line,
     from: index.from,
     versionBefore: index.versionBefore,
     queue,
@@ -76,8 +81,10 @@ export async function openJournal(store: Store, itemsMax: number): Promise<Journ
         if (completeNow > complete)
           also.push({ type: 'put', key: COMPLETE, value: encodeU64(completeNow + 1) });
         const items = added.map(({ snapshot }) => encodeU64(snapshot.version));
+        const { first } = queue;
         if (also.length > 0) await queue.append(items, also);
         complete = Math.max(complete, completeNow);
+        if (queue.first > first) await ignoreEvicted();
       }),
   };
 }

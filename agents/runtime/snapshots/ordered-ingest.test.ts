@@ -234,6 +234,21 @@ it('evicts the oldest snapshots and does not ingest them again', async () => {
   expect(await journal.versionBefore(kept[1]!)).toBe(kept[0]);
 });
 
+it('backfills and compares older snapshots after a newer one was evicted', async () => {
+  const journal = await openJournal(openMemoryStore(), 4);
+  await journal.add([snapshotOf(599)]);
+  for (let version = 0; version < 20; version++)
+    expect((await journal.add([snapshotOf(version)], version)).added).toHaveLength(1);
+  expect((await journal.add([snapshotOf(19, other)])).contradictions).toHaveLength(1);
+});
+
+it('accepts a backfill that is older than everything it retains, also after a restart', async () => {
+  const store = openMemoryStore();
+  const journal = await openJournal(store, 2);
+  for (let version = 100; version < 110; version++) await journal.add([snapshotOf(version)]);
+  expect((await (await openJournal(store, 2)).add([snapshotOf(0)], 0)).added).toHaveLength(1);
+});
+
 it('accepts a listed snapshot of a retired key only once the current key has signed it', async () => {
   const { before, after, forged, trust } = retiredKeyLogs();
   const at = { ...world([0, 1]), listed: forged };
@@ -246,4 +261,34 @@ it('accepts a listed snapshot of a retired key only once the current key has sig
   at.listed = before;
   await has(journal, 2);
   for await (const { line } of journal.from(0)) checkSignedSnapshot(parseLine(line), trust, NATIVE);
+});
+
+describe('during a backfill', () => {
+  async function blocked(journal: Journal, options: Partial<IngesterOptions>) {
+    let release = (): void => undefined;
+    const released = new Promise<SignedSnapshot[]>((resolve) => (release = () => resolve([])));
+    const at = world();
+    const source = { urls: at.urls, published: () => released };
+    const ingester = start(at, journal, 10_000, { ...options, source });
+    await Promise.resolve();
+    return { at, ingester, release };
+  }
+
+  it('reports a conflict with the journal at once', async () => {
+    const journal = await openJournal(openMemoryStore(), 10_000);
+    await journal.add([snapshotOf(2)]);
+    const { at, ingester, release } = await blocked(journal, {});
+    ingester.offer(snapshotOf(2, other));
+    release();
+    expect(at.conflicts).toHaveLength(1);
+  });
+
+  it('measures the wait of a snapshot until it is in the journal', async () => {
+    const journal = await openJournal(openMemoryStore(), 10_000);
+    const { ingester, release } = await blocked(journal, {});
+    ingester.offer(snapshotOf(5));
+    await until('a wait', () => ingester.waitedMs() > 0).finally(release);
+    await until('its end', () => ingester.waitedMs() === 0);
+    expect(await inJournal(journal)).toEqual([5]);
+  });
 });

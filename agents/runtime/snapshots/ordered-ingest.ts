@@ -11,6 +11,8 @@ import {
   type Primitives,
   type Trust,
 } from '../../../src/protocol/proofs/verify.ts';
+import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
+import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { mergeNotes } from '../../../src/crypto/note.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { type Contradiction } from './snapshot-index.ts';
@@ -39,6 +41,8 @@ export interface Ingester {
   readonly offer: (signedSnapshot: SignedSnapshot) => void;
   /** Polls the log immediately, for example after discovering a node. */
   readonly recheck: () => void;
+  /** How long the oldest offered snapshot has waited for the journal. */
+  readonly waitedMs: () => number;
   readonly stats: () => { readonly dropped: number; readonly waiting: number };
   readonly close: () => Promise<void>;
 }
@@ -58,6 +62,9 @@ export function startIngester(options: IngesterOptions): Ingester {
   const waiting = new Map<number, SignedSnapshot>();
   let wake = new AbortController();
   let dropped = 0;
+  /** When the oldest snapshot in `waiting`, and the oldest of the current step, were offered. */
+  let waitingSince = Infinity;
+  let stepSince = Infinity;
   let checkedAt = -Infinity;
   let lastFetchFailed = false;
 
@@ -108,6 +115,7 @@ export function startIngester(options: IngesterOptions): Ingester {
   async function step(): Promise<void> {
     const offered = [...waiting.values()].sort((a, b) => a.snapshot.version - b.snapshot.version);
     waiting.clear();
+    [stepSince, waitingSince] = [waitingSince, Infinity];
     let shouldFetch = offered.length > 0;
     for (const one of offered) {
       const { version } = one.snapshot;
@@ -118,6 +126,7 @@ export function startIngester(options: IngesterOptions): Ingester {
       }
       await ingest([one], 'gossip', version === journal.complete + 1 ? version : undefined);
     }
+    stepSince = Infinity;
   }
 
   async function run(): Promise<void> {
@@ -139,6 +148,16 @@ export function startIngester(options: IngesterOptions): Ingester {
   return {
     offer(signedSnapshot) {
       const { version } = signedSnapshot.snapshot;
+      // Compared at once, because the log can prolong a backfill until the agent restarts.
+      const line = journal.line(version);
+      if (line !== undefined) {
+        const known = parseLine(line);
+        if (contradict(known, signedSnapshot)) {
+          options.onContradiction({ known, other: signedSnapshot });
+          return;
+        }
+      }
+      waitingSince = Math.min(waitingSince, performance.now());
       if (waiting.size >= WAITING_MAX && !waiting.has(version)) {
         // The backfill recovers a dropped snapshot only if the log lists it, which a fork is not.
         dropped += 1;
@@ -150,6 +169,7 @@ export function startIngester(options: IngesterOptions): Ingester {
       checkedAt = -Infinity;
       wake.abort();
     },
+    waitedMs: () => Math.max(0, performance.now() - Math.min(waitingSince, stepSince)),
     stats: () => ({ dropped, waiting: waiting.size }),
     async close() {
       stop.abort();
