@@ -876,6 +876,14 @@ describe('membership probes', () => {
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
   });
 
+  it('report a deeply nested response without keeping it', async () => {
+    const at = world();
+    const nested: unknown = JSON.parse(`${'['.repeat(20_000)}${']'.repeat(20_000)}`);
+    at.lies = { membership: () => Promise.resolve({ nested }) };
+    await client(at);
+    expect(await raised(at, 'inconsistent')).toMatchObject({ code: 'proof-malformed', evidence: undefined });
+  });
+
   it('record an invalid response as inconclusive evidence', async () => {
     const at = world();
     const other = new Uint8Array(32).fill(1);

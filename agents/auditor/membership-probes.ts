@@ -30,6 +30,13 @@ export interface Probes {
 const DIGEST_BYTES = 32;
 /** Larger responses are not kept as evidence. */
 const RESPONSE_CHARS_MAX = 64 * 1024;
+/** Nor are deeper ones, which could overflow the stack when they are serialised. */
+const RESPONSE_DEPTH_MAX = 16;
+
+function isShallow(json: unknown, depthMax: number): boolean {
+  if (typeof json !== 'object' || json === null) return true;
+  return depthMax > 0 && Object.values(json).every((one) => isShallow(one, depthMax - 1));
+}
 
 export function startProbes(options: ProbeOptions): Probes {
   const { log, client, coverage, audit, primitives, raise } = options;
@@ -56,7 +63,8 @@ export function startProbes(options: ProbeOptions): Probes {
       if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
       // The key may just have been rotated, so retry instead of alerting.
       if (error.code === 'note-unsigned') throw error;
-      const isShort = JSON.stringify(response).length <= RESPONSE_CHARS_MAX;
+      const isShort =
+        isShallow(response, RESPONSE_DEPTH_MAX) && JSON.stringify(response).length <= RESPONSE_CHARS_MAX;
       const evidence = isShort ? refusedProof(log, eventDigest, response, error.code) : undefined;
       raiseAbout(error.code, error.message, evidence);
       return 'refused';

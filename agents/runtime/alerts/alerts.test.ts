@@ -20,6 +20,8 @@ interface World {
   }[];
   readonly raised: Alert[];
   failing: Set<string>;
+  /** The status with which the receivers reject any body that contains this text. */
+  rejection?: { readonly text: string; readonly status: number };
   now: number;
   readonly disk: MemoryDisk;
 }
@@ -33,6 +35,8 @@ afterEach(async () => {
 async function start(at: World, urls: readonly string[] = ['http://store:8888']): Promise<Alerts> {
   const transport: Transport = (_method, url, headers, body) => {
     if (at.failing.has(url)) return Promise.reject(new Error('ECONNREFUSED'));
+    if (at.rejection && new TextDecoder().decode(body).includes(at.rejection.text))
+      return Promise.resolve({ status: at.rejection.status, headers: {}, bytes: new Uint8Array(0) });
     at.posts.push({
       url,
       apiKey: headers['api-key'],
@@ -182,6 +186,17 @@ it('sends only the kind of oversized evidence and keeps the rest locally', async
   await until('the alert arrives', () => at.posts.length === 1);
   expect(at.posts[0]?.body.alert.evidence).toEqual({ kind: 'false-batch', isTooLarge: true });
   expect(at.raised[0]?.evidence).toBe(evidence);
+});
+
+it.each([400, 413])('omits evidence that a receiver rejects with %d, and continues', async (status) => {
+  const at = { ...world(), rejection: { text: 'padding', status } };
+  const alerts = await start(at);
+  alerts.raise({ ...outage, kind: 'tampering', evidence: { kind: 'split-view', note: 'padding' } });
+  alerts.raise(outage);
+  await until('both alerts arrive', () => at.posts.length === 2);
+  const { alert, note } = at.posts[0]!.body;
+  expect(alert).toMatchObject({ kind: 'tampering', evidence: { kind: 'split-view', isTooLarge: true } });
+  expect(openAlert(note, parseVkey(alert.agent.vkey))).toEqual(alert);
 });
 
 /** Verifies the note as a receiver would, and returns the alert. */

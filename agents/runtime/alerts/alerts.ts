@@ -86,6 +86,7 @@ const QUIET_MS = 10 * 60_000;
 const ALERTS_MAX = 10_000;
 const SUBJECTS_MAX = 1_000;
 const PREFIX = 0x61; // a
+const BODY_REJECTED = [400, 413, 422];
 const HEADER = 'qed alert v1\n';
 
 function zeroCounts(): Record<AlertKind, number> {
@@ -113,8 +114,15 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
       store,
       batchMax: 1,
       async send(items, signal) {
-        for (const { value } of items)
-          requireSuccess(endpoint, await httpRequest(endpoint, { ...receiver, body: value, signal }));
+        const post = (body: Uint8Array) => httpRequest(endpoint, { ...receiver, body, signal });
+        for (const { value } of items) {
+          const response = await post(value);
+          // The log controls the evidence, and could otherwise block this alert and all later ones.
+          const shorter = BODY_REJECTED.includes(response.status)
+            ? withoutEvidence(value, identity)
+            : undefined;
+          requireSuccess(endpoint, shorter ? await post(shorter) : response);
+        }
       },
       onFailure: (error) => options.onFailure(endpoint, error),
       jitter: options.jitter,
@@ -139,11 +147,8 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
     const agent = { name, role, vkey: identity.vkey };
     const alert = { ...input, log: options.log(), agent, time: now(), repeats: before?.repeats ?? 0 };
     options.onRaised(alert);
-    const sent = { ...alert, evidence: truncateEvidence(input.evidence) };
-    const body = JSON.stringify({ alert: sent, note: signAlert(sent, identity) });
-    mutex
-      .run(() => queue.append([encodeUtf8(body)]))
-      .catch((error: unknown) => options.onFailure('the store', error));
+    const body = bodyOf(alert, EVIDENCE_CHARS_MAX, identity);
+    mutex.run(() => queue.append([body])).catch((error: unknown) => options.onFailure('the store', error));
   }
 
   function countOpen(): Record<AlertKind, number> {
@@ -176,9 +181,23 @@ export function startFailure(role: string, error: unknown): AlertInput {
 /** The evidence is sent twice, in the alert and in the note, and receivers accept 256 KB. */
 const EVIDENCE_CHARS_MAX = 64 * 1024;
 
-function truncateEvidence(evidence: unknown): unknown {
+function bodyOf(alert: Alert, evidenceCharsMax: number, identity: AgentIdentity): Uint8Array {
+  const sent = { ...alert, evidence: truncateEvidence(alert.evidence, evidenceCharsMax) };
+  return encodeUtf8(JSON.stringify({ alert: sent, note: signAlert(sent, identity) }));
+}
+
+/** Undefined if the queued alert has no evidence. */
+function withoutEvidence(body: Uint8Array, identity: AgentIdentity): Uint8Array | undefined {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- written by `bodyOf`
+  const { alert } = JSON.parse(new TextDecoder().decode(body)) as { alert: Alert };
+  if (alert.evidence === undefined) return undefined;
+  // The key may have changed since the alert was queued.
+  return bodyOf({ ...alert, agent: { ...alert.agent, vkey: identity.vkey } }, 0, identity);
+}
+
+function truncateEvidence(evidence: unknown, charsMax: number): unknown {
   if (typeof evidence !== 'object' || evidence === null) return evidence;
-  if (JSON.stringify(evidence).length <= EVIDENCE_CHARS_MAX) return evidence;
+  if (JSON.stringify(evidence).length <= charsMax) return evidence;
   return { kind: 'kind' in evidence ? evidence.kind : null, isTooLarge: true };
 }
 
