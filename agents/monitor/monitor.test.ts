@@ -803,7 +803,10 @@ describe('a snapshot that is not verified', () => {
     await until('the head', () => monitor.head()?.snapshot.version === 19);
     let release: (() => void) | undefined;
     const blocked = new Promise<void>((requested) => {
-      at.beforeProof = () => new Promise<void>((resolve) => ((release = resolve), requested()));
+      at.beforeProof = () => {
+        requested();
+        return new Promise<void>((resolve) => (release = resolve));
+      };
     });
     Object.assign(at.nodes.get('http://a')!, { log: forked, size: 13 });
     await blocked;
