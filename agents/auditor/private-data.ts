@@ -1,8 +1,11 @@
 // The auditor agent's access to headers and payloads, which need a key with the `read` scope.
 import { openPrivateReaders, type PrivateReaders } from '../../src/archive/private-reader.ts';
+import { CHECKPOINT, readNote } from '../../src/archive/signed-notes.ts';
 import { QedError } from '../../src/base/errors.ts';
+import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
+import { parseNote } from '../../src/crypto/note.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { headOf, type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
 import { type Violation } from '../../src/replay/public-rules.ts';
@@ -79,10 +82,19 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
 }
 
 export function predecessorIn(files: Files, hash: Hash): OpenPredecessor {
-  return async (checkpoint) => ({
-    tree: await openTree({ files, hash, checkpoint }),
-    headers: openPrivateReaders(files).headers,
-  });
+  return async (checkpoint) => {
+    // A successor could drop a hold by naming an earlier size. Without the old key the note is
+    // unverified, so it can only make the check incomplete.
+    const note = await readNote(files, CHECKPOINT);
+    const latest = note === undefined ? undefined : parseCheckpoint(parseNote(note).text);
+    if (latest?.origin === checkpoint.origin && latest.size > checkpoint.size)
+      throw new QedError(
+        'busy',
+        `cannot confirm the take-over: the log continues after ${checkpoint.size} entries of ${checkpoint.origin}, but ${files.name} has ${latest.size}`,
+        { hint: 'Check the later entries for holds, rules and revocations that the successor lacks.' },
+      );
+    return { tree: await openTree({ files, hash, checkpoint }), headers: openPrivateReaders(files).headers };
+  };
 }
 
 export function isAccessDenied(error: unknown): error is QedError {
