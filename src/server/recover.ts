@@ -43,6 +43,7 @@ import {
 import { type ServerOptions } from './server.ts';
 import { TABLES } from '../features/tables.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
+import { loadKnownEnd } from '../node/recovery/known-end.ts';
 import { suspendKeys } from '../node/recovery/post-backup-events.ts';
 
 type NodeSettings = 'path' | 'raftPath' | 'logKeyPath' | 'passphrase' | 'origin' | 'nodeId' | 'memory';
@@ -86,6 +87,14 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   const restored = await readRestored(path);
   if (engineOf(path) === undefined && restored === undefined)
     throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`);
+  if (await loadKnownEnd(path))
+    throw new QedError(
+      'head-rollback',
+      `cannot recover ${path}: its successor file shows that the log has ended`,
+      {
+        hint: 'Use this directory for reads only, and append to the successor.',
+      },
+    );
   const store = await openLevelStore(join(path, 'db'));
   const opened: { readonly close: () => Promise<void> }[] = [store];
   try {

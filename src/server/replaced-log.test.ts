@@ -13,6 +13,7 @@ import { restore } from '../node/recovery/restore.ts';
 import { TABLES } from '../features/tables.ts';
 import { readPrivateKey } from '../crypto/keys.ts';
 import { createLogSigner, signSuccession } from '../crypto/signer.ts';
+import { recover } from './recover.ts';
 import { type Server } from './server.ts';
 
 const successor = createLogSigner('next', keyOfSeed(2)).verifier;
@@ -72,6 +73,7 @@ it('names the successor on a restored node that has no archive', () =>
     );
 
     await restore({ tables: TABLES, files, path: join(path, 'restored'), log, hash: nativeHash });
+    await expect(recover({ path: join(path, 'restored') })).rejects.toThrow(/the log has ended/);
     expect(await successorOf(await start('restored'))).toBe('next');
   }));
 
