@@ -204,10 +204,13 @@ function printBackup(
 ): void {
   const { name, events, payloads } = backup;
   const subject = name === null ? "the archive's checkpoint" : `backup ${name}`;
+  const verdict = copyVerdict({ from: 0, size: events, payloads, name }, readScope(flags));
+  const unverified =
+    flags.archive === undefined ? ["the node's report: --vkey applies only with --archive"] : [];
   printVerdict(
     context,
     flags.json,
-    copyVerdict({ from: 0, size: events, payloads, name }, readScope(flags)),
+    { ...verdict, notChecked: [...verdict.notChecked, ...unverified] },
     {
       json: backup,
       heading: `${subject}: ${events} events, ${payloads.present} payloads`,

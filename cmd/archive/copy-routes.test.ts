@@ -63,6 +63,7 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
       `archive restore --from ${url} -p ~/from-node ${KEY}`,
     ])
       expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...success(counts) });
+    expect(JSON.stringify(await qed(`archive backup verify b ${management}`))).toContain("the node's report");
     for (const name of ['from-copy', 'from-node']) {
       const { node } = await context.start(name);
       expect((await node.reader.payloads([2]))[0]?.payload).toEqual(stored ? encodeUtf8('three') : undefined);

@@ -390,5 +390,7 @@ describe('evidence', () => {
         'archive sync --from ~/whole --to ~/a',
       ]);
       expect({ ...successor, codes }).toMatchObject({ missing: 1, codes: [2, 2, 2, 1] });
+      const copied = await exitCodes(qed, ['archive sync --from ~/a --to ~/copy', 'audit ~/copy']);
+      expect(copied).toEqual([1, 2]);
     }));
 });

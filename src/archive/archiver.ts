@@ -13,7 +13,14 @@ import { QedError } from '../base/errors.ts';
 import { edgeTile, levelsAt, TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath } from '../trees/history/tlog-tiles.ts';
 import { type LogEnd } from '../protocol/proofs/succession.ts';
-import { checkEndRoot, checkWithinEnd, copyClosure, readClosure, requireOpen } from './successor-file.ts';
+import {
+  checkEndRoot,
+  checkWithinEnd,
+  copyClosure,
+  copyExceededEnd,
+  readClosure,
+  requireOpen,
+} from './successor-file.ts';
 import { type File, type Files } from '../storage/archive-files.ts';
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { openRotationCopy, type RotationCopy } from './rotation-copy.ts';
@@ -243,6 +250,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       await privateFiles.write(part, current.size, counts);
       // Readers need the rotations to open the new checkpoint, but they retire the old one.
       await saveRotations(rotations, target);
+      if (next === target && !isLeader) await copyExceededEnd(source, files, log, target);
       if (!(await replace(current.file, next.note))) continue;
       sizeSeen = next.size;
       if (next === target) return { from, size: target.size, note: target.note };

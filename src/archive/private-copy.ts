@@ -24,7 +24,7 @@ import {
 } from './private-source.ts';
 import { GROUP_VERSIONS, groupOf, type SyncState } from './sync-state.ts';
 
-export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | 'onRepair'> {
+export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | 'listsChunks' | 'onRepair'> {
   readonly files: WritableFiles;
   readonly source: PrivateSource;
   readonly state: SyncState;
@@ -62,7 +62,7 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, now, createFrom, onRepair, signedSize = 0 } = context;
+  const { files, source, state, now, createFrom, listsChunks, onRepair, signedSize = 0 } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
@@ -98,7 +98,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const merged: PayloadItem[] = [];
     const itemAt = (version: number, stored: PayloadItem) =>
       (merged[version - from] = merge(events[version - from]!, stored, items[version - from]));
-    await updateChunks(files, PAYLOADS, { from, to, createFrom, onRepair, itemAt });
+    await updateChunks(files, PAYLOADS, { from, to, createFrom, listsChunks, onRepair, itemAt });
     for (const [i, event] of events.entries()) track(event, merged[i]);
   }
 
@@ -109,6 +109,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       from,
       to,
       createFrom,
+      listsChunks,
       onRepair,
       itemAt: (version) => items[version - from]!,
     });

@@ -1,7 +1,7 @@
 import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { archivedPayloads } from '../../testutils/fixtures/archived-payloads.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { readersOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
+import { erasureOf, readersOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
@@ -127,4 +127,16 @@ it('continues an archive whose files exceed its checkpoints only with the same h
     await expect(archiver(files, 0, { source }).advance()).rejects.toThrow(/beyond its checkpoints/);
   expect(files.content).toEqual(before);
   expect(await archiver(files, 6).advance()).toMatchObject({ from: 4, size: 7 });
+});
+
+it('erases from the later chunks after the state and the first chunk were lost', async () => {
+  const all = [secret, payloadRequest(['kept']), payloadRequest(['private']), erasureOf(2)];
+  const files = memoryFiles();
+  const advance = (size: number) =>
+    archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size))) }).advance();
+  for (const size of [2, 3]) await advance(size);
+  for (const path of [SYNC_STATE, 'private/payloads/000/0']) files.content.delete(path);
+  await advance(4);
+  const stored = Buffer.concat([...files.content.values()]);
+  expect(['kept', 'private'].filter((text) => stored.includes(text))).toEqual(['kept']);
 });

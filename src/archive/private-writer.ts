@@ -75,7 +75,9 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
             { hint: 'Use a source that has the whole log.' },
           );
         const createFrom = Math.min(from, state.size);
-        copied = await copyRange({ ...context, createFrom }, createFrom, tree.size);
+        // If the state was lost, chunks may have been lost with it.
+        const listsChunks = state.size < from;
+        copied = await copyRange({ ...context, createFrom, listsChunks }, createFrom, tree.size);
         state.size = Math.max(state.size, tree.size);
       });
       for (const status of ['present', 'erased', 'expired', 'withheld'] as const)

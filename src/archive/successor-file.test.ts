@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
 import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-files.ts';
+import { secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { disksOf } from '../../testutils/fixtures/series.ts';
 import { keyOfSeed, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
@@ -112,8 +113,9 @@ it('is archived and restored with the log, and does not block new cosignatures',
 
 it('fails until the source of a closed log returns the file, and copies the verified bytes', () =>
   closedLog(async (honest) => {
-    // A sync reads the file before and after it copies the entries.
+    // A sync reads the file before and after it copies the entries, the first one twice after.
     const responses = [undefined, undefined, await honest.get('successor')].flatMap((file) => [file, file]);
+    responses.unshift(undefined);
     responses.push({ bytes: encodeUtf8('{}'), tag: '' });
     const source: Files = {
       ...honest,
@@ -168,6 +170,15 @@ describe('a log that has lost its latest entries', () => {
     await recordSuccessorAfterLoss({ ...lost, files, successor: next.verifier });
     current = filesOfLog(whole);
     expect(await codeOf(archiver.advance())).toBe('archive-foreign');
+  });
+
+  it('is not ended in an archive that lacks its configuration', async () => {
+    const files = memoryFiles();
+    const source = filesOfLog(signedLog([secret], { origin: log.name }));
+    await createArchiver({ source, files, log, hash, scope: 'public' }).advance();
+    const ended = recordSuccessorAfterLoss({ ...lost, files, successor: next.verifier });
+    expect(await codeOf(ended)).toBe('header-missing');
+    expect(await readClosure(files, log)).toBeUndefined();
   });
 
   it('cannot be closed without its key', async () => {

@@ -123,6 +123,17 @@ export function checkWithinEnd(files: Files, end: LogEnd, archived: Head, archiv
   checkEndRoot(files, end, archived);
 }
 
+/** A copy of a source with entries beyond its end must not verify better than that source. */
+export async function copyExceededEnd(
+  source: Files,
+  files: WritableFiles,
+  log: Verifier,
+  { size }: Head,
+): Promise<void> {
+  const file = await readEndFile(source, log);
+  if (file && file.end.size < size) await files.put(SUCCESSOR, file.bytes, 'new');
+}
+
 /**
  * Resolves with the source's end, and copies its file. An end beyond the archive is the only record
  * that entries are missing, unless `waits` says that the source is about to publish them.

@@ -176,16 +176,18 @@ async function completeArchive(files: WritableFiles, log: Verifier, retries = 3)
   const tree = await openTree({ files, hash, checkpoint: last });
   // A closed log has named its successor already.
   await requireOpen(files, tree);
+  const source = { ...openPrivateReaders(files), hash, tree };
+  // The end is final, so first make sure that a successor can be created from this archive.
+  const { view } = await readFinalConfig(tree, source.headers);
   const pending = await readPending(files, log, last.size);
   if (!pending.checkpoint) return unchanged();
-  const source = { ...openPrivateReaders(files), hash, tree };
   const counts = emptyCounts();
   const newer = await openPendingTree(pending, {
     files,
     source,
     counts,
     rotations: await readRotations(files),
-    tenantSecret: (await readFinalConfig(tree, source.headers)).view.tenantSecret,
+    tenantSecret: view.tenantSecret,
     requiresErased: true,
   });
   // Gateways redeliver only the events after the end, so it must not cover a missing payload.
