@@ -17,7 +17,7 @@ import { buildMirror } from '../archive/mirror-server.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { parsePolicy } from '../crypto/policy.ts';
-import { createLogSigner } from '../crypto/signer.ts';
+import { createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type HeadStore } from './verified-head.ts';
@@ -120,6 +120,29 @@ it('rejects a fork after it has verified the final state, also by a retired key'
   const client = clientOf({ transport });
   await client.end();
   expect(await codeOfPromise(client.membership('a'))).toBe('consistency-mismatch');
+});
+
+it.each([
+  ['an open head', 0, 2, 'consistency-mismatch'],
+  ['an open head', 1, 1, 'accepted'],
+  ['a prefix', 0, 2, 'accepted'],
+  ['an open head', 1, 2, 'consistency-mismatch'],
+  ['a closing', 1, 1, 'consistency-mismatch'],
+] as const)('compares a successor note with %s: version %i, size %i', async (kind, version, size, code) => {
+  const api = await attackerLog('one', 'two');
+  const { snapshot } = await clientOf({ transport: api.transport }).snapshot(1);
+  const root = kind === 'a prefix' ? snapshot.historyDigest : hash.digest(Buffer.of());
+  const last = { origin: 'example.org/1', size, root };
+  const note = signSuccession(keyOfSeed(101), { successor: outsider, last });
+  const transport: Transport = async (method, url, ...rest) => {
+    const response = await api.transport(method, url, ...rest);
+    return url.includes('/successor')
+      ? { ...response, bytes: Buffer.from(JSON.stringify({ note })) }
+      : response;
+  };
+  const client = clientOf({ transport });
+  await client.snapshot(kind === 'a closing' ? undefined : version);
+  expect(await codeOfPromise(client.end())).toBe(code);
 });
 
 it('stores the final state as its head', async () => {

@@ -3,9 +3,11 @@ import { isClosed } from '../protocol/system-events/closing.ts';
 import { parseList } from '../protocol/proofs/list-proof.ts';
 import {
   formatIncremental,
+  parseIncremental,
   parseSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
+  type Snapshot,
 } from '../protocol/proofs/proof.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
 import { openEnd, type LogEnd } from '../protocol/proofs/succession.ts';
@@ -16,8 +18,9 @@ import { keyAfter } from '../crypto/log-key.ts';
 import { checkPolicy } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
+import { checkConsistency } from '../trees/history/verify.ts';
 import { latest } from './proof-requests.ts';
-import { createVerifiedHead } from './verified-head.ts';
+import { createVerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { fetchIncremental, deadline, linearizableSession, get, type Session } from './session.ts';
 
 /**
@@ -45,6 +48,7 @@ export async function fetchLogEnd(session: Session): Promise<LogEnd | undefined>
   const end = openEnd(json, log, primitives);
   const last = end.closedAt === null ? undefined : parseList(json).signedSnapshot;
   if (known && last) await checkExtendsHead(session, log, known, last, until);
+  else if (known) await checkNote(session, parseSignedSnapshot(known).snapshot, end, until);
   if (trust.policy) {
     // The last published checkpoint, with all cosignatures collected so far.
     const { bytes } = await caller.call(get('/checkpoint'), until);
@@ -109,21 +113,36 @@ async function checkExtendsHead(
     store: { load: () => Promise.resolve(known), save: () => Promise.resolve() },
     onEvidence,
   });
-  await head.accept(last, -1, async (start, end) => {
-    try {
-      return await fetchIncremental(session, start, end, until);
-    } catch (error) {
-      if (!(error instanceof QedError) || error.code !== 'not-found') throw error;
-      return incrementalFromFiles(session, start, last, until);
-    }
-  });
+  await head.accept(last, -1, (start, end) => fetchProof(session, start, end, last.snapshot, until));
+}
+
+/** A note that ends before an open head declares a loss, which only the caller can accept. */
+async function checkNote(session: Session, known: Snapshot, { size, root }: LogEnd, until: number) {
+  const last = { version: size - 1, historyDigest: root };
+  if (isSameState(known, last)) return;
+  if (!isClosed(known) && last.version < known.version) return;
+  if (!isClosed(known) && last.version > known.version) {
+    const { hashes } = parseIncremental(await fetchProof(session, known.version, last.version, last, until));
+    const { hash } = session.primitives;
+    if (checkConsistency(hash, known.version + 1, known.historyDigest, size, root, hashes)) return;
+  }
+  throw new QedError('consistency-mismatch', `the successor note contradicts version ${known.version}`);
+}
+
+async function fetchProof(session: Session, start: number, end: number, last: Prefix, until: number) {
+  try {
+    return await fetchIncremental(session, start, end, until);
+  } catch (error) {
+    if (!(error instanceof QedError) || error.code !== 'not-found') throw error;
+    return incrementalFromFiles(session, start, last, until);
+  }
 }
 
 /** Archives serve no proofs, so the client computes this one from tiles. */
 async function incrementalFromFiles(
   session: Session,
   start: number,
-  { snapshot }: SignedSnapshot,
+  snapshot: Prefix,
   until: number,
 ): Promise<unknown> {
   const { openTree } = await import('../replay/tile-reader.ts');
