@@ -162,9 +162,8 @@ func (c *Client) follow(ctx context.Context) error {
 	candidate := &Client{caller: c.caller, policy: c.policy, timeout: c.timeout, clock: c.clock}
 	candidate.head = newHead(current)
 	candidate.head.isFixed, candidate.head.rotations = true, rotations
-	if newest := c.head.newest.Load(); newest != nil {
-		candidate.head.remember(*newest)
-	}
+	// Not cached as verified, because only the old key is known to have signed it.
+	candidate.head.newest.Store(c.head.newest.Load())
 	found, err := candidate.Find(ctx, "qed:rotation", FindOptions{Ascending: true, DigestsOnly: true, Linearizable: true})
 	if err != nil {
 		return err
@@ -175,7 +174,9 @@ func (c *Client) follow(ctx context.Context) error {
 	if !slices.EqualFunc(found.Events, rotations, isSame) {
 		return fail("query-mismatch", "the rotation list does not match the logged rotations")
 	}
-	return c.head.switchKey(current, rotations, candidate.head.newest.Load())
+	// The query rejects a rollback, so the new key has signed the head's version.
+	newest := candidate.head.verified[candidate.head.version()]
+	return c.head.switchKey(current, rotations, &newest)
 }
 
 func (r *reader) rotation(value any) rotation {
