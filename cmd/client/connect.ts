@@ -23,7 +23,7 @@ import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readPolicy, readSeconds, readUrls, readVkey, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Cursor } from '../../src/tools/feed/cursor.ts';
-import { openPins, type Pins } from '../../src/tools/pinned-keys.ts';
+import { checkLinked, openPins, type Pins } from '../../src/tools/pinned-keys.ts';
 import { withRetryNotice } from './retry-notice.ts';
 import { readMoment } from './range-flags.ts';
 import { decodeHex } from '../../src/crypto/encoding.ts';
@@ -215,17 +215,19 @@ export async function connect(
       cursor?.vkey ??
       pinned(pins, endpoints) ??
       (await trustOnFirstUse(options, pins, endpoints, context));
-    // Following the rotation from the earlier key also stores the head under the new one.
-    const [earlier] = unlinkedKeys(flags, pins, known);
-    if (earlier !== undefined) {
-      const [log, headStore] = [parseVkey(earlier), pins?.headStore(earlier)];
+    // Following a rotation stores the head under both keys. Either may be the earlier one.
+    for (const isGiven of [false, true]) {
+      const unlinked = unlinkedKeys(flags, pins, known);
+      if (unlinked[0] === undefined) break;
+      const first = isGiven ? known : unlinked[0];
+      const [log, headStore] = [parseVkey(first), pins?.headStore(first, isGiven ? unlinked : [])];
       await createClient({ ...options, trust: { log, policy }, headStore })
         .snapshot()
         .catch((error: unknown) => {
           if (!(error instanceof QedError) || error.code !== 'note-unsigned') throw error;
         });
-      checkHeadKept(flags, pins, known);
     }
+    checkLinked(known, unlinkedKeys(flags, pins, known));
     const trust = trustOf(flags, known, policy, pins);
     const heads = pins?.headStore(known);
     const client = createClient({
@@ -252,19 +254,10 @@ export async function connect(
 type PinFlags = Pick<TrustFlags, 'endpoint' | 'pins' | 'vkey'>;
 
 /** Local logs reuse their names, so by default only the keys in a key file count on loopback. */
-function unlinkedKeys(flags: PinFlags, pins: Pins | undefined, vkey: string): readonly string[] {
+export function unlinkedKeys(flags: PinFlags, pins: Pins | undefined, vkey: string): readonly string[] {
   const keys = pins?.unlinkedKeys(vkey) ?? [];
   if (flags.pins !== undefined || !readEndpoints(flags.endpoint).every(isLoopback)) return keys;
   return keys.filter((one) => flags.vkey !== undefined && vkeysOf(readVkey(flags.vkey)).includes(one));
-}
-
-/** Heads are stored by vkey, so an operator could otherwise rewrite history by publishing a key. */
-export function checkHeadKept(flags: PinFlags, pins: Pins | undefined, vkey: string): void {
-  const [other] = unlinkedKeys(flags, pins, vkey);
-  if (other === undefined) return;
-  throw new QedError('vkey-unknown', `the stored head is for ${other}, with no proven rotation to ${vkey}`, {
-    hint: 'Use that vkey. If the log was replaced or its key stolen, run qed client get with --forget.',
-  });
 }
 
 /** Saves the signed statements so that the user can prove tampering to third parties. */

@@ -1,9 +1,14 @@
 // Clients that share a pins file compare their heads, also if they run at the same time.
 import { utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { addClient } from '../client.ts';
 import { addRotate } from '../rotate.ts';
+import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { disksOf, openTestSeries } from '../../testutils/fixtures/series.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
@@ -54,4 +59,52 @@ it('lets clients of an honest log take turns, across a rotation and a stale lock
       expect(added.map(({ verified }) => verified)).toEqual([true, true, true]);
     }
     expect(await (await open(log, log.directory)).head()).toMatchObject({ snapshot: { version: 12 } });
+  }));
+
+it('compares the heads that are stored under two keys of a log', () =>
+  withTestServer((log) =>
+    withTestServer(async (fork) => {
+      await Promise.all([(await open(log)).add('real'), (await open(fork)).addBulk(['a', 'b'])]);
+      await Promise.all([rotate(log, 2), rotate(fork, 2)]);
+      const { vkey } = await (await open(log)).info();
+      await (await open({ ...log, vkey }, log.directory)).snapshot();
+      expect(await codeOfPromise((await open(fork, log.directory)).snapshot())).toBe('consistency-mismatch');
+      expect((await (await open(log, log.directory)).snapshot()).verified).toBe(true);
+    }),
+  ));
+
+it('accepts the old vkey with a head of the new one, if the log proves the rotation', () =>
+  withTestServer((log) =>
+    withTestServer(async (thief) => {
+      await Promise.all([(await open(log)).add('real'), (await open(thief)).add('forged')]);
+      await rotate(log, 2);
+      const { vkey } = await (await open(log)).info();
+      await (await open({ ...log, vkey }, log.directory)).snapshot();
+      const flags = ['--vkey', log.vkey, '--pins', join(log.directory, 'pins.json'), '-k', API_KEY];
+      expect((await runClient(['list', '-e', thief.url, ...flags])).err).toContain('no proven rotation');
+      expect((await runClient(['list', '-e', log.url, ...flags])).exitCode).toBe(0);
+    }),
+  ));
+
+it('rejects a successor whose stored head is for another key', () =>
+  withTempDir(async (configHome) => {
+    const series = await openTestSeries();
+    try {
+      const first = series.logs[0]!;
+      await first.add('one');
+      const next = await series.rollOver();
+      const current = disksOf('example.org/2', 9);
+      const real = await openTestApi({ disks: current });
+      series.hosts.set('real.example.org', injectTransport(real.app));
+      const options = { configHome, network: { transport: series.transport } };
+      const run = (...args: string[]) => runCommand(addClient, ['client', ...args], options);
+      const { vkey } = current.identity.signer;
+      const added = await run('add', '--event', 'x', '--no-send-events', '-e', 'http://real.example.org', '--vkey', vkey);
+      await real.close();
+      expect(added).toMatchObject({ exitCode: 0 });
+      const result = await run('series', '--event', 'x', '-e', `${first.url},${next.url}`, '--vkey', first.vkey);
+      expect(result).toMatchObject({ exitCode: 2, err: expect.stringContaining('no proven rotation') as string });
+    } finally {
+      await series.close();
+    }
   }));

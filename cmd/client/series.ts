@@ -4,15 +4,16 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { passed, type Check, type ClientVerdict } from '../../src/client/checks.ts';
 import { openSeries, seriesVerdict, type SeriesLog, type Series } from '../../src/client/series.ts';
+import { checkLinked } from '../../src/tools/pinned-keys.ts';
 import { print, type Command } from '../cli/command.ts';
 import { readPolicy, readVkey, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import {
-  checkHeadKept,
   connectionOptions,
   readConnection,
   tenantOptions,
   payloadOptions,
+  unlinkedKeys,
 } from './connect.ts';
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
@@ -66,14 +67,14 @@ export const series: Command<typeof options> = {
     const { options: shared, pins, close } = readConnection(flags, context);
     try {
       const trust = formatVkey(readVkey(flags.vkey));
-      checkHeadKept(flags, pins, trust);
+      checkLinked(trust, unlinkedKeys(flags, pins, trust));
       const seriesClient = openSeries({
         ...shared,
         trust,
         policies: (flags.policy ?? []).map((path) => readPolicy(path, '--policy')!),
         acceptLoss: flags['accept-loss'],
         findByName: true,
-        headStoreOf: (vkey) => pins?.headStore(vkey),
+        headStoreOf: (vkey) => pins?.headStore(vkey, unlinkedKeys(flags, pins, vkey)),
       });
       const decide: Decide = (logs, ...results) => seriesVerdict(logs, shared.maxAgeMs, results);
       let output: Output;

@@ -29,7 +29,8 @@ export interface Pins {
   readonly pin: (endpoints: readonly string[], vkey: string) => void;
   /** Removes the pins for these endpoints and the heads of their logs. */
   readonly forget: (endpoints: readonly string[], vkey: string | undefined) => void;
-  readonly headStore: (vkey: string) => HeadStore;
+  /** With `unlinked`, it accepts only a head whose rotations include one of those keys. */
+  readonly headStore: (vkey: string, unlinked?: readonly string[]) => HeadStore;
   /** The other keys of this origin that have a head. Empty if the vkey has one itself. */
   readonly unlinkedKeys: (vkey: string) => readonly string[];
   /** The last known current key of this log, with its earlier keys. */
@@ -71,23 +72,42 @@ export function openPins(path: string): Pins {
         };
       });
     },
-    headStore: (vkey) => ({
-      load: () => Promise.resolve(readPins(path).heads.get(vkey)),
-      save(head, previous) {
-        change(({ vkeys, heads }) => {
-          checkUnchanged(heads.get(vkey), previous);
+    headStore(vkey, unlinked = []) {
+      // A head replaces those of all keys of the log, so the client must first compare each one.
+      let conflict: unknown;
+      let compared: readonly string[] = [];
+      return {
+        load: () => Promise.resolve(conflict ?? readPins(path).heads.get(vkey)),
+        save(head, previous) {
+          const isRetry = conflict !== undefined && previous === conflict;
+          compared = [JSON.stringify(previous), ...(isRetry ? compared : [])];
           const all = [vkey, ...rotationsOf(head).flatMap(({ old, next }) => [old, next].map(formatVkey))];
-          return { vkeys, heads: new Map([...heads, ...all.map((one) => [one, head] as const)]) };
-        });
-        return Promise.resolve();
-      },
-    }),
+          if (!unlinked.some((one) => all.includes(one))) checkLinked(vkey, unlinked);
+          change(({ vkeys, heads }) => {
+            conflict = all
+              .map((one) => heads.get(one))
+              .find((one) => one !== undefined && !compared.includes(JSON.stringify(one)));
+            checkUnchanged(conflict, previous);
+            return { vkeys, heads: new Map([...heads, ...all.map((one) => [one, head] as const)]) };
+          });
+          return Promise.resolve();
+        },
+      };
+    },
     unlinkedKeys(vkey) {
       const { heads } = readPins(path);
       return heads.has(vkey) ? [] : [...heads.keys()].filter((one) => originOf(one) === originOf(vkey));
     },
     currentKey: (known) => keyAfter(known, rotationsOf(readPins(path).heads.get(formatVkey(known)))),
   };
+}
+
+/** Heads are stored by vkey, so an operator could otherwise rewrite history by publishing a key. */
+export function checkLinked(vkey: string, [other]: readonly string[]): void {
+  if (other === undefined) return;
+  throw new QedError('vkey-unknown', `the stored head is for ${other}, with no proven rotation to ${vkey}`, {
+    hint: 'Use that vkey. If the log was replaced or its key stolen, run qed client get with --forget.',
+  });
 }
 
 const originOf = (vkey: string | undefined): string | undefined => vkey?.split('+', 1)[0];
