@@ -57,13 +57,14 @@ func openHead(log *verifierKey, config Config) (*head, error) {
 	h.file = config.HeadFile
 	known := config.Head
 	if h.file != "" {
+		if known != nil {
+			return nil, fail("bad-request", "set either Head or HeadFile")
+		}
 		saved, err := readHead(h.file)
 		if err != nil {
 			return nil, err
 		}
-		if known == nil || saved.SignedSnapshot != nil && saved.SignedSnapshot.Snapshot.Version > known.Snapshot.Version {
-			known = saved.SignedSnapshot
-		}
+		known = saved.SignedSnapshot
 		if current := keyAfter(log, saved.Rotations); current != nil {
 			h.log.Store(current)
 			h.rotations = saved.Rotations

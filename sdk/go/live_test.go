@@ -286,6 +286,10 @@ func TestFork(t *testing.T) {
 		}
 		save(t, kind, rejection.Evidence)
 	}
+	// The file could hold a fork of the given head.
+	config.HeadFile = filepath.Join(t.TempDir(), "head.json")
+	_, err = New(config)
+	wantCode(t, err, "bad-request")
 }
 
 func TestRejectsGrowthAfterClose(t *testing.T) {

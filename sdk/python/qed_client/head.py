@@ -35,6 +35,8 @@ class Head:
         known: SignedSnapshot | None = None,
         rotations: Sequence[Rotation] = (),
     ) -> None:
+        if file is not None and known is not None:
+            raise QedError("bad-request", "pass either head or head_file")
         self._file = None if file is None else Path(file)
         self.lock = RLock()
         """Guards head updates."""
@@ -42,14 +44,13 @@ class Head:
         """The current log key."""
         self.rotations = rotations
         """The chain from the configured key to the current key."""
-        saved = self._load()
+        known = known or self._load()
         # Verified states, which need no further proof.
         self._verified: dict[int, SignedSnapshot] = {}
         self.newest: SignedSnapshot | None = None
-        for one in (known, saved):
-            if one is not None:
-                check_snapshot(one, self.log)
-                self._remember(one)
+        if known is not None:
+            check_snapshot(known, self.log)
+            self._remember(known)
 
     @property
     def version(self) -> int:

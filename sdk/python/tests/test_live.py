@@ -428,6 +428,11 @@ class LiveTest(unittest.TestCase):
         self.assertEqual(caught.exception.code, "consistency-mismatch")
         save("after-closing", caught.exception.evidence)
 
+    def test_rejects_two_heads(self) -> None:
+        with self.assertRaises(QedError) as caught:
+            connect(head=connect().snapshot(0), head_file="unused.json")
+        self.assertEqual(caught.exception.code, "bad-request")
+
     @unittest.skipUnless(FORK, "QED_FORK is not set")
     def test_two_histories_are_evidence(self) -> None:
         head = connect().snapshot(0)
