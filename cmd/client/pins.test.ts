@@ -99,11 +99,31 @@ it('rejects a successor whose stored head is for another key', () =>
       const options = { configHome, network: { transport: series.transport } };
       const run = (...args: string[]) => runCommand(addClient, ['client', ...args], options);
       const { vkey } = current.identity.signer;
-      const added = await run('add', '--event', 'x', '--no-send-events', '-e', 'http://real.example.org', '--vkey', vkey);
+      const added = await run(
+        'add',
+        '--event',
+        'x',
+        '--no-send-events',
+        '-e',
+        'http://real.example.org',
+        '--vkey',
+        vkey,
+      );
       await real.close();
       expect(added).toMatchObject({ exitCode: 0 });
-      const result = await run('series', '--event', 'x', '-e', `${first.url},${next.url}`, '--vkey', first.vkey);
-      expect(result).toMatchObject({ exitCode: 2, err: expect.stringContaining('no proven rotation') as string });
+      const result = await run(
+        'series',
+        '--event',
+        'x',
+        '-e',
+        `${first.url},${next.url}`,
+        '--vkey',
+        first.vkey,
+      );
+      expect(result).toMatchObject({
+        exitCode: 2,
+        err: expect.stringContaining('no proven rotation') as string,
+      });
     } finally {
       await series.close();
     }

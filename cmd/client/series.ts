@@ -8,13 +8,7 @@ import { checkLinked } from '../../src/tools/pinned-keys.ts';
 import { print, type Command } from '../cli/command.ts';
 import { readPolicy, readVkey, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import {
-  connectionOptions,
-  readConnection,
-  tenantOptions,
-  payloadOptions,
-  unlinkedKeys,
-} from './connect.ts';
+import { connectionOptions, readConnection, tenantOptions, payloadOptions, unlinkedKeys } from './connect.ts';
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
 import { queryOptions, readEventDigest } from './event-flags.ts';
