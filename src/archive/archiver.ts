@@ -371,7 +371,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       repaired.push(path);
     });
     if (await rotations.save()) repaired.push(ROTATIONS);
-    return [...repaired, ...(await privateFiles.repair(tree, stored.size))];
+    return [...repaired, ...(await privateFiles.repair(tree))];
   }
 
   async function writeTiles(

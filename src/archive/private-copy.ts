@@ -4,6 +4,7 @@ import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
+import { erasureCovers } from '../protocol/system-events/erasure.ts';
 import { outlivesExpiry, retentionEvent } from '../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, isTenantName } from '../protocol/tenant.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
@@ -15,6 +16,7 @@ import { deadlineOf } from '../storage/segments/payload-block.ts';
 import { HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import {
+  asErasure,
   bundlesIn,
   createAccounting,
   erasedBy,
@@ -29,8 +31,8 @@ export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | '
   readonly source: PrivateSource;
   readonly state: SyncState;
   readonly now: () => number;
-  /** For a repair: the largest size that the archive shows the log to have signed. */
-  readonly signedSize?: number;
+  /** For a repair: reads the largest size that the archive shows the log to have signed. */
+  readonly signedSize?: () => Promise<number>;
 }
 
 /** Bundles written concurrently. */
@@ -62,17 +64,13 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, now, createFrom, listsChunks, onRepair, signedSize = 0 } = context;
+  const { files, source, state, now, createFrom, listsChunks, onRepair, signedSize } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
   function merge(event: ReplayedEvent, stored: PayloadItem, offered: PayloadItem): PayloadItem {
     if (!stored) return offered;
-    if ('erasedBy' in stored) {
-      // A repair applies every erasure of its tree again, so it can drop a false tombstone.
-      const isPending = stored.erasedBy >= source.tree.size && stored.erasedBy < signedSize;
-      return onRepair && !isPending ? offered : stored;
-    }
+    if ('erasedBy' in stored) return stored;
     const tenant = isTenantName(stored.tenant) ? tenantOf(stored.tenant) : undefined;
     return offered ?? (payloadProblem(source.hash, event, stored, tenant) === undefined ? stored : undefined);
   }
@@ -96,9 +94,24 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
   async function writePage(events: readonly ReplayedEvent[], items: readonly PayloadItem[]): Promise<void> {
     const { from, to } = rangeOf(events);
     const merged: PayloadItem[] = [];
-    const itemAt = (version: number, stored: PayloadItem) =>
-      (merged[version - from] = merge(events[version - from]!, stored, items[version - from]));
-    await updateChunks(files, PAYLOADS, { from, to, createFrom, listsChunks, onRepair, itemAt });
+    const dropped = new Map<number, number>();
+    function itemAt(version: number, stored: PayloadItem): PayloadItem {
+      const isDropped = dropped.has(version) && dropped.get(version) === erasureIn(stored);
+      const i = version - from;
+      return (merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]));
+    }
+    const update = { from, to, createFrom, listsChunks, onRepair, itemAt };
+    await updateChunks(files, PAYLOADS, update);
+    if (signedSize) {
+      // After the chunks were read, because another archiver may have erased a payload meanwhile.
+      const isTrue = createTombstoneCheck(source, signedSize);
+      for (const [i, event] of events.entries()) {
+        const by = erasureIn(merged[i]);
+        if (by !== undefined && by !== erasureIn(items[i]) && !(await isTrue(event, by)))
+          dropped.set(event.version, by);
+      }
+      if (dropped.size > 0) await updateChunks(files, PAYLOADS, update);
+    }
     for (const [i, event] of events.entries()) track(event, merged[i]);
   }
 
@@ -114,6 +127,23 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       itemAt: (version) => items[version - from]!,
     });
     await account(events, secret(), writePage);
+  };
+}
+
+function erasureIn(item: PayloadItem): number | undefined {
+  return item && 'erasedBy' in item ? item.erasedBy : undefined;
+}
+
+/** An erasure beyond the source's tree cannot be read, so it counts if the log has signed it. */
+function createTombstoneCheck(source: PrivateSource, signedSize: () => Promise<number>) {
+  let signed: number | undefined;
+  const erasures = new Map<number, ReplayedEvent>();
+  return async ({ version, kind, header }: ReplayedEvent, by: number): Promise<boolean> => {
+    if (!header.stored) return false;
+    if (by >= source.tree.size) return by < (signed ??= await signedSize());
+    const event = erasures.get(by) ?? (await eventsIn(source, by, by + 1))[0]!;
+    erasures.set(by, event);
+    return erasureCovers(asErasure(event), { version, kind, tenantId: header.tenantId });
   };
 }
 

@@ -84,13 +84,19 @@ export function createAccounting(source: PrivateSource, options: AccountingOptio
   };
 }
 
+/** An event of any other kind has no ranges. */
+export function asErasure({ version, kind, header, payload }: ReplayedEvent) {
+  const ranges = (kind === KIND.erasure && payload ? erasureEvent.decode(payload)?.ranges : undefined) ?? [];
+  return { version, ranges, tenantId: header.tenantId };
+}
+
 /** The stored payloads that an event erases, as a non-empty list of versions for each bundle. */
 export async function* erasedBy(
   source: PrivateSource,
-  { version, kind, header, payload }: ReplayedEvent,
+  erasing: ReplayedEvent,
 ): AsyncGenerator<readonly number[]> {
-  const ranges = (kind === KIND.erasure && payload ? erasureEvent.decode(payload)?.ranges : undefined) ?? [];
-  const erasure = { version, ranges, tenantId: header.tenantId };
+  const erasure = asErasure(erasing);
+  const { version, ranges } = erasure;
   const starts = new Set<number>();
   for (const [first, last] of ranges)
     for (let at = bundleStart(first); at <= Math.min(last, version); at += TILE_WIDTH) starts.add(at);

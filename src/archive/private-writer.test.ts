@@ -140,3 +140,30 @@ it('erases from the later chunks after the state and the first chunk were lost',
   const stored = Buffer.concat([...files.content.values()]);
   expect(['kept', 'private'].filter((text) => stored.includes(text))).toEqual(['kept']);
 });
+
+describe('a repair keeps a true tombstone', () => {
+  const all = [secret, payloadRequest(['private']), erasureOf(1)];
+  const sourceOf = (size: number) => filesOfLog(signedLog(all.slice(0, size)));
+  const advance = (files: MemoryFiles, size: number) =>
+    archiver(files, 0, { source: sourceOf(size) }).advance();
+
+  it('that another archiver writes in the meantime', async () => {
+    const files = memoryFiles();
+    await advance(files, 2);
+    const lagging = sourceOf(2);
+    async function get(path: string) {
+      if (path.startsWith('private/payloads/')) await advance(files, 3);
+      return lagging.get(path);
+    }
+    await archiver(files, 0, { source: { ...lagging, get } }).repair();
+    expect((await archivedPayloads(files, 2))[1]).toEqual({ erasedBy: 2 });
+  });
+
+  it('at all times, even if the source still has the payload', async () => {
+    const files = memoryFiles();
+    await advance(files, 3);
+    const [early, late] = [sourceOf(2), sourceOf(3)];
+    const get = (path: string) => (path === 'private/payloads/000/0' ? early : late).get(path);
+    expect(await archiver(files, 0, { source: { ...late, get } }).repair()).toEqual([]);
+  });
+});

@@ -8,6 +8,7 @@ import { emptyCounts, raiseWithheld, type PayloadCounts } from '../replay/payloa
 import { type Tree } from '../replay/tile-reader.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { chunkPath, HEADERS } from './chunks.ts';
+import { largestIn, readAllRecords } from './largest-checkpoint.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { copyRange, expireGroup, type CopyContext } from './private-copy.ts';
 import { NO_PAYLOADS, openPrivateReaders } from './private-reader.ts';
@@ -36,8 +37,8 @@ export interface PrivateWriter {
    * with the reason if withheld payloads could not be refetched.
    */
   readonly maintain: (tree: Tree, counts: PayloadCounts) => Promise<string | undefined>;
-  /** Copies all again, but keeps erasures up to `signedSize`. Resolves with the written paths. */
-  readonly repair: (tree: Tree, signedSize: number) => Promise<readonly string[]>;
+  /** Copies all again, but keeps true tombstones. Resolves with the written paths. */
+  readonly repair: (tree: Tree) => Promise<readonly string[]>;
 }
 
 /** A continuous archiver starts no further group after this time. */
@@ -99,7 +100,8 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         ? `${files.name} lacks payloads, which cannot be fetched from ${source.name} because it lags`
         : undefined;
     },
-    async repair(tree, signedSize) {
+    async repair(tree) {
+      const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
       const paths = new Set<string>();
       await update(tree, async (context) => {
         const state = Object.assign(context.state, emptyState());
