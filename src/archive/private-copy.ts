@@ -1,5 +1,5 @@
 // Copies verified headers and payloads to an archive, and deletes erased and expired payloads.
-// Every operation is idempotent. A tombstone is final, so a lagging archiver cannot undo it.
+// Every operation is idempotent. A true tombstone is final, so a lagging archiver cannot undo it.
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
@@ -102,17 +102,18 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     }
     const update = { from, to, createFrom, listsChunks, onRepair, itemAt };
     await updateChunks(files, PAYLOADS, update);
-    if (signedSize) {
-      // After the chunks were read, because another archiver may have erased a payload meanwhile.
-      const isTrue = createTombstoneCheck(source, signedSize);
-      for (const [i, event] of events.entries()) {
-        const by = erasureIn(merged[i]);
-        if (by !== undefined && by !== erasureIn(items[i]) && !(await isTrue(event, by)))
-          dropped.set(event.version, by);
-      }
-      if (dropped.size > 0) await updateChunks(files, PAYLOADS, update);
+    // After the chunks were read, because another archiver may have erased a payload meanwhile.
+    const judge = createTombstoneCheck(source, signedSize);
+    const unproven = new Set<number>();
+    for (const [i, event] of events.entries()) {
+      const by = erasureIn(merged[i]);
+      if (by === undefined || by === erasureIn(items[i])) continue;
+      const verdict = await judge(event, by);
+      if (verdict === 'false') dropped.set(event.version, by);
+      if (verdict === 'unproven') unproven.add(i);
     }
-    for (const [i, event] of events.entries()) track(event, merged[i]);
+    if (dropped.size > 0) await updateChunks(files, PAYLOADS, update);
+    for (const [i, event] of events.entries()) track(event, unproven.has(i) ? undefined : merged[i]);
   }
 
   return async (events: readonly ReplayedEvent[]): Promise<void> => {
@@ -134,16 +135,20 @@ function erasureIn(item: PayloadItem): number | undefined {
   return item && 'erasedBy' in item ? item.erasedBy : undefined;
 }
 
-/** An erasure beyond the source's tree cannot be read, so it counts if the log has signed it. */
-function createTombstoneCheck(source: PrivateSource, signedSize: () => Promise<number>) {
+/**
+ * An erasure beyond the source's tree cannot be read, and the source may lag. Only a repair takes
+ * its tombstone for false, and only if the archive does not show that the log has signed it.
+ */
+function createTombstoneCheck(source: PrivateSource, signedSize: CopyContext['signedSize']) {
   let signed: number | undefined;
-  const erasures = new Map<number, ReplayedEvent>();
-  return async ({ version, kind, header }: ReplayedEvent, by: number): Promise<boolean> => {
-    if (!header.stored) return false;
-    if (by >= source.tree.size) return by < (signed ??= await signedSize());
-    const event = erasures.get(by) ?? (await eventsIn(source, by, by + 1))[0]!;
-    erasures.set(by, event);
-    return erasureCovers(asErasure(event), { version, kind, tenantId: header.tenantId });
+  const erasures = new Map<number, ReturnType<typeof asErasure>>();
+  return async ({ version, kind, header }: ReplayedEvent, by: number) => {
+    if (!header.stored) return 'false';
+    if (by >= source.tree.size)
+      return signedSize && by >= (signed ??= await signedSize()) ? 'false' : 'unproven';
+    const erasure = erasures.get(by) ?? asErasure((await eventsIn(source, by, by + 1))[0]!);
+    erasures.set(by, erasure);
+    return erasureCovers(erasure, { version, kind, tenantId: header.tenantId }) ? 'true' : 'false';
   };
 }
 

@@ -8,6 +8,7 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { createArchiver, type ArchiverOptions } from './archiver.ts';
 import { verifyBackup } from './backups.ts';
+import { chunkPath, encodeChunk, PAYLOADS } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import { SYNC_STATE } from './sync-state.ts';
 
@@ -167,3 +168,18 @@ describe('a repair keeps a true tombstone', () => {
     expect(await archiver(files, 0, { source: { ...late, get } }).repair()).toEqual([]);
   });
 });
+
+it.each([
+  { erasedBy: 3, present: 1, withheld: 0 },
+  { erasedBy: 99, present: 0, withheld: 1 },
+])(
+  'does not trust a planted tombstone that names version $erasedBy',
+  async ({ erasedBy, present, withheld }) => {
+    const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
+    const files = memoryFiles();
+    files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, [undefined, { erasedBy }]));
+    const advance = () => archiver(files, 0, { source: filesOfLog(signedLog(all)) }).advance();
+    expect(await advance()).toMatchObject({ payloads: { present } });
+    expect(await advance()).toMatchObject({ payloads: { withheld } });
+  },
+);
