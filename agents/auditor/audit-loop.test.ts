@@ -6,7 +6,7 @@ import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { keyAfter } from '../../src/crypto/log-key.ts';
+import { createLogKey, keyAfter } from '../../src/crypto/log-key.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
@@ -35,6 +35,7 @@ import { type ArchivedEntries } from '../../src/replay/log-source.ts';
 import { closing, readersOf, userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
+import { rotatedLog } from '../../testutils/fixtures/rotated-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 
@@ -739,6 +740,39 @@ describe('--sample', () => {
     await start(at, { sample: true });
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
   });
+});
+
+it('keeps a listed snapshot that is ahead of the replica', async () => {
+  const at = world({ size: ends[2]! + 1 });
+  const lists = [[snapshotOf(ends[2]!), snapshotOf(ends[4]!, forkOf(3))]];
+  at.lies = { published: () => Promise.resolve(lists.pop() ?? []) };
+  await start(at);
+  await until('the list is read', () => lists.length === 0);
+  at.size = last + 1;
+  conclusive(await raised(at, 'tampering'));
+});
+
+it('does not replay past a rotation that it has not followed', async () => {
+  const { after, files, trust } = rotatedLog(batches([1]), batches([1], { seed: 5 }));
+  const rotations: unknown = JSON.parse(new TextDecoder().decode((await files.get('rotations'))!.bytes));
+  const key = createLogKey(log.trust.log);
+  // A thief of the retired key continues the real history.
+  const stolen = (signed: SignedSnapshot): SignedSnapshot => {
+    const { version, historyDigest: root } = signed.snapshot;
+    return { ...signed, checkpoint: log.signer.signCheckpoint({ size: version + 1, root }) };
+  };
+  let latest = stolen(snapshotOf(2, after));
+  const at = world({ log: after, size: 3 });
+  at.lies = { latest: () => Promise.resolve(latest), rotations: () => Promise.resolve(rotations) };
+  const { coverage } = await start(at, { vkey: key.verifier });
+  await until('the replay waits', () => {
+    at.skewMs += 1_000;
+    return at.alerts.length > 0 || coverage.size > 0;
+  });
+  expect([kinds(at), coverage.size]).toEqual([['outage log: entries busy'], 0]);
+  latest = snapshotOf(2, after);
+  key.update(trust.log);
+  await reaches(coverage, 3);
 });
 
 describe('a restart', () => {

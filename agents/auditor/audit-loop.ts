@@ -12,7 +12,7 @@ import { backoffMs } from '../../src/base/retry.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot, isCurrent } from '../../src/protocol/proofs/verify.ts';
 import { encodeU64, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -310,7 +310,17 @@ export function startAudit(options: AuditOptions): Audit {
     if (coverage.isFull) await compareListed();
   }
 
-  /** Compares the log's published snapshots with the replica, up to the replica's size. */
+  /** False also if a rotation has voided the signature since it was checked. */
+  function isOfCurrentKey(signed: SignedSnapshot): boolean {
+    try {
+      return isCurrent(signed, log, primitives);
+    } catch (error) {
+      classifyFailure(error);
+      return false;
+    }
+  }
+
+  /** Compares the log's published snapshots with the replica. Later ones wait for the replay. */
   async function compareListed(): Promise<void> {
     for (let pages = 0; pages < PAGES_AT_ONCE && listed + 1 < coverage.size; pages++) {
       const page = await attempt('list', async () => {
@@ -321,9 +331,12 @@ export function startAudit(options: AuditOptions): Audit {
       if (page === undefined) return;
       const before = listed;
       for (const signed of page) {
-        if (signed.snapshot.version >= coverage.size || stop.signal.aborted) break;
-        await compareNow(pendingOf(signed, 'log'));
-        listed = signed.snapshot.version;
+        if (stop.signal.aborted) break;
+        const one = pendingOf(signed, 'log');
+        if (!isAhead(one)) {
+          await compareNow(one);
+          listed = signed.snapshot.version;
+        } else if (isOfCurrentKey(signed)) await handleSnapshot(one);
       }
       if (listed > before)
         await state.write([{ type: 'put', key: LISTED, value: encodeU64(listed + 1) }], { durable: false });

@@ -10,6 +10,7 @@ import {
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
+import { isRetiredBy } from '../../src/crypto/log-key.ts';
 import { QedError, assert } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
@@ -138,7 +139,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
         return { to: end.size, head: end };
       },
       entries: (from, to) => fetchEntries(client, limiter, from, to),
-      rotations: async () => payloadsByVersion(openRotations(await client.rotations(), primitives.verify)),
+      rotations: followedRotations,
     };
     const events = replay(source, replica, {
       segmentEntries: AUDIT_ENTRIES,
@@ -154,6 +155,14 @@ export function openFullCoverage(options: FullOptions): Coverage {
       },
     });
     return { size, events };
+  }
+
+  /** The replay waits at a rotation, or a thief of the old key could get its sequel cosigned. */
+  async function followedRotations(): Promise<ReadonlyMap<number, Uint8Array>> {
+    const rotations = openRotations(await client.rotations(), primitives.verify);
+    if (isRetiredBy(log, rotations))
+      throw new QedError('busy', 'the log key was rotated, and the new key is not verified yet');
+    return payloadsByVersion(rotations);
   }
 
   /** Finds an intermediate signed snapshot to bound the segment size. */

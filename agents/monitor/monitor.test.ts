@@ -375,6 +375,19 @@ describe('two histories', () => {
     expect(alertsOf(at)).toEqual([TAMPERING]);
     expect(checked(at)).toMatchObject({ kind: 'split-view', conclusive: true });
   });
+
+  it('are detected from an older checkpoint submitted to the witness after a restart', async () => {
+    const at = world({ a: {} });
+    at.published.push(...range(0, 10));
+    const first = await start(at);
+    await until('the journal is verified', first.isSettled);
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    const monitor = await start(at);
+    const { checkpoint: note, snapshot: reported } = parseSignedSnapshot(snapshot(4, forked));
+    monitor.observe({ origin: log.trust.log.name, size: 5, root: reported.historyDigest, note });
+    expect(alertsOf(at)).toEqual([TAMPERING]);
+  });
 });
 
 describe('a rewritten history', () => {

@@ -115,8 +115,11 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
     isSettled: () => parts?.worker.stats().waiting === 0 && parts.checker.isSettled(),
     observe({ size, root, note }) {
       const { log } = trustResolver;
-      const known = size > 0 ? parts?.history.known(size - 1) : undefined;
-      if (!log || known === undefined || equalBytes(known.snapshot.historyDigest, root)) return;
+      if (!log || size === 0) return;
+      // The history's cache is empty after a restart.
+      const line = journal.line(size - 1);
+      const known = parts?.history.known(size - 1) ?? (line === undefined ? undefined : parseLine(line));
+      if (known === undefined || equalBytes(known.snapshot.historyDigest, root)) return;
       agent.alert(splitViewAlert(log.verifier, size - 1, known.checkpoint, note));
     },
     status: () => (parts ? statusOf(parts) : {}),

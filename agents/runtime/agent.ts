@@ -181,7 +181,7 @@ async function composeAgent(
   const urlListeners: (() => void)[] = [];
   const members = joinMembers({ options, gossip, source, trustResolver, conditions, urlListeners });
   closeLater(members.close);
-  closeLater(watchRotations({ trustResolver, source, transport, primitives, logger }));
+  closeLater(watchRotations({ trustResolver, source, transport, primitives, logger, conditions }));
   let roleStatus: () => Readonly<Record<string, unknown>> = () => ({});
   function health(): Health {
     if (evidence.tampering().length > 0) return 'tampering';

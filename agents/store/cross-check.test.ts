@@ -1,10 +1,11 @@
 // Threat 21: stores that serve unsigned or conflicting snapshots, lose snapshots, lag or are down.
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { createLogKey } from '../../src/crypto/log-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { watchStore, type StoreWatch } from './cross-check.ts';
-import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
+import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
@@ -31,7 +32,7 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((one) => one.close()));
 });
 
-function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
+function start(holds: SignedSnapshot[], key = log.trust.log): { at: World; watch: StoreWatch } {
   const at: World = {
     holds,
     fails: undefined,
@@ -56,7 +57,7 @@ function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
         return Promise.resolve(at.holds.filter(({ snapshot }) => snapshot.version >= from).slice(0, limit));
       },
     },
-    log: log.trust.log,
+    log: key,
     primitives: NATIVE,
     onSigned: ({ snapshot }) => void at.signed.push(snapshot.version),
     hasRoom: () => at.hasRoom,
@@ -107,6 +108,31 @@ it('forwards a snapshot that is inserted among those already read, once', async 
   at.holds = [snapshotOf(0, other), ...range(2, 5), snapshotOf(5, other), ...range(6, 10)];
   await until('both are read', () => at.signed.length >= 9);
   expect(at.signed).toEqual([2, 3, 4, 6, 7, 8, 9, 0, 5]);
+});
+
+it('forwards a snapshot that replaces one already read', async () => {
+  const { at } = start(range(0, 5));
+  await turnsOn(at);
+  at.holds = [...range(0, 2), snapshotOf(2, other), ...range(3, 5)];
+  await until('it is read', () => at.signed.length >= 6);
+  at.holds = [...range(1, 2), snapshotOf(2, other), ...range(3, 6)];
+  await until('the next is read', () => at.signed.includes(5));
+  expect(at.signed.slice(0, 6)).toEqual([0, 1, 2, 3, 4, 2]);
+});
+
+it('waits for a rotation before it reports an unknown key', async () => {
+  const key = createLogKey(signedLog([[new Uint8Array(32)]], { seed: 2 }).trust.log);
+  const [rotated, unknown] = [
+    start(range(0, 3), key.verifier).at,
+    start(range(0, 1), { ...key.verifier }).at,
+  ];
+  await Promise.all([turnsOn(rotated), turnsOn(unknown)]);
+  key.update(log.trust.log);
+  await until('the store is read', () => rotated.signed.length === 3);
+  expect([kinds(rotated), kinds(unknown)]).toEqual([[], []]);
+  unknown.skewMs += 15_000;
+  await turnsOn(unknown);
+  expect(kinds(unknown)).toEqual(['inconsistent store http://store version 0 note-unsigned']);
 });
 
 it('finds insertions in every page, even more than a page of them', async () => {

@@ -3,12 +3,15 @@
 // count as lag.
 //
 // A store lists by version, not by arrival, so a fork can be inserted among the snapshots that were
-// read. The watch therefore lists those again in rotation, and compares their number.
+// read. The watch therefore lists those again in rotation, and compares their digest.
 import { repeat } from '../../src/base/sleep.ts';
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { isCurrent } from '../../src/protocol/proofs/verify.ts';
+import { concat, encodeU64, equalBytes } from '../../src/crypto/encoding.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
+import { ROTATION_MS } from '../runtime/alerts/conditions.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 
@@ -52,11 +55,15 @@ const KNOWN_MAX = 4_096;
 /** One range is listed again in this many polls. */
 const RELIST_POLLS = 5;
 
-/** The versions up to the next range, and the number of snapshots that were read in them. */
+/** The versions up to the next range, and the snapshots that were read in them. */
 interface Range {
   readonly from: number;
   count: number;
+  /** Covers their versions and roots. A count would miss a snapshot that replaces another. */
+  digest: Uint8Array;
 }
+
+const rangeFrom = (from: number): Range => ({ from, count: 0, digest: new Uint8Array(0) });
 
 type State = Pick<SignedSnapshot, 'snapshot'>;
 
@@ -70,44 +77,64 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   let versionFirst: number | undefined;
   let versionLast = -1;
   /** Each is smaller than a page, so that one request reveals an insertion. */
-  const ranges: Range[] = [{ from: 0, count: 0 }];
+  const ranges: Range[] = [rangeFrom(0)];
   let relisted = 0;
   let polls = 0;
   let read = 0;
   let missing = 0;
+  /** The trusted key when the store first served a snapshot of an unknown one. */
+  let unknownKey: { readonly vkey: string; readonly since: number } | undefined;
+
+  function extend(range: Range, { snapshot }: State): Range {
+    range.count += 1;
+    range.digest = primitives.hash.digest(
+      concat(range.digest, encodeU64(snapshot.version), snapshot.historyDigest),
+    );
+    return range;
+  }
 
   function reportInconsistency(code: ErrorCode, message: string, about = subject): void {
     options.raise({ kind: 'inconsistent', subject: about, code, message });
   }
 
-  function take(signed: SignedSnapshot): void {
+  /** The store may be ahead of the agent after a rotation. Granted once for each trusted key. */
+  function awaitsRotation(): boolean {
+    const vkey = formatVkey(log);
+    if (unknownKey?.vkey !== vkey) unknownKey = { vkey, since: now() };
+    return now() - unknownKey.since < ROTATION_MS;
+  }
+
+  /** Returns false if the snapshot must be read again later. */
+  function take(signed: SignedSnapshot): boolean {
     const { snapshot } = signed;
     const { version } = snapshot;
+    let isOfCurrentKey = false;
+    try {
+      isOfCurrentKey = isCurrent(signed, log, primitives);
+    } catch (error) {
+      if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
+      if (error.code === 'note-unsigned' && awaitsRotation()) return false;
+      const message = `${url} returned a snapshot for version ${version} that ${log.name} has not signed: ${error.message}`;
+      reportInconsistency(error.code, message, `${subject} version ${version}`);
+    }
     versionFirst ??= version;
     versionLast = Math.max(versionLast, version);
     if (!served.has(version)) served.set(version, { snapshot });
     read += 1;
-    try {
-      // Stores legitimately hold snapshots from before a rotation, but none may become a head.
-      if (!isCurrent(signed, log, primitives)) return;
-    } catch (error) {
-      if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
-      const message = `${url} returned a snapshot for version ${version} that ${log.name} has not signed: ${error.message}`;
-      reportInconsistency(error.code, message, `${subject} version ${version}`);
-      return;
-    }
-    options.onSigned(signed);
+    // Stores legitimately hold snapshots from before a rotation, but none may become a head.
+    if (isOfCurrentKey) options.onSigned(signed);
+    return true;
   }
 
-  /** Returns false if the receiver has no room. */
+  /** Returns false if reading has to wait. */
   async function readNew(signal: AbortSignal): Promise<boolean> {
     for (let pages = 0; pages < PAGES_AT_ONCE && !signal.aborted; pages++) {
       const page = await store.published(versionLast + 1, PAGE, REQUEST_TIMEOUT_MS);
       if (!options.hasRoom()) return false;
       for (const signed of page) {
-        if (ranges.at(-1)!.count >= PAGE - 1) ranges.push({ from: versionLast + 1, count: 0 });
-        ranges.at(-1)!.count += 1;
-        take(signed);
+        if (ranges.at(-1)!.count >= PAGE - 1) ranges.push(rangeFrom(versionLast + 1));
+        if (!take(signed)) return false;
+        extend(ranges.at(-1)!, signed);
       }
       if (page.length < PAGE) break;
     }
@@ -120,12 +147,17 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     const page = await store.published(range.from, PAGE, REQUEST_TIMEOUT_MS);
     if (!options.hasRoom()) return;
     const found = page.filter(({ snapshot }) => snapshot.version < end);
-    if (found.length !== range.count)
-      for (const signed of found) if (!served.has(signed.snapshot.version)) take(signed);
-    range.count = Math.min(found.length, PAGE - 1);
+    const listed = found.slice(0, PAGE - 1).reduce(extend, rangeFrom(range.from));
+    if (found.length !== range.count || !equalBytes(listed.digest, range.digest)) {
+      for (const signed of found) {
+        const known = served.get(signed.snapshot.version);
+        if ((known === undefined || contradict(known, signed)) && !take(signed)) return;
+      }
+    }
+    ranges[relisted] = listed;
     // A full page may not have reached the end of the range.
     const rest = found[PAGE - 1]?.snapshot.version ?? range.from;
-    if (rest > range.from) ranges.splice(relisted + 1, 0, { from: rest, count: 0 });
+    if (rest > range.from) ranges.splice(relisted + 1, 0, rangeFrom(rest));
     relisted = (relisted + 1) % ranges.length;
   }
 

@@ -7,7 +7,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency } from '../../src/trees/history/verify.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
-import { forkOf, type SignedCheckpoint, type Witness, type WitnessOptions } from './witness.ts';
+import { checkpointOf, forkOf, type SignedCheckpoint, type Witness, type WitnessOptions } from './witness.ts';
 
 export interface CosignedCheckOptions extends Pick<
   WitnessOptions,
@@ -44,10 +44,10 @@ export function createCosignedCheck(options: CosignedCheckOptions): CosignedChec
     }
     if (!log || !head || size > headSize)
       throw new QedError('version-unknown', `only ${headSize} events are verified`);
-    const verified = { origin: log.name, size: headSize, root: head.snapshot.historyDigest };
+    const verified = checkpointOf(log, head);
     const hashes =
       size === headSize ? [] : parseIncremental(await client.incremental(size - 1, headSize - 1)).hashes;
-    const fork = forkOf(log, cosigned, { ...verified, note: head.checkpoint }, hashes, primitives);
+    const fork = forkOf(log, cosigned, verified, hashes, primitives);
     if (fork) onConflict(fork, size - 1);
     else if (
       size < headSize &&

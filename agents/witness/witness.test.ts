@@ -5,7 +5,7 @@ import { sign } from '../../src/crypto/ed25519-node.ts';
 import { addSignatures, formatNote } from '../../src/crypto/note.ts';
 import { openCosignatures } from '../../src/crypto/checkpoint.ts';
 import { encodeBase64, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { keyAfter } from '../../src/crypto/log-key.ts';
+import { createLogKey, keyAfter } from '../../src/crypto/log-key.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
@@ -309,6 +309,27 @@ it('follows a key rotation and stops after cosigning for a retired key', async (
   await expect(deceived.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).rejects.toThrow(
     /after its retirement/,
   );
+});
+
+it('does not cosign for a key that is retired during the approval', async () => {
+  const key = createLogKey(log.trust.log);
+  const next = createLogSigner(log.trust.log.name, keyOfSeed(7)).verifier;
+  const rotation = { old: log.trust.log, next, until: 0, version: 6, event: new Uint8Array(0) };
+  const approve: Approve = () => {
+    key.update(keyAfter(log.trust.log, [rotation]));
+    return Promise.resolve('yes');
+  };
+  const witness = open({ ...world(), approve }, undefined, () => key.verifier);
+  expect([(await witness.addCheckpoint(grow(0, 9))).status, witness.size()]).toEqual([403, 0]);
+});
+
+it.each([
+  ['a proof from the verified head', grow(7, 9, forked), 409],
+  ['an old size beyond the checkpoint', body(9, [], note(5, forked)), 400],
+])('reports a fork in a request with %s', async (_name, request, status) => {
+  const at = { ...world(), head: parseSignedSnapshot(log.signedSnapshot(6)) };
+  expect((await (await opened(at)).addCheckpoint(request)).status).toBe(status);
+  expect(at.conflicts.map((one) => verdictOf(one).conclusive)).toEqual([true]);
 });
 
 it('implements the tlog-witness HTTP protocol', async () => {

@@ -106,9 +106,10 @@ export function openWitness(options: WitnessOptions): Witness {
 
   async function verifyAndCosign(log: Verifier, request: AddCheckpoint, signed: SignedCheckpoint) {
     const latest = latestOf(log);
-    const fork = latest && forkOf(log, latest, signed, request.proof, primitives);
-    if (fork) options.onConflict(fork, signed.size - 1);
     const head = options.head();
+    const forkFrom = (known: SignedCheckpoint) => forkOf(log, known, signed, request.proof, primitives);
+    const fork = (latest && forkFrom(latest)) ?? (head && forkFrom(checkpointOf(log, head)));
+    if (fork) options.onConflict(fork, signed.size - 1);
     if (head && isClosed(head.snapshot) && signed.size > head.snapshot.version + 1) {
       options.onConflict(afterClosing(log, head, signed.note), signed.size - 1);
       return rejected(422, 'the log is closed');
@@ -118,6 +119,12 @@ export function openWitness(options: WitnessOptions): Witness {
     const verdict = await approve(signed);
     if (verdict === 'later') return rejected(503, 'checkpoint not verified yet');
     if (verdict === 'never') return rejected(422, 'checkpoint failed verification');
+    try {
+      // The key may have been retired while the request waited.
+      openCheckpoint(signed.note, log, primitives.verify);
+    } catch (error) {
+      return parseRejection(error);
+    }
     await store.write([{ type: 'put', key: keyOf(log), value: encodeUtf8(signed.note) }]);
     const lines = options.cosigner.cosign(signed, Math.floor(options.now() / 1000));
     return { status: 200, lines } as const;
@@ -142,7 +149,6 @@ export function openWitness(options: WitnessOptions): Witness {
         return parseRejection(error);
       }
       options.onSigned?.(signed);
-      if (request.oldSize > signed.size) return rejected(400, 'the old size is larger than the checkpoint');
       return mutex.run(() => verifyAndCosign(log, request, signed));
     },
     size: () => lastCosigned()?.size ?? 0,
@@ -188,6 +194,10 @@ function misused({ name }: Verifier): QedError {
   );
 }
 
+export function checkpointOf(log: Verifier, { snapshot, checkpoint }: SignedSnapshot): SignedCheckpoint {
+  return { origin: log.name, size: snapshot.version + 1, root: snapshot.historyDigest, note: checkpoint };
+}
+
 /** Evidence that both checkpoints cannot be true. An invalid proof is none: anyone can send one. */
 export function forkOf(
   log: Verifier,
@@ -211,6 +221,7 @@ function rejectionOf(
   latest: SignedCheckpoint | undefined,
   { hash }: Primitives,
 ): WitnessResponse | undefined {
+  if (oldSize > size) return rejected(400, 'the old size is larger than the checkpoint');
   const known = latest?.size ?? 0;
   if (oldSize !== known) return { status: 409, size: known };
   if (latest && size === known && !equalBytes(latest.root, root))

@@ -20,11 +20,13 @@ it('follows successor logs and restarts at the latest one', () =>
     });
     for (const [at, file] of files.entries()) writeFileSync(file, JSON.stringify(flagsOf(at)));
 
-    const first = { ...flagsOf(0), vkey: 'first', 'api-key': 'secret' } as unknown as Flags;
+    const alertsUrls = ['http://alerts/hook'];
+    const first = { ...flagsOf(0), vkey: 'first', 'api-key': 'secret', alertsUrls } as unknown as Flags;
     const runs: (readonly [string | undefined, unknown, string | undefined])[] = [];
     /** Every log except the last closes immediately. */
     const run = ({ vkey, qedUrls, 'api-key': key }: Flags, next: AgentFlags | undefined) => {
       runs.push([vkey, qedUrls, key]);
+      if (next) expect(next.alertsUrls).toEqual(alertsUrls);
       return Promise.resolve(next && `after ${vkey}`);
     };
     await runSeries(table, first, run);

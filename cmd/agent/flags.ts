@@ -140,16 +140,17 @@ async function readFollowed({ state, 'successor-config': config }: AgentFlags): 
   return (await readFile(join(state, FOLLOWED), 'utf8')).trim();
 }
 
-/** API keys and CA certificates are inherited unless the file overrides them. */
+/** API keys, CA certificates and alert receivers are inherited unless the file overrides them. */
 async function readFollowing<Table extends Record<string, Options>>(
   table: Table,
-  { 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, state }: AgentFlags,
+  { 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, alertsUrls, state }: AgentFlags,
   path: string,
 ): Promise<InferredOptionTypes<Table> & AgentFlags> {
   const settings = {
     'api-key': apiKey,
     'store-key': storeKey,
     'tls-ca': ca,
+    alertsUrls,
     ...readSettings(path, '--successor-config'),
   };
   const next = await createParser([]).options(table).config(settings).parseAsync();

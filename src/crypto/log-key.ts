@@ -64,6 +64,11 @@ export function keyAfter(known: Verifier, rotations: readonly LoggedRotation[]):
   return { ...(isSameKey(known, last.next) ? known : last.next), earlier };
 }
 
+/** True if the rotations lead from this key to another one. */
+export function isRetiredBy(key: Verifier, rotations: readonly LoggedRotation[]): boolean {
+  return !isSameKey(keyAfter(key, rotations), key);
+}
+
 /** The current vkey, followed by the known retired vkeys. */
 export function vkeysOf(log: Verifier): readonly string[] {
   return [log, ...(log.earlier ?? []).map(({ verifier }) => verifier)].map(formatVkey);

@@ -1,11 +1,15 @@
 // Polls the log for key rotations. On a new one, verifies the chain from the trusted key and
 // persists it. The new key takes effect throughout the agent immediately.
+//
+// A rotation that is listed but not followed is an outage: the agent still trusts a retired key.
 import { type FastifyBaseLogger } from 'fastify';
-import { fieldOf, itemsOf } from '../../../src/base/json.ts';
 import { repeat } from '../../../src/base/sleep.ts';
 import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
+import { openRotations } from '../../../src/protocol/system-events/rotation.ts';
+import { isRetiredBy, type LoggedRotation } from '../../../src/crypto/log-key.ts';
 import { createClient } from '../../../src/client/client.ts';
 import { type Transport } from '../../../src/client/transport.ts';
+import { ROTATION_MS, type Conditions } from '../alerts/conditions.ts';
 import { type TrustResolver } from './resolve-trust.ts';
 import { type SnapshotSource } from './snapshot-source.ts';
 
@@ -15,6 +19,8 @@ export interface RotationWatcherOptions {
   readonly transport: Transport;
   readonly primitives: Primitives;
   readonly logger: FastifyBaseLogger;
+  readonly conditions: Pick<Conditions, 'set'>;
+  readonly everyMs?: number;
 }
 
 const EVERY_MS = 2_000;
@@ -25,9 +31,14 @@ export function watchRotations({
   trustResolver,
   source,
   logger,
+  conditions,
+  everyMs = EVERY_MS,
   ...shared
 }: RotationWatcherOptions): () => Promise<void> {
-  let seen = 0;
+  /** The last response that left nothing to follow. */
+  let settled = '';
+  /** The last list that retired the trusted key. A later response cannot withdraw it. */
+  let announced: readonly LoggedRotation[] = [];
   let failure = '';
 
   async function poll(): Promise<void> {
@@ -38,8 +49,11 @@ export function watchRotations({
       { method: 'GET', path: '/rotations' },
       Date.now() + REQUEST_TIMEOUT_MS,
     );
-    const count = countOf(json);
-    if (count <= seen) return;
+    const text = JSON.stringify(json);
+    if (text === settled && !isRetiredBy(log.verifier, announced)) return;
+    const rotations = openRotations(json, shared.primitives.verify);
+    if (isRetiredBy(log.verifier, rotations)) announced = rotations;
+    if (rotations.length === 0) return;
     const client = createClient({
       ...shared,
       endpoints: source.urls,
@@ -50,11 +64,12 @@ export function watchRotations({
       onRotated: (vkey) =>
         logger.warn(`the log's key was rotated, authorised by the old key; the new vkey is ${vkey}`),
     });
+    // This also succeeds without following, as long as the old key signs.
     await client.snapshot();
-    seen = count;
+    if (!isRetiredBy(log.verifier, rotations)) settled = text;
   }
 
-  return repeat(EVERY_MS, async () => {
+  return repeat(everyMs, async () => {
     try {
       await poll();
       failure = '';
@@ -64,9 +79,9 @@ export function watchRotations({
       if (message !== failure) logger.info({ err: error }, 'cannot check for key rotations');
       failure = message;
     }
+    const { log } = trustResolver;
+    const isBehind = log !== undefined && isRetiredBy(log.verifier, announced);
+    const message = `the log has retired the trusted key, but does not prove the rotation${failure && `: ${failure}`}`;
+    conditions.set('outage', 'rotation', isBehind ? { message } : undefined, ROTATION_MS);
   });
-}
-
-function countOf(json: unknown): number {
-  return itemsOf(fieldOf(json, 'rotations')).length;
 }
