@@ -108,9 +108,12 @@ type fieldCheck struct {
 	find  func([][]string, FindOptions) (*Found, error)
 	scope FindOptions
 	dates []DateRange
+	// result is narrowed to the versions for which the rules are checked.
+	result *Found
 }
 
-func (c *Client) coverage(ctx context.Context, clauses [][]string, o FindOptions, version int64) (Coverage, error) {
+func (c *Client) coverage(ctx context.Context, clauses [][]string, o FindOptions, result *Found) (Coverage, error) {
+	version := result.SignedSnapshot.Snapshot.Version
 	names := fieldNames(slices.Concat(clauses...))
 	if len(o.Dates) > 0 && c.isLabelBound {
 		return Coverage{Gaps: []string{"a label-bound token cannot check date rules"}}, nil
@@ -119,9 +122,10 @@ func (c *Client) coverage(ctx context.Context, clauses [][]string, o FindOptions
 		return Coverage{}, nil
 	}
 	check := fieldCheck{
-		find:  func(clauses [][]string, o FindOptions) (*Found, error) { return c.queryLabels(ctx, clauses, o) },
-		scope: FindOptions{From: o.From, Before: version + 1, Since: o.Since, Until: o.Until, Tenant: o.Tenant, DigestsOnly: true},
-		dates: o.Dates,
+		find:   func(clauses [][]string, o FindOptions) (*Found, error) { return c.queryLabels(ctx, clauses, o) },
+		scope:  FindOptions{From: o.From, Before: version + 1, Since: o.Since, Until: o.Until, Tenant: o.Tenant, DigestsOnly: true},
+		dates:  o.Dates,
+		result: result,
 	}
 	if o.Before != 0 {
 		check.scope.Before = min(o.Before, version+1)
@@ -172,8 +176,17 @@ func (f fieldCheck) run(clauses [][]string, fields []string, changes []ruleChang
 		options := f.scope
 		options.Ascending, options.Limit = ascending, 1
 		found, err := f.find(nil, options)
-		if err != nil || len(found.Events) == 0 {
+		if err != nil {
 			return c, err
+		}
+		if ascending || !found.Truncated {
+			f.result.From = max(f.result.From, found.From)
+		}
+		if !ascending || !found.Truncated {
+			f.result.To = min(f.result.To, found.To)
+		}
+		if len(found.Events) == 0 {
+			return c, nil
 		}
 		ends = append(ends, found.Events[0].Version)
 	}

@@ -114,7 +114,7 @@ func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOpti
 		return nil, withheld
 	}
 	var err error
-	if found.Coverage, err = c.coverage(ctx, clauses, options, found.SignedSnapshot.Snapshot.Version); err != nil {
+	if found.Coverage, err = c.coverage(ctx, clauses, options, found); err != nil {
 		return nil, err
 	}
 	return found, cmp.Or(withheld, found.Coverage.incomplete())

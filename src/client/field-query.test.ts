@@ -7,6 +7,7 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
 import { fieldOf } from '../base/json.ts';
 import { singleKey } from '../http/auth.ts';
 import { dateLabels } from './date-labels.ts';
@@ -156,6 +157,25 @@ it('reports unparsed events without matches while following', async () => {
     },
   });
   expect([(await events.next()).done, unparsed]).toEqual([true, 1]);
+});
+
+it('claims no versions outside a time range, because their rules are not checked', async () => {
+  async function nextMillisecond(): Promise<Date> {
+    const now = Date.now();
+    await until('the clock advances', () => Date.now() > now);
+    return new Date(now);
+  }
+  await client.add({ a: 1 });
+  const from = new Date((await nextMillisecond()).getTime() + 1);
+  await setRules({ a: '/a' });
+  await client.add({ a: 1 });
+  const to = await nextMillisecond();
+  await setRules({});
+  await client.add({ a: 1 });
+  const { message, ...found } = await find('a:1', { since: from, until: to });
+  expect(found).toMatchObject({ versions: [2], status: 'verified' });
+  expect(message).toContain('from version 1 to 3');
+  expect(await verify(await exported({ label: 'a:1', from, to }), 'a:1')).toMatchObject({ from: 1, to: 3 });
 });
 
 it('inherits rules until a tenant has its own', async () => {

@@ -69,8 +69,15 @@ export class FieldQuery {
     ];
   }
 
-  /** If some events are unindexed, returns wider clauses, whose results must pass `matches`. */
-  *prepare(first: ChainQuery, page: VerifiedChain): Reads<Clauses | undefined> {
+  /**
+   * If some events are unindexed, returns wider clauses, whose results must pass `matches`.
+   * `narrow` receives the page whose bounds enclose the events for which the rules are checked.
+   */
+  *prepare(
+    first: ChainQuery,
+    page: VerifiedChain,
+    narrow: (page: VerifiedChain) => void,
+  ): Reads<Clauses | undefined> {
     const counting = { ...first, match: undefined, payloads: false, limit: 0 };
     const chain = (offset: number) => pinnedQuery(counting, page, this.#labels.length + offset);
     const own = yield* readRules(chain(OWN_RULES));
@@ -85,7 +92,9 @@ export class FieldQuery {
     if (fields.length === 0) return undefined;
 
     const [all, unparsed] = [chain(ALL_EVENTS), chain(UNPARSED)];
-    const bounds = all && (yield all).bounds;
+    const covered = all && (yield all);
+    if (covered) narrow(covered);
+    const bounds = covered?.bounds;
     if (bounds?.first && bounds.last)
       for (const name of fields) this.#checkInterval(name, bounds.first.version, bounds.last.version);
     this.#unparsed = unparsed ? (yield unparsed).count : 0;

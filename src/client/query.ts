@@ -189,7 +189,7 @@ export class QueryRun {
 
   *#open(first: ChainQuery, page: VerifiedChain): Reads<void> {
     this.#narrow(page);
-    const wider = this.#fields && (yield* this.#fields.prepare(first, page));
+    const wider = this.#fields && (yield* this.#fields.prepare(first, page, (one) => this.#narrow(one)));
     if (wider) {
       this.#isSingle = false;
       this.#readers = this.#cheapestClause(wider, { ...first, match: wider, payloads: true }, page);

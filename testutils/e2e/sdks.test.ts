@@ -176,7 +176,10 @@ describe('the Go and Python SDKs', () => {
   }
 
   async function fieldsLog(): Promise<string> {
-    const api = await openLog([keyOfSeed(1)], { api: { access: administrators('admin') } });
+    // Every batch has its own time, so that a time range can select it.
+    let time = 0;
+    const now = (): number => (time = Math.max(time + 1, Date.now()));
+    const api = await openLog([keyOfSeed(1)], { now, api: { access: administrators('admin') } });
     return `${await serve(api)} ${JSON.stringify(await fieldQueries(api))}`;
   }
 
