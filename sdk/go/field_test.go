@@ -51,6 +51,28 @@ func TestFields(t *testing.T) {
 	}
 }
 
+func TestFieldsCoverOnlyTheirTimeRange(t *testing.T) {
+	log := strings.SplitN(os.Getenv("QED_FIELDS"), " ", 3)
+	if len(log) < 3 {
+		t.Skip("QED_FIELDS is not set")
+	}
+	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: "admin"})
+	event, err := client.Event(context.Background(), 2)
+	must(t, err)
+	// Version 0 matches, but precedes the rule.
+	found, err := client.Find(context.Background(), "a:1", FindOptions{Since: event.Time, Until: event.Time})
+	must(t, err)
+	if found.From != 1 || found.To != 3 {
+		t.Errorf("versions %d to %d", found.From, found.To)
+	}
+}
+
+func TestUnknownSystemLabel(t *testing.T) {
+	if _, err := (Verifier{}).Find(nil, "qed:erasures", FindOptions{}); CodeOf(err) != "option-malformed" {
+		t.Error(err)
+	}
+}
+
 func TestSavedProofRejectsDates(t *testing.T) {
 	_, err := Verifier{}.Query(nil, nil, FindOptions{Dates: []DateRange{{"d", "2024-01-01", "2024-01-01"}}})
 	if CodeOf(err) != "bad-request" || !strings.Contains(err.Error(), "date rules") {

@@ -2,6 +2,7 @@ package qed
 
 import (
 	"slices"
+	"strings"
 )
 
 // queryRun evaluates an AND of ORs in one snapshot, for both live queries and saved proofs. The first
@@ -71,6 +72,10 @@ func selectorsOf(clauses [][]string) ([]selector, error) {
 	chains := make([]selector, max(len(labels), 1))
 	for i, label := range labels {
 		if chains[i].Kind = kindOf(label); chains[i].Kind == KindClient {
+			// A misspelled system label would verify as an empty chain.
+			if strings.HasPrefix(label, "qed:") && label != "qed:unparsed" && !strings.HasPrefix(label, "qed:unindexed:") {
+				return nil, fail("option-malformed", "unknown system label %q", label)
+			}
 			chains[i].Label = label
 		} else if len(labels) > 1 {
 			return nil, fail("bad-request", "%s cannot be combined with other labels", label)

@@ -30,6 +30,11 @@ def clauses_of(labels: Labels) -> list[list[str]]:
     if not all(clauses) or not all(flat) or len(flat) > SELECTORS_MAX:
         message = f"a query has at most {SELECTORS_MAX} labels, and no empty label or alternative"
         raise QedError("bad-request", message)
+    for label in flat:
+        # A misspelled system label would verify as an empty chain.
+        is_derived = label == "qed:unparsed" or label.startswith("qed:unindexed:")
+        if label.startswith("qed:") and not is_derived and label not in SYSTEM_CHAINS:
+            raise QedError("option-malformed", f"unknown system label {label!r}")
     if len(flat) > 1 and any(label in SYSTEM_CHAINS for label in flat):
         raise QedError("bad-request", "a system chain cannot be combined with other labels")
     return clauses

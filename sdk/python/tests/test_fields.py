@@ -6,12 +6,16 @@ import unittest
 from datetime import date, datetime
 
 from qed_client import Client, IncompleteError, QedError, date_labels
+from qed_client.query import clauses_of
 
 
 class FieldsTest(unittest.TestCase):
     def test_invalid_dates(self) -> None:
         for first in datetime(2023, 1, 1), date(2025, 1, 1), date(1900, 1, 1):
             self.assertRaises(QedError, date_labels, "d", first, date(2024, 1, 1))
+
+    def test_unknown_system_label(self) -> None:
+        self.assertRaisesRegex(QedError, "unknown system label", clauses_of, "qed:erasures")
 
     @unittest.skipUnless("QED_FIELDS" in os.environ, "QED_FIELDS is not set")
     def test_fields(self) -> None:
