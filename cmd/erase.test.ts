@@ -1,7 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { QedError } from '../src/base/errors.ts';
+import { fieldOf, fieldsOf } from '../src/base/json.ts';
 import { countVersions, eraseLabel, splitErasures } from '../src/tools/erase-label.ts';
+import { injectTransport } from '../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../testutils/fixtures/bound-key.ts';
 import { runCommand } from '../testutils/fixtures/run-client.ts';
@@ -93,6 +95,39 @@ it('reports the unindexed events that it erases', () =>
     const version = await add(JSON.stringify(['alice', ...others]), 'acme', []);
     await add(JSON.stringify(others), 'acme', []);
     expect((await erase()).out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
+  }));
+
+it('does not report an unindexed event as erased if its payload is only withheld', () =>
+  withLog(async ({ api, add }) => {
+    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
+    const event = JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]);
+    const version = await add(event, 'acme', []);
+    const inject = injectTransport(api.app);
+    let isWithheld = false;
+    const withhold = (_: string, value: unknown): unknown =>
+      isWithheld && fieldOf(value, 'event') === event
+        ? { ...fieldsOf(value), event: undefined, labels: undefined, tenant: undefined }
+        : value;
+    const client = clientOf(api, {
+      apiKey: 'admin',
+      async transport(...request) {
+        const response = await inject(...request);
+        const json: unknown = JSON.parse(Buffer.from(response.bytes).toString());
+        return { ...response, bytes: Buffer.from(JSON.stringify(json, withhold)) };
+      },
+    });
+    function erase() {
+      isWithheld = true;
+      return Promise.resolve({ archived: true });
+    }
+    expect(
+      await eraseLabel({ client, tenant: 'acme', label, now: Date.now(), isDryRun: false, erase }),
+    ).toMatchObject({
+      complete: false,
+      events: 1,
+      erased: [],
+      remaining: [{ cause: 'the log has not proven the erasure', ranges: [[version, version]] }],
+    });
   }));
 
 it('erases expired payloads', () =>

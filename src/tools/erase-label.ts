@@ -1,6 +1,6 @@
 // Erases the payloads of a label. The log is the only state, so another run erases what remains.
 import { errorTable, QedError } from '../base/errors.ts';
-import { type ClientVerdict } from '../client/checks.ts';
+import { type Check, type ClientVerdict } from '../client/checks.ts';
 import { type Client } from '../client/client.ts';
 import { type FindOptions } from '../client/find.ts';
 import { type LoggedEvent } from '../client/logged-event.ts';
@@ -58,7 +58,18 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
 
   const isErased = (one: Match): boolean =>
     targets.has(one.version) && (isDryRun || one.payload === 'erased');
-  const left = after.matches.filter((one) => !isGone(one) && !isErased(one));
+  // An unindexed event matches by its payload, so the second query omits it once it is erased.
+  // It also omits a withheld one.
+  const listed = new Set(after.matches.map(({ version }) => version));
+  const unlisted = planned.filter(({ version }) => !listed.has(version));
+  const { verdict } = after.found;
+  const checks: readonly Check[] = verdict.checks;
+  const withheldAt = checks.find(({ name }) => name === 'label')?.withheldAt ?? Infinity;
+  const isUnproven = ({ version }: Match): boolean => version >= withheldAt;
+  const left = [
+    ...unlisted.filter(isUnproven),
+    ...after.matches.filter((one) => !isGone(one) && !isErased(one)),
+  ];
   function causeOf(one: Match): string {
     if (targets.has(one.version)) return rejection ?? 'the log has not proven the erasure';
     return (
@@ -69,11 +80,10 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
     );
   }
   const causes = left.map(causeOf);
-  // An unindexed event matches by its payload, so the second query omits it once it is erased.
-  const listed = new Set(after.matches.map(({ version }) => version));
-  const unlisted = planned.filter(({ version }) => !listed.has(version));
-  const erased = [...after.matches.filter(isErased), ...(rejection === undefined ? unlisted : [])];
-  const { verdict } = after.found;
+  const erased = [
+    ...after.matches.filter(isErased),
+    ...unlisted.filter((one) => rejection === undefined && !isUnproven(one)),
+  ];
   const events = after.matches.length + unlisted.length;
   return {
     complete: events > 0 && left.length === 0 && archived !== false && verdict.status === 'verified',
