@@ -1,5 +1,5 @@
 // Clients that share a pins file compare their heads, also if they run at the same time.
-import { utimesSync, writeFileSync } from 'node:fs';
+import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { addClient } from '../client.ts';
 import { addRotate } from '../rotate.ts';
@@ -12,6 +12,7 @@ import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
+import { type SavedHead } from '../../src/client/verified-head.ts';
 import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { openPins } from '../../src/tools/pinned-keys.ts';
 
@@ -59,6 +60,22 @@ it('lets clients of an honest log take turns, across a rotation and a stale lock
       expect(added.map(({ verified }) => verified)).toEqual([true, true, true]);
     }
     expect(await (await open(log, log.directory)).head()).toMatchObject({ snapshot: { version: 12 } });
+  }));
+
+it('does not let a suspended command write after its lock was taken over', () =>
+  withTempDir(async (directory) => {
+    const path = join(directory, 'pins.json');
+    const heads = openPins(path).headStore('log');
+    const suspended = {
+      toJSON() {
+        utimesSync(`${path}.lock`, 0, 0);
+        void heads.save({ checkpoint: 'verified meanwhile' } as SavedHead);
+        return { checkpoint: 'never compared' };
+      },
+    };
+    expect(() => heads.save(suspended as unknown as SavedHead)).toThrow('could not be written');
+    expect(await heads.load()).toEqual({ checkpoint: 'verified meanwhile' });
+    expect(readdirSync(directory)).toEqual(['pins.json']);
   }));
 
 it('compares the heads that are stored under two keys of a log', () =>

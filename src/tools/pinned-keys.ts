@@ -15,7 +15,7 @@ import { lstatSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:
 import { dirname } from 'node:path';
 import { fieldOf, isObject } from '../base/json.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
-import { writeFileAtomicSync } from '../base/atomic-file.ts';
+import { editFileAtomicSync } from '../base/atomic-file.ts';
 import { checkUnchanged, type HeadStore } from '../client/verified-head.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
@@ -39,7 +39,7 @@ export interface Pins {
 
 const FORMAT = 'qed-pins/v1';
 const LOCK_RETRY_MS = 5;
-/** A lock covers one write, so an older one was left by a killed process. */
+/** A lock covers one write, so its owner was killed, or is suspended and will fail to write. */
 const LOCK_STALE_MS = 10_000;
 
 interface Content {
@@ -49,8 +49,7 @@ interface Content {
 
 /** Every method reads the file again, because another command may have changed it. */
 export function openPins(path: string): Pins {
-  const change = (edit: (content: Content) => Content): void =>
-    withLock(path, () => writePins(path, edit(readPins(path))));
+  const change = (edit: (content: Content) => Content): void => withLock(path, () => editPins(path, edit));
   return {
     path,
     vkeys(endpoints) {
@@ -165,12 +164,15 @@ function readPins(path: string): Content {
   return { vkeys: new Map(texts), heads: new Map(Object.entries(heads)) };
 }
 
-function writePins(path: string, { vkeys, heads }: Content): void {
-  const json = { format: FORMAT, vkeys: Object.fromEntries(vkeys), heads: Object.fromEntries(heads) };
+function editPins(path: string, edit: (content: Content) => Content): void {
   try {
-    writeFileAtomicSync(path, `${JSON.stringify(json, null, 2)}\n`);
+    editFileAtomicSync(path, () => {
+      const { vkeys, heads } = edit(readPins(path));
+      const json = { format: FORMAT, vkeys: Object.fromEntries(vkeys), heads: Object.fromEntries(heads) };
+      return `${JSON.stringify(json, null, 2)}\n`;
+    });
   } catch (cause) {
-    throw unwritable(path, cause);
+    throw fieldOf(cause, 'syscall') === undefined ? cause : unwritable(path, cause);
   }
 }
 
