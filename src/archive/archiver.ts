@@ -107,6 +107,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   /** Tracks the latest verified key. */
   let { log } = options;
   let isClaimed = false;
+  /** A repair covers `checkpoint`. The next pass replaces the malformed chunks beyond it. */
+  let isRepairing = false;
   /** The largest archive size read or written, for rollback detection. */
   let sizeSeen = 0;
   /** When the archive last passed that check, and its size if it has failed since. */
@@ -154,6 +156,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         if (rotations.isSaved()) await copyEnd(head);
       };
       const result = await syncTo(target, copyRecords, tree, rotations, payloads);
+      isRepairing = false;
       last = { note, next, tree, result };
       shortfall =
         shortfallOf(source, offered, result.size) ??
@@ -225,7 +228,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         if (current.size > target.size) await openStored(current.note);
         await compare(current, target);
         await copyRecords(current);
-        await privateFiles.write(tree, current.size, counts);
+        await privateFiles.write(tree, current.size, counts, isRepairing);
         // A new rotation can retire the key of the stored checkpoint.
         const isResigned = (await saveRotations(rotations, current)) && target.size === current.size;
         if (!isResigned && !isFresher(target, current))
@@ -247,7 +250,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
           : await openTree({ files: source, hash, checkpoint: next, laterSize: target.size });
       await writeTiles(part, rotations, current.size, target.size);
       // Erased payloads must be removed before the checkpoint covers the erasure.
-      await privateFiles.write(part, current.size, counts);
+      await privateFiles.write(part, current.size, counts, isRepairing);
       // Readers need the rotations to open the new checkpoint, but they retire the old one.
       await saveRotations(rotations, target);
       if (next === target && !isLeader) await copyExceededEnd(source, files, log, target);
@@ -349,6 +352,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const current = await readCurrent();
     const stored = largestIn(await readRecords(files), log);
     const repaired: string[] = [];
+    isRepairing = true;
     if (stored.isCorrupt) {
       const latest = await openTree({ files: source, hash, checkpoint: target });
       await recordLargest({ size: target.size, note, checkpoint: target }, latest, true);

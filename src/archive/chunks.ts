@@ -154,8 +154,6 @@ export interface ChunkUpdate<Item> {
    * erasures would then miss them. By default, no chunk is created.
    */
   readonly createFrom?: number | undefined;
-  /** Ends a new chunk where a stored one starts. Needed if the chunks may have gaps. */
-  readonly listsChunks?: boolean | undefined;
   /** Enables the replacement of malformed chunks, and receives each written path. */
   readonly onRepair?: ((path: string) => void) | undefined;
 }
@@ -164,9 +162,10 @@ export interface ChunkUpdate<Item> {
 export async function updateChunks<Item>(
   files: WritableFiles,
   type: ChunkType<Item>,
-  { from, to, itemAt, createFrom = Infinity, listsChunks, onRepair }: ChunkUpdate<NoInfer<Item>>,
+  { from, to, itemAt, createFrom = Infinity, onRepair }: ChunkUpdate<NoInfer<Item>>,
 ): Promise<void> {
-  const starts = onRepair || listsChunks ? await listChunks(files, type, from) : [];
+  // A chunk may have been lost, so a new one must end where a stored one starts.
+  const starts = onRepair || createFrom < to ? await listChunks(files, type, from) : [];
   for (let at = bundleStart(from); at < to;) {
     const first = at;
     const path = chunkPath(type, first);

@@ -26,7 +26,7 @@ import {
 } from './private-source.ts';
 import { GROUP_VERSIONS, groupOf, type SyncState } from './sync-state.ts';
 
-export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | 'listsChunks' | 'onRepair'> {
+export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | 'onRepair'> {
   readonly files: WritableFiles;
   readonly source: PrivateSource;
   readonly state: SyncState;
@@ -64,7 +64,7 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, now, createFrom, listsChunks, onRepair, signedSize } = context;
+  const { files, source, state, now, createFrom, onRepair, signedSize } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
@@ -100,7 +100,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       const i = version - from;
       return (merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]));
     }
-    const update = { from, to, createFrom, listsChunks, onRepair, itemAt };
+    const update = { from, to, createFrom, onRepair, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
     const judge = createTombstoneCheck(source, signedSize);
@@ -123,7 +123,6 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       from,
       to,
       createFrom,
-      listsChunks,
       onRepair,
       itemAt: (version) => items[version - from]!,
     });

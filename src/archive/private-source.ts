@@ -111,15 +111,17 @@ export async function* erasedBy(
 /** Throws if the source still has a payload that this event erases. */
 export async function checkErased(source: PrivateSource, event: ReplayedEvent): Promise<void> {
   for await (const versions of erasedBy(source, event))
-    for (let at = versions[0]!, to = versions.at(-1)! + 1; at < to;)
-      for (const item of await source.payloads.items(at, to)) {
-        if (item && 'payload' in item && versions.includes(at))
-          throw await invalidItem(
-            source.payloads,
-            at,
-            'erasure-mismatch',
-            `the payload at version ${at} is still stored, although version ${event.version} erases it`,
-          );
-        at += 1;
-      }
+    // A scan and a direct read find different chunks if these overlap.
+    for (const from of new Set([bundleStart(versions[0]!), versions[0]!]))
+      for (let at = from, to = versions.at(-1)! + 1; at < to;)
+        for (const item of await source.payloads.items(at, to)) {
+          if (item && 'payload' in item && versions.includes(at))
+            throw await invalidItem(
+              source.payloads,
+              at,
+              'erasure-mismatch',
+              `the payload at version ${at} is still stored, although version ${event.version} erases it`,
+            );
+          at += 1;
+        }
 }

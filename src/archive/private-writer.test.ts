@@ -142,6 +142,42 @@ it('erases from the later chunks after the state and the first chunk were lost',
   expect(['kept', 'private'].filter((text) => stored.includes(text))).toEqual(['kept']);
 });
 
+describe('with a damaged chunk beyond the checkpoint', () => {
+  const all = [secret, payloadRequest(['kept']), payloadRequest(['private']), erasureOf(2)];
+  const archiverOf = (files: MemoryFiles, size: number) =>
+    archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size))) });
+
+  it.each([
+    { damage: 'missing', repairs: false },
+    { damage: 'missing', repairs: true },
+    { damage: 'corrupt', repairs: true },
+  ])('an erasure reaches the later chunks ($damage, repair: $repairs)', async ({ damage, repairs }) => {
+    const files = memoryFiles();
+    await archiverOf(files, 1).advance();
+    const early = files.content.get('checkpoint')!;
+    for (const size of [2, 3]) await archiverOf(files, size).advance();
+    files.content.set('checkpoint', early);
+    if (damage === 'missing') files.content.delete(chunkPath(PAYLOADS, 1));
+    else files.content.set(chunkPath(PAYLOADS, 1), Uint8Array.of(0));
+    const one = archiverOf(files, 4);
+    if (repairs) await one.repair();
+    await one.advance();
+    const stored = Buffer.concat([...files.content.values()]);
+    expect(['kept', 'private'].filter((text) => stored.includes(text))).toEqual(['kept']);
+  });
+});
+
+it('detects an erased payload although an overlapping chunk has its tombstone', async () => {
+  const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
+  const files = memoryFiles();
+  await archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, 2))) }).advance();
+  const early = files.content.get(chunkPath(PAYLOADS, 0))!;
+  await archiver(files, 0, { source: filesOfLog(signedLog(all)) }).advance();
+  files.content.set(chunkPath(PAYLOADS, 0), early);
+  files.content.set(chunkPath(PAYLOADS, 2), encodeChunk(PAYLOADS, [{ erasedBy: 3 }]));
+  await expect(verifyBackup(location(files), undefined, () => undefined)).rejects.toThrow(/still stored/);
+});
+
 describe('a repair keeps a true tombstone', () => {
   const all = [secret, payloadRequest(['private']), erasureOf(1)];
   const sourceOf = (size: number) => filesOfLog(signedLog(all.slice(0, size)));

@@ -30,8 +30,11 @@ export interface PrivateWriterOptions {
 }
 
 export interface PrivateWriter {
-  /** Copies from the archive's size `from`, or earlier if the private files end earlier. */
-  readonly write: (tree: Tree, from: number, counts: PayloadCounts) => Promise<void>;
+  /**
+   * Copies from the archive's size `from`, or earlier if the private files end earlier. `repairs`
+   * replaces the malformed chunks in that range.
+   */
+  readonly write: (tree: Tree, from: number, counts: PayloadCounts, repairs: boolean) => Promise<void>;
   /**
    * Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. Resolves
    * with the reason if withheld payloads could not be refetched.
@@ -64,7 +67,7 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   const retriesOf = (state: SyncState): number[] => (scope === 'payloads' ? [...state.withheld] : []);
 
   return {
-    async write(tree, from, counts) {
+    async write(tree, from, counts, repairs) {
       let copied = emptyCounts();
       await update(tree, async (context) => {
         const { state } = context;
@@ -76,9 +79,8 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
             { hint: 'Use a source that has the whole log.' },
           );
         const createFrom = Math.min(from, state.size);
-        // If the state was lost, chunks may have been lost with it.
-        const listsChunks = state.size < from;
-        copied = await copyRange({ ...context, createFrom, listsChunks }, createFrom, tree.size);
+        const onRepair = repairs ? () => undefined : undefined;
+        copied = await copyRange({ ...context, createFrom, onRepair }, createFrom, tree.size);
         state.size = Math.max(state.size, tree.size);
       });
       for (const status of ['present', 'erased', 'expired', 'withheld'] as const)
