@@ -83,6 +83,17 @@ describe('an audit', () => {
     expect(isConvicted(audited)).toBe(true);
   });
 
+  it.each([
+    { isArchive: true, status: 'failed' },
+    { isArchive: false, status: 'incomplete' },
+  ])('is $status if an erased payload is served (archive: $isArchive)', async ({ isArchive, status }) => {
+    const all = [payloadRequest(['private']), erasureOf(0)];
+    const [early, late] = [filesOfLog(signedLog(all.slice(0, 1))), filesOfLog(signedLog(all))];
+    expect(await auditFiles(late, { isArchive })).toMatchObject({ status: 'verified' });
+    const get = (path: string) => (path.startsWith('private/payloads/') ? early : late).get(path);
+    expect(await auditFiles({ ...late, get }, { isArchive })).toMatchObject({ status });
+  });
+
   it('names a file that was changed, and one that is missing', async () => {
     const files = memoryFiles();
     await createArchiver({ source: filesOfLog(log), files, log: trust.log, hash }).advance();

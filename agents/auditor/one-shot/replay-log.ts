@@ -152,19 +152,23 @@ async function rereadFiles(
   return undefined;
 }
 
-/** An archive deletes erased payloads before its checkpoint covers the erasure. A node may lag. */
+/**
+ * An archive deletes erased payloads before its checkpoint covers the erasure. A URL may lead to a
+ * node that lags, so the result is then only incomplete.
+ */
 async function findUnerased(
   { isArchive, hash, tree, privateSource: { headers, payloads } }: ReplayLogOptions,
   erasures: readonly number[],
 ): Promise<Check | undefined> {
-  if (!isArchive || !headers || !payloads) return undefined;
+  if (!headers || !payloads) return undefined;
   const source = { hash, tree, headers, payloads };
   try {
     for (const version of erasures)
       await checkErased(source, (await eventsIn(source, version, version + 1))[0]!);
     return undefined;
   } catch (error) {
-    return errorCheck('payloads', error);
+    const check = errorCheck('payloads', error);
+    return isArchive || check.status !== 'failed' ? check : { ...check, status: 'incomplete' };
   }
 }
 
