@@ -1,5 +1,6 @@
 // qed archive serve: serves an archive over HTTP without a node.
 import { type InferredOptionTypes } from 'yargs';
+import { parseBoundCredential } from '../../src/client/bound-credential.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
 import { openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
@@ -62,7 +63,8 @@ function readEventKeys({
   'api-key': key,
 }: InferredOptionTypes<typeof options>): readonly ApiKey[] | undefined {
   if (!isWanted) return undefined;
-  if (key !== undefined && key !== '') return [singleKey(key)];
+  // Gateways send a bound key without its tenant suffix.
+  if (key !== undefined && key !== '') return [singleKey(key), singleKey(parseBoundCredential(key).secret)];
   throw usage('--with-events requires an API key', {
     hint: 'Set QED_API_KEY.',
   });
