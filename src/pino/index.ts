@@ -71,6 +71,7 @@ const BACKOFF = { initialMs: 250, maxMs: 15_000 };
 
 export default function transport(options: PinoTransportOptions): Writable {
   rejectUnknownOptions('qed/pino', options, { ...OPTIONS, ...PINO_OPTIONS });
+  checkTenantOption(options.tenant);
   const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS, sendEvents = true } = options;
   const append = createAppend(options);
   const directory = directoryOf(options);
@@ -216,6 +217,14 @@ function noticeLine(msg: string, time: number): string {
   return JSON.stringify({ level: 50, time, name: 'qed/pino', msg });
 }
 
+/** Any other object would send all lines to the default tenant. */
+function checkTenantOption(tenant: unknown): void {
+  const field = fieldOf(tenant, 'field');
+  if (typeof tenant === 'string') checkTenantName(tenant);
+  else if (tenant !== undefined && (typeof field !== 'string' || field === ''))
+    throw new QedError('bad-request', 'qed/pino: "tenant" must be a name or { field }');
+}
+
 /** Each tenant setting has its own directory, so that recovered lines never change tenant. */
 function directoryOf({ directory = DIRECTORY, apiKey, tenant: given }: PinoTransportOptions): string {
   const select = tenantSelector(apiKey);
@@ -231,7 +240,6 @@ function directoryOf({ directory = DIRECTORY, apiKey, tenant: given }: PinoTrans
 type Append = (batch: Batch) => Promise<void>;
 
 function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTransportOptions): Append {
-  if (typeof tenant === 'string') checkTenantName(tenant);
   const log = createClient({ endpoints, trust, apiKey, transport, deadlineMs: DEADLINE_MS });
   const select = tenantSelector(apiKey);
   let reported: readonly unknown[] = [];
@@ -257,7 +265,9 @@ function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTrans
 
 /** An invalid tenant rejects the line, which must not reach the readers of another tenant. */
 function tenantIn(line: string, field: string): string | undefined {
-  const value = fieldOf(decodeJson(line), field);
+  const json = decodeJson(line);
+  if (json === undefined) throw new QedError('bad-request', 'the line is not JSON, so its tenant is unknown');
+  const value = fieldOf(json, field);
   if (value === undefined || typeof value === 'string') return value;
   if (Number.isSafeInteger(value)) return JSON.stringify(value);
   throw new QedError('bad-request', `the tenant in "${field}" is neither a string nor an integer`);

@@ -1,6 +1,6 @@
 // End-to-end tests of the pino transport that kill the logger and the server, then spool unit
 // tests.
-import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../client/index.ts';
 import { nodeTransport } from '../client/transport-node.ts';
@@ -202,6 +202,24 @@ describe('spool files', () => {
       expect(batches).toEqual([['a'], ['b']]);
       return Promise.resolve();
     }));
+
+  it.each([true, false])('lose no line if a live process is taken for exited (deleted: %s)', (isDeleted) =>
+    withTempDir((directory) => {
+      const owner = open(directory);
+      owner.append('a');
+      // In another container, the same PID and an idle file look like a restart.
+      utimesSync(join(directory, filesIn(directory)[0]!), 0, 0);
+      const other = open(directory);
+      const recovered = other.next()!;
+      expect(recovered.lines).toEqual(['a']);
+      if (isDeleted) other.remove(recovered);
+      expect([owner.append('b'), owner.append('c')]).toEqual([undefined, undefined]);
+      if (!isDeleted) expect(owner.next()).toEqual(recovered);
+      other.remove(recovered);
+      expect(owner.next()?.lines).toEqual(['b', 'c']);
+      return Promise.resolve();
+    }),
+  );
 
   it('can be recovered by two processes concurrently', () => {
     return withTempDir((directory) => {

@@ -2,6 +2,7 @@
 import { readdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Transport } from '../client/index.ts';
 import transport, { type PinoTransportOptions } from './index.ts';
@@ -126,3 +127,17 @@ it('takes the tenant from its option or a field, and never moves a line to anoth
     expect(await textsOf(log, '7')).toEqual(['{"org":7}']);
     expect(await textsOf(log)).toEqual(['{}', expect.stringContaining('was rejected')]);
   }, stored));
+
+it('rejects a line whose tenant field cannot be read', () =>
+  withTestServer(async (log) => {
+    await run(log, '{,"org":"acme"}\n', { tenant: { field: 'org' } });
+    expect(await textsOf(log)).toEqual([expect.stringContaining('was rejected')]);
+  }, stored));
+
+it.each([{ name: 'acme' }, { field: undefined }, { field: '' }, 7, null])('rejects the tenant %j', (tenant) =>
+  withTempDir((directory) => {
+    const options = { endpoints: ['http://127.0.0.1:1'], trust: 'none', directory, tenant: tenant as never };
+    expect(() => transport(options)).toThrow('"tenant" must be a name or { field }');
+    return Promise.resolve();
+  }),
+);

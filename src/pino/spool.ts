@@ -7,10 +7,15 @@
 // The name also records `sendEvents`, so that a later process with another setting neither drops
 // nor discloses the payloads.
 //
-// Processes can share the directory. Each recovers the files of processes that have exited.
+// Processes can share the directory. Each recovers the files of processes that have exited. A
+// process in another container can look as if it had, so a file is sealed before it is recovered,
+// and its owner continues in a new one.
 import {
+  chmodSync,
   closeSync,
   existsSync,
+  fstatSync,
+  ftruncateSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -63,6 +68,8 @@ const BATCH_LINES_MAX = 5_000;
 /** Starts with a timestamp, so that names sort in write order. */
 const NAME = /^\d{14}-\d{8}-(?<pid>\d+)-(?:digests-)?[0-9a-f]+\.ndjson$/;
 const DIGESTS_ONLY = 'digests-';
+const READABLE = 0o400;
+const WRITABLE = 0o200;
 
 interface SpoolFile {
   readonly name: string;
@@ -89,7 +96,7 @@ export function openSpool(options: SpoolOptions): Spool {
     const number = String(count++).padStart(8, '0');
     const id = `${sendEvents ? '' : DIGESTS_ONLY}${newId()}`;
     const name = `${String(now()).padStart(14, '0')}-${number}-${process.pid}-${id}.ndjson`;
-    return { name, file: openSync(pathOf(name), 'ax', 0o600), bytes: 0, lines: 0 };
+    return { name, file: openSync(pathOf(name), 'ax', READABLE | WRITABLE), bytes: 0, lines: 0 };
   }
 
   function finish(): void {
@@ -97,6 +104,11 @@ export function openSpool(options: SpoolOptions): Spool {
     closeSync(open.file);
     queue.push({ name: open.name, bytes: open.bytes });
     open = undefined;
+  }
+
+  function oldest(): SpoolFile | undefined {
+    if (queue.length === 0) finish();
+    return queue[0];
   }
 
   function remove({ name }: Pick<Batch, 'name'>): void {
@@ -130,6 +142,13 @@ export function openSpool(options: SpoolOptions): Spool {
     open ??= begin();
     try {
       for (let at = 0; at < row.length;) at += writeSync(open.file, row, at);
+      // After the write, because another process can seal the file at any time.
+      if (isSealed(open.file)) {
+        ftruncateSync(open.file, open.bytes);
+        finish();
+        write(row);
+        return;
+      }
     } catch (error) {
       finish();
       throw error;
@@ -153,8 +172,7 @@ export function openSpool(options: SpoolOptions): Spool {
       }
     },
     next() {
-      if (queue.length === 0) finish();
-      for (let [one] = queue; one; [one] = queue) {
+      for (let one = oldest(); one; one = oldest()) {
         const batch = readBatch(pathOf(one.name), one);
         if (!batch || batch.lines.length === 0) remove(one);
         else if (existsSync(pathOf(halfName(one.name, 0)))) split(batch);
@@ -196,6 +214,20 @@ function orphanedFiles(directory: string): SpoolFile[] {
       const { size: bytes, mtimeMs } = statSync(join(directory, name));
       // In a container, a restarted process often gets the same PID.
       const hasEnded = pid === process.pid ? mtimeMs < startedAt : !isRunning(pid);
+      if (hasEnded) seal(join(directory, name));
       return hasEnded ? [{ name, bytes }] : [];
     });
+}
+
+function seal(path: string): void {
+  try {
+    chmodSync(path, READABLE);
+  } catch {
+    // The file is already delivered, or the file system has no modes. Recovery must still proceed.
+  }
+}
+
+function isSealed(file: number): boolean {
+  const { mode } = fstatSync(file);
+  return (mode & WRITABLE) === 0;
 }
