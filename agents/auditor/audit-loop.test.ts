@@ -203,6 +203,7 @@ async function start(
         signal: new AbortController().signal,
         keepsFiles,
         archived,
+        onSigned: (signed) => audit.offer(signed, 'log'),
       });
   const audit = startAudit({
     ...parts,
@@ -740,6 +741,40 @@ describe('--sample', () => {
     await start(at, { sample: true });
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
   });
+});
+
+it('compares the valid snapshots of a list that has an unsigned one', async () => {
+  const at = world();
+  const unknown = snapshotOf(0, signedLog(batches([1]), { seed: 2 }));
+  const lists = [[unknown, snapshotOf(ends[4]!, forkOf(3))]];
+  at.lies = { published: () => Promise.resolve(lists.pop() ?? []) };
+  await start(at);
+  conclusive(await raised(at, 'tampering'));
+});
+
+it('compares the snapshot that the log returns as the end of a segment', async () => {
+  const [real, fork] = [1, 2].map((seed) => signedLog(batches([8_200, 8_200], { seed })));
+  const at = world({ log: real!, size: 16_400 });
+  at.lies = { covering: () => Promise.resolve(snapshotOf(16_399, fork)) };
+  const { coverage } = await start(at);
+  await reaches(coverage, 16_400);
+  conclusive(await raised(at, 'tampering'));
+});
+
+it('resumes from a head that lacks the signature of the key that followed it', async () => {
+  const { after, trust } = rotatedLog(batches([1]), batches([1, 1], { seed: 5 }));
+  const signed = snapshotOf(2, after);
+  const checkpoint = log.signer.signCheckpoint({ size: 3, root: signed.snapshot.historyDigest });
+  const at = world({
+    log: after,
+    size: 4,
+    lies: { latest: () => Promise.resolve({ ...signed, checkpoint }) },
+  });
+  await reaches((await start(at, { sample: true })).coverage, 3);
+  await stop(at);
+  at.lies = {};
+  await reaches((await start(at, { sample: true, vkey: trust.log })).coverage, 4);
+  expect(kinds(at)).toEqual([]);
 });
 
 it('keeps a listed snapshot that is ahead of the replica', async () => {

@@ -12,7 +12,7 @@ import { backoffMs } from '../../src/base/retry.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, isCurrent } from '../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { encodeU64, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -20,6 +20,7 @@ import { type Store } from '../../src/storage/store.ts';
 import { BACKLOG_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
+import { signatureOf } from '../runtime/snapshots/saved-signatures.ts';
 import { idOf, openUnsettled, UNSETTLED_MAX } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -310,14 +311,8 @@ export function startAudit(options: AuditOptions): Audit {
     if (coverage.isFull) await compareListed();
   }
 
-  /** False also if a rotation has voided the signature since it was checked. */
   function isOfCurrentKey(signed: SignedSnapshot): boolean {
-    try {
-      return isCurrent(signed, log, primitives);
-    } catch (error) {
-      classifyFailure(error);
-      return false;
-    }
+    return signatureOf(signed, log, primitives) === 'current';
   }
 
   /** Compares the log's published snapshots with the replica. Later ones wait for the replay. */
@@ -325,7 +320,13 @@ export function startAudit(options: AuditOptions): Audit {
     for (let pages = 0; pages < PAGES_AT_ONCE && listed + 1 < coverage.size; pages++) {
       const page = await attempt('list', async () => {
         const found = await client.published(listed + 1, PAGE, timing.pollMs);
-        for (const signed of found) checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
+        try {
+          for (const signed of found) checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
+        } catch (error) {
+          // An invalid snapshot must not hide a fork beside it.
+          for (const signed of found.filter(isOfCurrentKey)) await handleSnapshot(pendingOf(signed, 'log'));
+          throw error;
+        }
         return found;
       });
       if (page === undefined) return;

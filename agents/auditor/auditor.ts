@@ -186,7 +186,8 @@ async function start(
     now,
     sleep: (ms) => sleep(ms, signal),
   });
-  const coverage = await openCoverage(agent, options, watch, { client, limiter, signal });
+  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
+  const coverage = await openCoverage(agent, options, watch, { client, limiter, signal, onSigned });
   const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
   const prove = createConsistencyCheck(log, client, primitives);
   const audit = startAudit({ ...watch, client, prove, coverage, state, onCompared, onFatal });
@@ -246,13 +247,14 @@ interface FetchContext {
   readonly client: LogClient & { readonly files: Files };
   readonly limiter: RateLimiter;
   readonly signal: AbortSignal;
+  readonly onSigned: (signed: SignedSnapshot) => void;
 }
 
 async function openCoverage(
   agent: Agent,
   { isSample, statePath, memory, bootstrapFrom, publicOnly, skipsPayloads, predecessor }: AuditorOptions,
   watch: WatchContext,
-  { client, limiter, signal }: FetchContext,
+  { client, limiter, signal, onSigned }: FetchContext,
 ): Promise<Coverage> {
   const { state, logger } = agent;
   const prove = createConsistencyCheck(watch.log, client, watch.primitives);
@@ -285,6 +287,7 @@ async function openCoverage(
       limiter,
       replica,
       signal,
+      onSigned,
       archived,
       keepsFiles: statePath !== undefined,
     });

@@ -165,14 +165,20 @@ export function openFullCoverage(options: FullOptions): Coverage {
     return payloadsByVersion(rotations);
   }
 
+  async function covering(version: number): Promise<SignedSnapshot> {
+    const signed = await client.covering(version);
+    checkSignedSnapshot(signed, trust, primitives);
+    options.onSigned(signed);
+    return signed;
+  }
+
   /** Finds an intermediate signed snapshot to bound the segment size. */
   async function endOfSegment(
     from: number,
     version: number,
     target: SignedSnapshot,
   ): Promise<SignedSnapshot> {
-    const end = await client.covering(version);
-    checkSignedSnapshot(end, trust, primitives);
+    const end = await covering(version);
     const last = Math.min(end.snapshot.version, target.snapshot.version);
     if (last >= version && last < from + SEGMENT_MAX) return last < target.snapshot.version ? end : target;
     throw new QedError(
@@ -222,8 +228,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   /** The served entries do not match this snapshot, so one of the two is invalid. */
   async function rejectSegment(end: SignedSnapshot): Promise<Step> {
-    const reported = await client.covering(end.snapshot.version);
-    checkSignedSnapshot(reported, trust, primitives);
+    const reported = await covering(end.snapshot.version);
     const evidence = (await prove(end, reported)) ?? (reached && (await prove(reached, end)));
     const { version } = end.snapshot;
     if (evidence !== undefined) {

@@ -1,10 +1,13 @@
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
+import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
 import { retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
-import { signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { predecessorIn } from './private-data.ts';
+import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { headOf } from '../../src/replay/log-source.ts';
+import { createPrivateData, predecessorIn } from './private-data.ts';
 
 it('does not open a predecessor at a size that omits its later entries', async () => {
   const log = signedLog([secret, retention({ hold: true })]);
@@ -12,4 +15,19 @@ it('does not open a predecessor at a size that omits its later entries', async (
     predecessorIn(filesOfLog(log), hash)(openCheckpoint(log.signedSnapshot(batch).checkpoint, log.trust.log));
   expect((await open(1)).tree.size).toBe(2);
   expect(await codeOf(open(0))).toBe('busy');
+});
+
+it('submits the snapshot that proves a later entry for comparison, once', async () => {
+  const log = logOf(3);
+  const snapshotOf = (version: number) => parseSignedSnapshot(log.signedSnapshot(version));
+  const submitted: number[] = [];
+  const { provenEntry } = await createPrivateData({
+    log: log.trust.log,
+    primitives: NATIVE,
+    files: filesOfLog(log),
+    client: { latest: () => Promise.resolve(snapshotOf(2)) },
+    onSigned: ({ snapshot }) => void submitted.push(snapshot.version),
+  }).open(headOf(snapshotOf(0)));
+  for (const version of [1, 2]) expect(await provenEntry?.(version)).toBeDefined();
+  expect(submitted).toEqual([2]);
 });

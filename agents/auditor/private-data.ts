@@ -6,6 +6,7 @@ import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
 import { parseNote } from '../../src/crypto/note.ts';
+import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { headOf, type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
 import { type Violation } from '../../src/replay/public-rules.ts';
@@ -30,6 +31,8 @@ export interface AuditScope {
 export interface PrivateDataOptions extends AuditScope, Pick<WatchContext, 'log' | 'primitives'> {
   readonly files: Files;
   readonly client: Pick<LogClient, 'latest'>;
+  /** Called with each further snapshot that the replay fetches. It could belong to a fork. */
+  readonly onSigned: (signed: SignedSnapshot) => void;
 }
 
 export interface PrivateData {
@@ -48,9 +51,21 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
   let { predecessor } = options;
   const { headers, payloads } = options.readers ?? openPrivateReaders(files);
 
+  /** Reused within a replay, so that many erasures do not flood the comparison. */
+  let latest: SignedSnapshot | undefined;
+
+  async function latestFor(version: number): Promise<SignedSnapshot | undefined> {
+    if (latest && version <= latest.snapshot.version) return latest;
+    const signed = await client.latest();
+    if (signed === undefined) return undefined;
+    checkSignedSnapshot(signed, { log }, primitives);
+    options.onSigned(signed);
+    latest = signed;
+    return signed;
+  }
+
   async function provenEntry(head: SignedHead, version: number): Promise<Uint8Array | undefined> {
-    const signed = version < head.size ? undefined : await client.latest();
-    if (signed) checkSignedSnapshot(signed, { log }, primitives);
+    const signed = version < head.size ? undefined : await latestFor(version);
     const checkpoint = signed ? headOf(signed) : head;
     if (version >= checkpoint.size) return undefined;
     const tree = await openTree({ files, hash, checkpoint });
@@ -61,6 +76,7 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
 
   return {
     open(head) {
+      latest = undefined;
       if (publicOnly) return Promise.resolve({});
       return Promise.resolve(
         skipsPayloads

@@ -111,6 +111,7 @@ async function openAgent({ log, signed, served, rotations, files, readers }: For
     log,
     raise,
     signal,
+    onSigned: () => undefined,
     files,
     readers,
     ...scope,

@@ -3,13 +3,18 @@
 // alert with both as evidence.
 import { repeat } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
+import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { startFailure } from '../runtime/alerts/alerts.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { closedOf } from '../runtime/log-closure.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
-import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
+import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
+import { classifyFailure, createLogClient } from '../runtime/log/log-client.ts';
+import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
 import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
@@ -67,7 +72,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     if (isClosed) return;
     ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow, onDropped: watchdog.drop });
     sinks.push(...openSinks(agent, options, log));
-    for (const sink of sinks) workers.push(deliver(agent, journal, sink, metrics));
+    for (const sink of sinks) workers.push(deliver(agent, log.verifier, journal, sink, metrics));
     logger.info(
       `publishing the snapshots of ${log.verifier.name} to ${[...sinks, ...servers].map(({ name }) => name).join(', ')}`,
     );
@@ -131,7 +136,39 @@ function openSinks(
   return [...stores, ...others];
 }
 
-function deliver(agent: Agent, journal: Journal, sink: Sink, metrics: Metrics): DeliveryWorker {
+/** Replaces snapshots whose signature a rotation has voided, or omits them if the log has others. */
+async function withValidSignatures(
+  { source, primitives, alert }: Agent,
+  log: Verifier,
+  entries: readonly SnapshotLine[],
+): Promise<readonly SnapshotLine[]> {
+  if (!log.earlier?.length) return entries;
+  const valid: SnapshotLine[] = [];
+  for (const entry of entries) {
+    const { version } = entry;
+    const signed = parseLine(entry.line);
+    if (signatureOf(signed, log, primitives) !== 'invalid') {
+      valid.push(entry);
+      continue;
+    }
+    const served = await createLogClient(source, Date.now)
+      .covering(version)
+      .catch((error: unknown) => void classifyFailure(error));
+    const isSame = served?.snapshot.version === version && !contradict(served, signed);
+    if (isSame && signatureOf(served, log, primitives) === 'current')
+      valid.push({ version, line: formatLine(served) });
+    else alert(voidedAlert(log, version));
+  }
+  return valid;
+}
+
+function deliver(
+  agent: Agent,
+  log: Verifier,
+  journal: Journal,
+  sink: Sink,
+  metrics: Metrics,
+): DeliveryWorker {
   const { name } = sink;
   let hasWarned = false;
   const worker = startDeliveryWorker({
@@ -140,7 +177,8 @@ function deliver(agent: Agent, journal: Journal, sink: Sink, metrics: Metrics): 
     store: agent.state,
     batchMax: BATCH,
     async send(items, signal) {
-      const entries = items.map(journal.lineOf);
+      const entries = await withValidSignatures(agent, log, items.map(journal.lineOf));
+      if (entries.length === 0) return;
       await sink.send(entries, await journal.versionBefore(entries[0]!.version), signal);
       metrics.delivered.inc({ sink: name }, entries.length);
       agent.logger.debug(

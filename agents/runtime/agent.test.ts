@@ -12,11 +12,17 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { startMembership } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { qedProcesses } from '../../testutils/e2e/harness/processes.ts';
-import { logOf } from '../../testutils/fakes/stub-log.ts';
+import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
+import { retiredKeyLogs } from '../../testutils/fixtures/rotated-log.ts';
+import { type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { startPublisher } from '../publisher/publisher.ts';
+import { openJournal } from './snapshots/journal.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { openAgent, type Agent, type AgentOptions } from './agent.ts';
 import { type AlertInput } from './alerts/alerts.ts';
+import { openEvidence } from './alerts/evidence-files.ts';
 import { serveStore } from '../store/serve.ts';
 
 const log = logOf(1).trust.log;
@@ -75,10 +81,10 @@ it('never sends its API key to a URL from gossip', async () => {
   expect(keys.filter((key) => key !== undefined)).toEqual([]);
 });
 
-async function storeOf(database = openMemoryStore()) {
+async function storeOf(database = openMemoryStore(), vkey = log) {
   const store = await serveStore({
     store: database,
-    trust: { log },
+    trust: { log: vkey },
     http: anywhere,
     metrics: anywhere,
     access: () => ({ keys: [singleKey('key of the store')], readsNeedKey: false }),
@@ -106,6 +112,47 @@ it('delivers alerts to a store that requires a key', async () => {
   agent.alert({ kind: 'outage', subject: 'log', message: 'no response' });
   const stored = async (): Promise<unknown> => (await fetch(`${url}/alert`)).json();
   await until('the alert', async () => JSON.stringify(await stored()).includes('no response'));
+});
+
+it('sends an alert for a case that an earlier run did not report', () =>
+  withTempDir(async (directory) => {
+    openEvidence(directory).save({ kind: 'tampering', subject: 'history', message: 'two histories' });
+    const url = `http://${(await storeOf()).httpAddr}`;
+    await agentOf({ statePath: directory, alertsUrls: [url], storeKey: 'key of the store' });
+    await until('the alert', async () => (await textAt(`${url}/alert`)).includes('tampering-history'));
+    expect(readdirSync(join(directory, 'evidence'))).toHaveLength(1);
+    await closeAll();
+  }));
+
+const textAt = async (url: string): Promise<string> => (await fetch(url)).text();
+const snapshotOf = (of: SignedLog, version: number) => parseSignedSnapshot(of.signedSnapshot(version));
+
+async function publish(agent: Agent, endpoints: readonly string[] = []): Promise<void> {
+  const options = { endpoints, sinks: [], storeKey: 'key of the store', keep: 100 };
+  opened.push((await startPublisher(agent, options)).close);
+}
+
+it("reports an invalid snapshot in the log's list, and a fork beside it", async () => {
+  const [real, fork] = [logOf(3), logOf(3, 2)];
+  const signedSnapshot: SignedLog['signedSnapshot'] = (version) =>
+    version === 1 ? { ...real.signedSnapshot(1), audit: [] } : fork.signedSnapshot(version);
+  const stub = await serveStubLog({ ...fork, signedSnapshot });
+  opened.push(stub.close);
+  const agent = await agentOf({ qedUrls: [stub.url], vkey: log });
+  await (await openJournal(agent.state, 100)).add([snapshotOf(real, 2)]);
+  await publish(agent);
+  await until('the fork', () => agent.health() === 'tampering');
+  await until('the invalid snapshot', () => agent.conditions.open().length > 0);
+});
+
+it('delivers past a journaled snapshot that a retired key signed after its rotation', async () => {
+  const { after, trust } = retiredKeyLogs();
+  const url = `http://${(await storeOf(undefined, trust.log)).httpAddr}`;
+  const agent = await agentOf({ vkey: trust.log });
+  await (await openJournal(agent.state, 100)).add([snapshotOf(logOf(5), 4), snapshotOf(after, 5)]);
+  await publish(agent, [url]);
+  await until('the delivery', async () => (await textAt(`${url}/count`)) === '1');
+  expect(agent.health()).toBe('degraded');
 });
 
 it('is degraded once a write to its state has failed', () =>

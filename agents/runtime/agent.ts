@@ -155,6 +155,7 @@ async function composeAgent(
     name,
     role,
     log: () => trustResolver.log?.verifier.name ?? null,
+    openCases: evidence.tampering,
     onRaised: (alert) => raised(alert, evidence, logger),
     onFailure: (url, error) => logger.warn({ err: error }, `cannot deliver an alert to ${url}; retrying`),
   });

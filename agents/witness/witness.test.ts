@@ -283,7 +283,7 @@ it('persists its size on disk and rejects edited state', () =>
     await again.close();
   }));
 
-it('follows a key rotation and stops after cosigning for a retired key', async () => {
+it('follows a key rotation, and continues a retired key only in the same history', async () => {
   const next = createLogSigner(log.trust.log.name, keyOfSeed(7));
   const after = (version: number): Verifier =>
     keyAfter(log.trust.log, [
@@ -306,9 +306,17 @@ it('follows a key rotation and stops after cosigning for a retired key', async (
   const deceived = open(late, undefined, () => known);
   expect((await deceived.addCheckpoint(grow(0, 9, forked))).status).toBe(200);
   known = after(6);
-  await expect(deceived.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).rejects.toThrow(
-    /after its retirement/,
-  );
+  expect((await deceived.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).status).toBe(422);
+  expect([deceived.size(), late.conflicts.length]).toEqual([9, 1]);
+
+  // Anyone can remove or corrupt the new key's signature before the witness knows that key.
+  for (const added of ['', signAgain(8).split('\n\n')[1]!]) {
+    known = log.trust.log;
+    const stripped = open(world(), undefined, () => known);
+    expect((await stripped.addCheckpoint(body(0, [], note(9) + added))).status).toBe(200);
+    known = after(6);
+    expect((await stripped.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).status).toBe(200);
+  }
 });
 
 it('does not cosign for a key that is retired during the approval', async () => {

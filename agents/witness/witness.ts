@@ -27,11 +27,11 @@ import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
 import { parseNote, formatNote } from '../../src/crypto/note.ts';
 import { type Cosigner } from '../../src/crypto/signer.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
-import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency, startRootOf } from '../../src/trees/history/verify.ts';
 import { emptyRoot } from '../../src/trees/history/merkle.ts';
 import { type Store } from '../../src/storage/store.ts';
+import { openOwnState } from '../runtime/snapshots/saved-signatures.ts';
 
 /** A checkpoint that the log has signed, with its note. Other signatures are removed. */
 export interface SignedCheckpoint extends Checkpoint {
@@ -94,10 +94,8 @@ export function openWitness(options: WitnessOptions): Witness {
   function latestOf(log: Verifier): SignedCheckpoint | undefined {
     const value = store.get(keyOf(log));
     try {
-      return value && openSigned(value, includingRetired(log), primitives);
+      return value && openOwnState(log, (key) => openSigned(value, key, primitives));
     } catch (cause) {
-      const isUnsigned = cause instanceof QedError && cause.code === 'note-unsigned';
-      if (isUnsigned && log.earlier && log.earlier.length > 0) throw misused(log);
       throw new QedError('store-corrupt', 'the last cosigned checkpoint is corrupt or was modified', {
         cause,
       });
@@ -183,15 +181,6 @@ function openSigned(note: string | Uint8Array, log: Verifier, { verify }: Primit
   const { text, signatures } = parseNote(note);
   const own = signatures.filter(({ name }) => name === log.name);
   return { ...checkpoint, note: formatNote(text, own) };
-}
-
-/** The error for a witness that must stop, because further cosigning could endorse a fork. */
-function misused({ name }: Verifier): QedError {
-  return new QedError(
-    'store-corrupt',
-    `this witness cosigned a checkpoint that a key of ${name} signed after its retirement`,
-    { hint: 'That key was stolen. Restart the witness with a new key and an empty --state.' },
-  );
 }
 
 export function checkpointOf(log: Verifier, { snapshot, checkpoint }: SignedSnapshot): SignedCheckpoint {

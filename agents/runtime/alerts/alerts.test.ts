@@ -22,6 +22,8 @@ interface World {
   failing: Set<string>;
   /** The status with which the receivers reject any body that contains this text. */
   rejection?: { readonly text: string; readonly status: number };
+  cases?: readonly string[];
+  alertsMax?: number;
   now: number;
   readonly disk: MemoryDisk;
 }
@@ -55,6 +57,8 @@ async function start(at: World, urls: readonly string[] = ['http://store:8888'])
     log: () => 'example.org/log',
     onRaised: (alert) => at.raised.push(alert),
     onFailure: () => undefined,
+    openCases: () => at.cases ?? [],
+    alertsMax: at.alertsMax,
     now: () => at.now,
     jitter: () => 0,
     quietMs: 500,
@@ -213,4 +217,16 @@ it('keeps an alert open through a flood of others that resolve', async () => {
   for (const subject of subjects) alerts.raise({ ...outage, subject });
   for (const subject of subjects) alerts.clear('outage', subject);
   expect(alerts.stats().open).toMatchObject({ inconsistent: 1, outage: 0 });
+});
+
+it('reports alerts that a receiver has lost, and repeats the open cases', async () => {
+  const at: World = { ...world(), failing: new Set(['http://store:8888/alert']), alertsMax: 8 };
+  const alerts = await start(at);
+  at.cases = ['tampering-history.json'];
+  for (let i = 0; i < 18; i++) alerts.raise({ ...outage, subject: `node ${i}` });
+  await new Promise((resolve) => setImmediate(resolve));
+  at.failing.clear();
+  const subjects = () => at.posts.map(({ body }) => `${body.alert.kind} ${body.alert.subject}`);
+  await until('the open cases', () => subjects().includes('tampering open cases'));
+  expect(subjects()).toContain('lag alerts');
 });

@@ -60,6 +60,9 @@ export interface AlertsOptions {
   readonly onRaised: (alert: Alert) => void;
   /** Called when an alert could not be delivered to this URL. */
   readonly onFailure: (url: string, error: unknown) => void;
+  /** Names of the unacknowledged tampering cases. */
+  readonly openCases: () => readonly string[];
+  readonly alertsMax?: number | undefined;
   readonly now: () => number;
   readonly jitter: () => number;
   /** How long duplicates are suppressed. */
@@ -95,7 +98,7 @@ function zeroCounts(): Record<AlertKind, number> {
 
 export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
   const { store, identity, now, quietMs = QUIET_MS } = options;
-  const queue = await openQueue({ store, prefix: PREFIX, itemsMax: ALERTS_MAX });
+  const queue = await openQueue({ store, prefix: PREFIX, itemsMax: options.alertsMax ?? ALERTS_MAX });
   const open = new Map<string, { readonly kind: AlertKind; readonly at: number; repeats: number }>();
   const raised = zeroCounts();
   /** Evicted alerts count as open until a restart, so that a flood cannot resolve them. */
@@ -125,9 +128,32 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
         }
       },
       onFailure: (error) => options.onFailure(endpoint, error),
+      onGap(count) {
+        const message = `a receiver has lost ${count} alerts, because too many were waiting`;
+        raise({ kind: 'lag', subject: 'alerts', message });
+        repeatOpenCases();
+      },
       jitter: options.jitter,
     });
   });
+
+  /** The alert of a case may have been evicted, or the agent killed before it was queued. */
+  function repeatOpenCases(): void {
+    const cases = options.openCases();
+    if (cases.length === 0) return;
+    const message = `tampering is proven and not acknowledged; see <state>/evidence: ${cases.slice(0, 10).join(', ')}`;
+    enqueue(alertOf({ kind: 'tampering', subject: 'open cases', message }, 0));
+  }
+
+  function alertOf(input: AlertInput, repeats: number): Alert {
+    const agent = { name: options.name, role: options.role, vkey: identity.vkey };
+    return { ...input, log: options.log(), agent, time: now(), repeats };
+  }
+
+  function enqueue(alert: Alert): void {
+    const body = bodyOf(alert, EVIDENCE_CHARS_MAX, identity);
+    mutex.run(() => queue.append([body])).catch((error: unknown) => options.onFailure('the store', error));
+  }
 
   function raise(input: AlertInput): void {
     const key = `${input.kind} ${input.subject}`;
@@ -143,12 +169,9 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
     }
     open.set(key, { kind: input.kind, at: now(), repeats: 0 });
     raised[input.kind] += 1;
-    const { name, role } = options;
-    const agent = { name, role, vkey: identity.vkey };
-    const alert = { ...input, log: options.log(), agent, time: now(), repeats: before?.repeats ?? 0 };
+    const alert = alertOf(input, before?.repeats ?? 0);
     options.onRaised(alert);
-    const body = bodyOf(alert, EVIDENCE_CHARS_MAX, identity);
-    mutex.run(() => queue.append([body])).catch((error: unknown) => options.onFailure('the store', error));
+    enqueue(alert);
   }
 
   function countOpen(): Record<AlertKind, number> {
@@ -156,6 +179,8 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
     for (const { kind } of open.values()) count[kind] += 1;
     return count;
   }
+
+  repeatOpenCases();
 
   return {
     raise,

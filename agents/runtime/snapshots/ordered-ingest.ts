@@ -3,6 +3,7 @@
 // gaps are backfilled later.
 //
 // The journal has no gaps up to `complete`. The next snapshot is ingested without a backfill.
+import { QedError } from '../../../src/base/errors.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import {
@@ -16,6 +17,7 @@ import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { mergeNotes } from '../../../src/crypto/note.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { type Contradiction } from './snapshot-index.ts';
+import { signatureOf } from './saved-signatures.ts';
 import { type Journal } from './journal.ts';
 import { type SnapshotSource } from '../log/snapshot-source.ts';
 
@@ -30,6 +32,8 @@ export interface IngesterOptions {
   readonly onContradiction: (found: Contradiction) => void;
   /** Called when the log is unreachable or returns an invalid snapshot. */
   readonly onFailure: (error: unknown) => void;
+  /** Called after each backfill, with its error if the list failed verification. */
+  readonly onListed?: ((invalid: QedError | undefined) => void) | undefined;
   /** Called when too many snapshots from gossip are waiting. */
   readonly onDropped?: (() => void) | undefined;
   /** Polling interval when gossip is idle. */
@@ -90,8 +94,16 @@ export function startIngester(options: IngesterOptions): Ingester {
   async function fillFromLog(): Promise<void> {
     for (;;) {
       const page: SignedSnapshot[] = [];
-      for (const one of await source.published(journal.complete + 1, PAGE, FETCH_TIMEOUT_MS))
-        page.push(isCurrent(one, trust.log, primitives) ? one : await withCurrentSignature(one));
+      const listed = await source.published(journal.complete + 1, PAGE, FETCH_TIMEOUT_MS);
+      try {
+        for (const one of listed)
+          page.push(isCurrent(one, trust.log, primitives) ? one : await withCurrentSignature(one));
+      } catch (error) {
+        // An invalid snapshot must not hide a fork beside it.
+        const valid = listed.filter((one) => signatureOf(one, trust.log, primitives) === 'current');
+        await ingest(valid, 'log', undefined);
+        throw error;
+      }
       const last = page.at(-1);
       if (last !== undefined) await ingest(page, 'log', last.snapshot.version);
       if (page.length < PAGE || stop.signal.aborted) return;
@@ -103,10 +115,12 @@ export function startIngester(options: IngesterOptions): Ingester {
     if (source.urls.length === 0) return false;
     try {
       await fillFromLog();
+      options.onListed?.(undefined);
       lastFetchFailed = false;
       return true;
     } catch (error) {
       if (!lastFetchFailed) options.onFailure(error);
+      if (error instanceof QedError && error.kind === 'verification') options.onListed?.(error);
       lastFetchFailed = true;
       return false;
     }

@@ -62,6 +62,10 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
     },
     onDropped: options.onDropped,
     onContradiction: reportTampering,
+    onListed(invalid) {
+      const message = `cannot verify the list from ${log.verifier.name}: ${invalid?.message ?? ''}`;
+      agent.conditions.set('inconsistent', 'log: list', invalid && { code: invalid.code, message });
+    },
     onFailure: (error) => logger.warn({ err: error }, 'cannot backfill snapshots from the log; retrying'),
   });
   agent.onUrls(() => ingester.recheck());

@@ -1,12 +1,11 @@
 // Persists signed snapshots that are neither verified nor conclusively refuted. Otherwise a log
 // could hide a fork by withholding its proof until the agent restarts.
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { isCurrent } from '../../../src/protocol/proofs/verify.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Store } from '../../../src/storage/store.ts';
-import { classifyFailure } from '../log/log-client.ts';
 import { type WatchContext } from '../log/watch-context.ts';
+import { signatureOf, voidedAlert } from './saved-signatures.ts';
 import { textOf } from './snapshot-index.ts';
 
 export interface SavedSnapshot {
@@ -51,15 +50,10 @@ export function openUnsettled(
 
   /** Undefined if a rotation has voided the signature. */
   function check(signed: SignedSnapshot): SavedSnapshot | undefined {
-    try {
-      return { signed, isRetired: !isCurrent(signed, log, primitives) };
-    } catch (error) {
-      classifyFailure(error);
-      const message = `a retired key of ${log.name} signed version ${signed.snapshot.version}, which is after its rotation`;
-      const alert = { subject: 'retired key', code: 'retired-key-misused', message } as const;
-      raise({ ...alert, kind: 'inconsistent' });
-      return undefined;
-    }
+    const signature = signatureOf(signed, log, primitives);
+    if (signature !== 'invalid') return { signed, isRetired: signature === 'retired' };
+    raise(voidedAlert(log, signed.snapshot.version));
+    return undefined;
   }
 
   return {

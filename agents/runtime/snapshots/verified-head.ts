@@ -3,10 +3,10 @@ import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../../src/protocol/proofs/verify.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { includingRetired } from '../../../src/crypto/retired-key.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Store } from '../../../src/storage/store.ts';
+import { openOwnState } from './saved-signatures.ts';
 
 const HEAD = Uint8Array.of(0x78, 0x68); // x h
 
@@ -19,13 +19,9 @@ export function readVerifiedHead(
   if (bytes === undefined) return undefined;
   try {
     const signed = parseLine(decodeUtf8(bytes) ?? '');
-    checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
+    openOwnState(log, (key) => checkSignedSnapshot(signed, { log: key }, primitives));
     return signed;
   } catch (cause) {
-    if (cause instanceof QedError && cause.code === 'note-unsigned' && log.earlier?.length) {
-      const message = `a retired key of ${log.name} signed the verified head after its rotation: the log has forked, or that key was stolen`;
-      throw new QedError('store-corrupt', message, { cause });
-    }
     throw new QedError('store-corrupt', "the verified head in the agent's state is corrupt", { cause });
   }
 }
