@@ -850,20 +850,27 @@ describe('a snapshot that is not verified', () => {
   });
 
   it.each([
-    ['a saved snapshot', 25, 'inconsistent retired key retired-key-misused'],
-    ['the verified head', 10, 'outage monitor store-corrupt'],
-  ])('is reported when a rotation voids %s', async (_name, version, alert) => {
+    ['a saved snapshot', 25],
+    ['the verified head', 10],
+  ])('is reported when a rotation voids %s', async (_name, version) => {
     const at = world({ a: { size: 20 } });
     const monitor = await start(at);
-    at.hear(received(snapshot(30, forked)));
-    await until('the attempt', () => JSON.stringify(monitor.status()).includes('"unproven":1'));
+    await until('the head', () => monitor.head() !== undefined);
+    if (version > 20) {
+      at.hear(received(snapshot(30, forked)));
+      await until('the attempt', () => JSON.stringify(monitor.status()).includes('"unproven":1'));
+    }
     await open.pop()!.close();
     at.disk.holder = undefined;
     const old = log.trust.log;
     const next = outsider.trust.log;
     at.vkey = keyAfter(old, [{ old, next, until: 0, version, event: new Uint8Array(0) }]);
+    const events = Array.from({ length: 20 }, (_, i) => [new Uint8Array(32).fill(i)]);
+    if (version < 20) at.nodes.get('http://a')!.log = signedLog(events, { seed: 2 });
     await start(at, 0);
-    await isReported(at, alert);
+    await until('the alert', () =>
+      at.alerts.some(({ code }) => code === (version > 20 ? 'retired-key-misused' : 'consistency-mismatch')),
+    );
   });
 
   it('raises an outage when it is evicted from the journal', async () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
 import type { ClosureOptions } from '../../agents/runtime/log-closure.ts';
+import { QedError } from '../../src/base/errors.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
@@ -146,11 +147,10 @@ async function readFollowing<Table extends Record<string, Options>>(
   { 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, alertsUrls, state }: AgentFlags,
   path: string,
 ): Promise<InferredOptionTypes<Table> & AgentFlags> {
+  const inherited = Object.entries({ 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, alertsUrls });
   const settings = {
-    'api-key': apiKey,
-    'store-key': storeKey,
-    'tls-ca': ca,
-    alertsUrls,
+    // The parser would turn an unset list into a list of one undefined value.
+    ...Object.fromEntries(inherited.filter(([, value]) => value !== undefined)),
     ...readSettings(path, '--successor-config'),
   };
   const next = await createParser([]).options(table).config(settings).parseAsync();
@@ -164,9 +164,10 @@ async function readFollowing<Table extends Record<string, Options>>(
 /** Runs an agent until shutdown or a switch to a successor log. `start` starts its role. */
 export async function runAgent(
   flags: AgentFlags,
-  { role, port, qedUrls, next, policy }: RoleOptions,
+  options: RoleOptions,
   start: (agent: Agent) => Promise<Role>,
 ): Promise<string | undefined> {
+  const { role, port, qedUrls, next, policy } = options;
   hardenProcess(`qed agent ${role}`);
   const name = flags.node ?? `${role}0`;
   const bind = readListenAddress('--bind', flags.bind, port, { allowPortFallback: true });
@@ -215,8 +216,14 @@ export async function runAgent(
     await Promise.race([followed, stopped]);
     const vkey = await followed;
     await running.close();
-    return vkey;
+    // Closing waits for the last responses, and the log can put a fork in them.
+    const isClean = agent.health() !== 'tampering' && (isSettled?.() ?? true);
+    if (vkey === undefined || isClean) return vkey;
+    if (stop.signal.aborted) return undefined;
+    if (state === undefined && agent.health() === 'tampering')
+      throw new QedError('consistency-mismatch', 'tampering was proven before the switch to the successor');
   } finally {
     await agent.close();
   }
+  return runAgent(flags, options, start);
 }
