@@ -136,7 +136,7 @@ function openSinks(
   return [...stores, ...others];
 }
 
-/** Replaces snapshots whose signature a rotation has voided, or omits them if the log has others. */
+/** Fetches snapshots again whose signature a rotation has voided, or else omits them. */
 async function withValidSignatures(
   { source, primitives, alert }: Agent,
   log: Verifier,
