@@ -899,7 +899,7 @@ it('proves a fork from a bare checkpoint', async () => {
 describe('membership probes', () => {
   async function client(at: World, options: Options = {}): Promise<Map<string, number>> {
     const { audit, coverage } = await start(at, options);
-    await until('there is an event to probe', () => coverage.size > 0);
+    await until('there is an event to probe', () => coverage.size > 0 || at.size === 0);
     const ends = new Map<string, number>();
     const probes = startProbes({
       log: log.trust.log,
@@ -924,6 +924,18 @@ describe('membership probes', () => {
       () => (ends.get('presence verified') ?? 0) > 20 && (ends.get('absence verified') ?? 0) > 20,
     );
     expect([kinds(at), [...ends.keys()].sort()]).toEqual([[], ['absence verified', 'presence verified']]);
+  });
+
+  it('raise no alert while a new log is empty', async () => {
+    const at = world({ size: 0 });
+    at.rejection = (query) => (query === 'membership' ? 'log-empty' : undefined);
+    await client(at);
+    for (let step = 0; step < 5; step++) {
+      const { looks } = at;
+      at.skewMs += 10_000;
+      await until('further polls', () => at.looks >= looks + 3);
+    }
+    expect(at.alerts).toEqual([]);
   });
 
   it('raise an outage when the log proves only absence', async () => {

@@ -15,7 +15,7 @@ export type ProbeOutcome = 'verified' | 'refused';
 
 export interface ProbeOptions extends Pick<WatchContext, 'log' | 'primitives' | 'raise'> {
   readonly client: Pick<LogClient, 'membership'>;
-  readonly coverage: Pick<Coverage, 'pick'>;
+  readonly coverage: Pick<Coverage, 'pick' | 'size'>;
   readonly audit: Pick<Audit, 'attempt' | 'offer'>;
   readonly random: (length: number) => Uint8Array;
   /** Interval between probes, which alternate between presence and absence. */
@@ -42,6 +42,8 @@ export function startProbes(options: ProbeOptions): Probes {
   const { log, client, coverage, audit, primitives, raise } = options;
 
   async function put(kind: ProbeKind): Promise<void> {
+    // An empty log has no signed state, so it can prove nothing.
+    if (coverage.size === 0) return;
     // Each kind has its own alert, so that absence proofs cannot hide withheld presence proofs.
     const end = await audit.attempt(`${kind} probes`, async () => {
       const picked =
