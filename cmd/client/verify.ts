@@ -2,6 +2,7 @@
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
 import { type Argv } from 'yargs';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { type VerifiedFind } from '../../src/client/saved-label.ts';
 import { declaredVkey } from '../../src/client/saved-proof.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { TLOG_PROOF_MARK } from '../../src/client/tlog-proof.ts';
@@ -60,7 +61,7 @@ export const verify: Command<typeof options> = {
   examples: [
     [
       '$0 client verify report.qed.json --file report.pdf --vkey "$VKEY"',
-      'this document is in the log of this key',
+      'whether this document is in the log of this key',
     ],
     [
       '$0 client verify account-42.json --label account:42 --vkey "$VKEY"',
@@ -150,12 +151,16 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
       };
     }
     case 'label':
-      if (proven.isCountOnly) return { Query: describeQuery(proven.query), Count: proven.count ?? null };
       return {
         Query: describeQuery(proven.query),
-        Events: proven.events.length,
-        'Complete from version': proven.from,
-        'Complete up to version': proven.to,
+        ...timeBounds(proven),
+        ...(proven.isCountOnly
+          ? { Count: proven.count ?? null }
+          : {
+              Events: proven.events.length,
+              'Complete from version': proven.from,
+              'Complete up to version': proven.to,
+            }),
       };
     case 'receipt':
       return {
@@ -169,6 +174,7 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         ...(proven.selection && {
           query: describeQuery(proven.selection.query),
           tenant: proven.selection.tenant?.name ?? null,
+          ...timeBounds(proven.selection),
         }),
         events: proven.events,
         from: proven.from,
@@ -176,6 +182,17 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         version: proven.snapshot.version,
       };
   }
+}
+
+/** Versions alone do not tell the reader whether the file covers the requested period. */
+function timeBounds({ bounds }: Pick<VerifiedFind, 'bounds'>): Readonly<Record<string, string>> {
+  const { since, until } = bounds.interval;
+  // A bound can exceed the range of Date.
+  const format = (time: number): string => new Date(Math.min(time, 8.64e15)).toISOString();
+  return {
+    ...(since !== undefined && { since: format(since) }),
+    ...(until !== undefined && { until: format(until) }),
+  };
 }
 
 /** Whether the file begins like one that `qed client export` made. */

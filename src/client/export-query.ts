@@ -102,6 +102,8 @@ export async function openQueryExport(
     payloads = countPayloads(matches, payloads);
   }
   const { query, tenant, bounds, statement, count: _count, ...verified } = finish();
+  // A count has no rows, so it would look like a query without matches.
+  if (bounds.limit !== Infinity) throw malformed('the export', 'limits the number of its rows');
   const { quorum } = first.proof;
   const cosigned =
     quorum === undefined ? {} : verifyQuorumProof(quorum, verified.snapshot, trust, primitives);

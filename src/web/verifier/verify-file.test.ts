@@ -48,6 +48,7 @@ it('detects the file type from its prefix', () => {
   expect(detectFileKind('c2sp.org/tlog-proof@v1\n')).toBe('tlog-proof');
   expect(detectFileKind('{"format":"qed-evidence/v2"')).toBe('evidence');
   expect(detectFileKind(proof)).toBe('proof');
+  expect(detectFileKind('{"end":{"snapshot":{"version":5,')).toBe('proof');
   for (const text of ['', '%PDF-1.7', '{"a":1}', '{"format":"other"}'])
     expect(detectFileKind(text)).toBeUndefined();
 });
@@ -84,6 +85,11 @@ it('presents neither a query export as the whole log, nor a count as an empty re
     for await (const event of counted) expect(event).toBeUndefined();
     const report = await check(JSON.stringify(await counted.proof()), undefined, trust);
     expect(report.detail).toMatch(/^A count of 1 for "a"/);
+
+    const { pages, ...bundle } = (await counted.proof()) as { pages: object[] };
+    const page = { ...bundle, format: 'qed-export/v2', kind: 'query', ...pages[0], earlier: [] };
+    const withoutRows = `${JSON.stringify({ proof: page })}\n`;
+    await expect(check(withoutRows, undefined, trust)).rejects.toThrow('limits the number of its rows');
   } finally {
     await api.close();
   }

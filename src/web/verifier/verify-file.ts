@@ -44,6 +44,8 @@ export const SNIFF_CHARS = 400;
 export function detectFileKind(prefix: string): SavedKind | undefined {
   if (/^(?:\{"version":|\{"proof":\{"format":"qed-export|version,time,)/.test(prefix)) return 'export';
   if (prefix.startsWith(TLOG_PROOF_MARK)) return 'tlog-proof';
+  // The Go client sorts the fields, so its incremental proofs do not start with the format.
+  if (/^\s*\{\s*"end"\s*:\s*\{/.test(prefix)) return 'proof';
   const format = /^\s*\{\s*"format"\s*:\s*"([^"]*)"/.exec(prefix)?.[1];
   if (format === EVIDENCE_FORMAT) return 'evidence';
   return format === PROOF_FORMAT ? 'proof' : undefined;
