@@ -114,6 +114,21 @@ function inBrowser(browserPath: string): void {
       expect(errors).toEqual([]);
     }));
 
+  it('finds an event of a named tenant by its version', () =>
+    withLog(async ({ page, url, client }) => {
+      const { version } = await client.add('one', { tenant: 'acme' });
+      await page.goto(`${url}/#/sign-in`);
+      await signIn(page, API_KEY);
+      await waitForVerdict(page, 'verified', /^0 events/);
+      await page.goto(`${url}/#/?tenant=acme`);
+      await waitForVerdict(page, 'verified', /^1 event/);
+      await lookUp(page, 'Version', String(version));
+      await waitForText(page, 'tenant acme');
+      const result = await page.locator('.look-up .note').innerText();
+      expect(result).toMatch(new RegExp(`Logged at version ${version} `));
+      expect(result).not.toMatch(/not in the log/i);
+    }));
+
   it('marks erased events, and lists erasures as administrative events', () =>
     withLog(async ({ page, url, client, errors }) => {
       await client.add('a secret');

@@ -18,7 +18,7 @@ import { formatCount, describeMembership, formatNumber, formatOnDate, INCOMPLETE
 const KINDS = {
   event: { title: 'Event', hint: 'The exact text, such as: alice pays bob 10' },
   file: { title: 'Document', hint: 'Only its digest leaves this browser' },
-  digest: { title: 'Digest', hint: 'SHA-256, 64 hex digits' },
+  digest: { title: 'Digest', hint: 'SHA-256 of the event, 64 hex digits' },
   version: { title: 'Version', hint: 'A non-negative integer' },
 } as const;
 type Kind = keyof typeof KINDS;
@@ -27,7 +27,7 @@ type Tenant = string | undefined;
 
 type LookupResult =
   | { readonly kind: 'membership'; readonly found: Membership; readonly event?: LoggedEvent | undefined }
-  | { readonly kind: 'incomplete'; readonly event: EventFound };
+  | { readonly kind: 'event'; readonly event: EventFound };
 
 export function LookUp({
   log,
@@ -119,17 +119,16 @@ export function LookUp({
           )}
         </div>
       </form>
+      {kind === 'digest' && scope !== undefined && (
+        <p class="quiet">
+          The digests that Events shows for a tenant are blinded, and are not found here. Look up those events
+          by version.
+        </p>
+      )}
       <div aria-live="polite">
         {error && <ErrorNotice error={error} />}
         {result?.kind === 'membership' && <MembershipResult {...result} vkey={formatVkey(log.trust.log)} />}
-        {result?.kind === 'incomplete' && (
-          <Note tone="warn" title={INCOMPLETE}>
-            <p class="whole">
-              <Content event={result.event} isWhole />
-            </p>
-            <Checks verdict={result.event.verdict} />
-          </Note>
-        )}
+        {result?.kind === 'event' && <EventResult event={result.event} />}
       </div>
     </section>
   );
@@ -167,12 +166,25 @@ async function atVersion({ client }: LogConnection, tenant: Tenant, text: string
     throw new QedError('version-unknown', `the newest version is ${snapshot.version}`);
   }
   const event = await client.event(version, { tenant });
-  if (!event.verified) return { kind: 'incomplete', event };
+  // A named tenant's digest is already blinded. A membership query would blind it again.
+  if (!event.verified || (tenant ?? client.tenant) !== undefined) return { kind: 'event', event };
   return {
     kind: 'membership',
-    found: await client.membership({ eventDigest: event.eventDigest }, { tenant }),
+    found: await client.membership({ eventDigest: event.eventDigest }),
     event,
   };
+}
+
+function EventResult({ event }: { readonly event: EventFound }) {
+  const title = `Logged at version ${formatNumber(event.version)} ${formatOnDate(event.time, Date.now())}`;
+  return (
+    <Note tone={event.verified ? 'good' : 'warn'} title={event.verified ? title : INCOMPLETE}>
+      <p class="whole">
+        <Content event={event} isWhole />
+      </p>
+      <Checks verdict={event.verdict} />
+    </Note>
+  );
 }
 
 function MembershipResult({
