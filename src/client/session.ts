@@ -53,8 +53,13 @@ export interface Session {
 /** A name requires an unbound credential, which can fetch the tenant secret. */
 export type TenantOption = string | TenantKey;
 
-export const tenantName = (tenant: TenantOption | undefined): string | undefined =>
-  typeof tenant === 'string' ? tenant : tenant?.name;
+/** JavaScript callers are not type-checked, and any other value would select the default tenant. */
+export function tenantName(tenant: TenantOption | undefined): string | undefined {
+  if (tenant === undefined || typeof tenant === 'string') return tenant;
+  const name = fieldOf(tenant, 'name');
+  if (typeof name === 'string' && ArrayBuffer.isView(fieldOf(tenant, 'key'))) return name;
+  throw new QedError('bad-request', 'a tenant must be one name, as a string, or { name, key }');
+}
 
 /** Strings are encoded as UTF-8. */
 export type Event = Uint8Array | string;

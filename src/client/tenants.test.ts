@@ -194,3 +194,18 @@ it('rejects an unknown system label', async () => {
   for (const label of ['qed:erasure', 'qed:unparsed', 'qed:unindexed:actor'])
     expect(await collect(client.find(label))).toEqual([]);
 });
+
+it.each([[42], [0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
+  'never takes the tenant %j for the default tenant',
+  async (given) => {
+    const tenant = given as unknown as string;
+    const client = clientOf({ tenant: 'acme' });
+    await client.add('first');
+    const { version } = api.node.reader;
+    expect(await codeOfPromise(client.add('second', { tenant }))).toBe('bad-request');
+    expect(api.node.reader.version).toBe(version);
+    expect(await codeOfPromise(collect(client.find([], { tenant })))).toBe('bad-request');
+    expect(await codeOfPromise(client.createViewerToken({ tenant }))).toBe('bad-request');
+    expect(() => clientOf({ tenant })).toThrow('a tenant must be');
+  },
+);

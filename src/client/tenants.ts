@@ -46,7 +46,8 @@ export function createTenantResolver(sessionOf: () => Session): Session['resolve
   return async (tenant = sessionOf().tenant) => {
     const session = sessionOf();
     const { hash } = session.primitives;
-    if (typeof tenant !== 'string') return tenant && tenantFromKey(hash, tenant);
+    if (tenantName(tenant) === undefined) return undefined;
+    if (typeof tenant !== 'string') return tenantFromKey(hash, tenant!);
     if (typeof session.tenant === 'object' && session.tenant.name === tenant)
       return tenantFromKey(hash, session.tenant);
     checkTenantName(tenant);
