@@ -10,7 +10,7 @@
 // and process exit. They are delivered in order. While a batch is in flight, new lines accumulate
 // in the next one.
 import { createHash, randomBytes } from 'node:crypto';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
@@ -74,7 +74,8 @@ export default function transport(options: PinoTransportOptions): Writable {
   checkTenantOption(options.tenant);
   const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS, sendEvents = true } = options;
   const append = createAppend(options);
-  const directory = directoryOf(options);
+  // The application may change its working directory.
+  const directory = resolve(directoryOf(options));
   const spool = openSpool({
     directory,
     bytesMax: limitBytes,

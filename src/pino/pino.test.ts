@@ -1,6 +1,6 @@
 // End-to-end tests of the pino transport that kill the logger and the server, then spool unit
 // tests.
-import { existsSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../client/index.ts';
 import { nodeTransport } from '../client/transport-node.ts';
@@ -231,3 +231,19 @@ describe('spool files', () => {
     });
   });
 });
+
+it('keeps its spool when the application changes its working directory', () =>
+  withTempDir(async (directory) => {
+    const options = { endpoints: [`http://127.0.0.1:${await freePort()}`], trust: 'none', closeMs: 0 };
+    const before = process.cwd();
+    try {
+      process.chdir(directory);
+      const stream = transport(options);
+      mkdirSync('other');
+      process.chdir('other');
+      await new Promise((resolve) => stream.end('{"number":1}\n', () => resolve(undefined)));
+    } finally {
+      process.chdir(before);
+    }
+    expect(filesIn(join(directory, 'qed-pino'))).toHaveLength(1);
+  }));
