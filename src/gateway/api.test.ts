@@ -251,7 +251,7 @@ it('reports one continuous failure and backs off when reads succeed but writes f
       expect(times[4]! - times[3]!).toBeGreaterThan(190);
       expect(events).toEqual(['claimed', 'delivery-failed']);
       const { status } = gateway;
-      expect(status().failingSince).toBeLessThanOrEqual(times[1]!);
+      expect(status().failingSince).toBeLessThanOrEqual(times[0]!);
       Object.assign(gateway, { status: () => ({ ...status(), failingSince: Date.now() - 10_000 }) });
       expect(await statuses(app)).toEqual([200, 200, 503]);
       Object.assign(gateway, { status });
@@ -262,10 +262,12 @@ it('reports one continuous failure and backs off when reads succeed but writes f
     {
       proxy:
         (log) =>
-        (...request) => {
+        async (...request) => {
           if (!attempts || !request[1].endsWith('/events/bulk')) return log(...request);
-          attempts.push(Date.now());
-          return Promise.resolve({ status: 401, headers: {}, bytes: new Uint8Array(0) });
+          const sentAt = Date.now();
+          attempts.push(sentAt);
+          await until('the attempt has taken time', () => Date.now() > sentAt);
+          return { status: 401, headers: {}, bytes: new Uint8Array(0) };
         },
     },
   );

@@ -271,7 +271,10 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
 
   async function run(): Promise<void> {
     let failures = 0;
+    /** When the first failed step began: a step retries until its timeout before it fails. */
+    let since = 0;
     while (!isClosing() && !failure) {
+      if (failures === 0) since = Date.now();
       try {
         const before = spool.proven.offset;
         const isBusy = await delivery.step();
@@ -287,7 +290,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         if (isClosing()) return;
         // A single lost response is not reported, because the next step queries the outcome.
         if (!deliveryFailure && !(failures === 0 && isLostResponse(error))) {
-          deliveryFailure = { since: Date.now(), error };
+          deliveryFailure = { since, error };
           onEvent({ kind: 'delivery-failed', error });
         } else if (deliveryFailure) deliveryFailure = { since: deliveryFailure.since, error };
         await sleep(backoffMs(failures++, BACKOFF, Math.random), closing.signal);
