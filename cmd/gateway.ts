@@ -11,7 +11,7 @@ import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } fr
 import type { GatewayEvent } from '../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { createLogger, hardenProcess, logOption, waitForShutdown } from './cli/daemon.ts';
-import { EXIT_FAILED } from './cli/exit-codes.ts';
+import { EXIT_FAILED, EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { readPolicy, readText, readUrls, readVkey, usage } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { formatTable } from './cli/table.ts';
@@ -151,10 +151,12 @@ const drain: Command<typeof drainOptions> = {
   examples: [['$0 gateway drain', 'before decommissioning the host']],
   async run(flags, context) {
     const json = await gatewayRequest(flags, context, '/drain', {});
-    const { next, label, refused } = parseResponse(statusResponse, json);
-    const count =
-      refused === 0 ? `All ${next}` : `${refused} rejected events are in refused.ndjson. ${next - refused}`;
-    print(context, flags.json, json, `${count} events are in the log, under ${label ?? 'no label'}.`);
+    const now = parseResponse(statusResponse, json);
+    const { next, label, refused } = now;
+    const missing = describeMissing(now);
+    const delivered = `Delivered ${next - refused} of ${next} events. The last label is ${label ?? 'none'}.`;
+    print(context, flags.json, json, [delivered, ...missing].join('\n'));
+    if (missing.length > 0) context.exit(EXIT_INCOMPLETE);
   },
 };
 
@@ -196,18 +198,25 @@ function describeStatus(now: z.output<typeof statusResponse>): string {
     `Waiting:      ${now.waiting} events`,
     `Retained:     ${now.retained} events, until they are archived`,
     `Spool:        ${megabytes(now.bytes)} of ${megabytes(now.bytesMax)}`,
+    ...describeMissing(now),
   ];
-  if (now.lostAt !== null)
-    lines.push(
-      `Lost:         released events were missing from the log at ${new Date(now.lostAt).toISOString()}`,
-    );
-  if (now.refused > 0) lines.push(`Rejected:     ${now.refused}; see refused.ndjson in the spool`);
   if (now.alerts > 0)
     lines.push(`Alerts:       ${now.alerts} receipts had a wrong time or an unstored payload`);
   if (now.failingSince === null) lines.push('Log:          reachable');
   else
     lines.push(`Log:          unavailable since ${new Date(now.failingSince).toISOString()}: ${now.trouble}`);
   return lines.join('\n');
+}
+
+/** One line for each reason why accepted events are not in the log. */
+function describeMissing(now: z.output<typeof statusResponse>): string[] {
+  const lines = [];
+  if (now.lostAt !== null)
+    lines.push(
+      `Lost:         released events were missing from the log at ${new Date(now.lostAt).toISOString()}`,
+    );
+  if (now.refused > 0) lines.push(`Rejected:     ${now.refused}; see refused.ndjson in the spool`);
+  return lines;
 }
 
 function megabytes(bytes: number): string {

@@ -1,0 +1,41 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
+
+const DRAINED = {
+  range: 2,
+  label: 'gateway:2',
+  next: 3,
+  acknowledged: 3,
+  waiting: 0,
+  retained: 0,
+  lostAt: null,
+  bytes: 0,
+  bytesMax: 1024,
+  failingSince: null,
+  trouble: null,
+  refused: 0,
+  alerts: 0,
+};
+
+it.each([
+  [{}, 0, 'Delivered 3 of 3 events'],
+  [{ lostAt: 0 }, 2, 'missing from the log'],
+  [{ refused: 1 }, 2, 'Delivered 2 of 3 events'],
+])('drain exits with 0 only if no event was lost or rejected: %j', (changes, code, text) =>
+  withProcesses(async ({ start }) => {
+    const server = createServer((_request, response) =>
+      response.setHeader('content-type', 'application/json').end(JSON.stringify({ ...DRAINED, ...changes })),
+    );
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const { port } = server.address() as AddressInfo;
+      const drain = start(`gateway drain --gateway-endpoint http://127.0.0.1:${port}`);
+      expect(await drain.ended).toBe(code);
+      expect(drain.output()).toContain(text);
+    } finally {
+      server.close();
+    }
+  }),
+);
