@@ -1,5 +1,6 @@
 // Directory backend. A new file is written to a temporary name, synced and hard-linked into place,
 // which is atomic and never overwrites. Replacements take a lock that is released on process exit.
+// The owner of an archive is not trusted, so symbolic links below the top directory are rejected.
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs/promises';
 import { dirname, join, relative, resolve, sep } from 'node:path';
@@ -59,9 +60,16 @@ export function openDirectory(path: string): WritableFiles {
     });
   }
 
+  /** Checks a directory and its parents in the archive. */
+  async function rejectLinks(directory: string): Promise<void> {
+    for (let path = directory; path !== root; path = dirname(path))
+      if ((await fs.lstat(path).catch(() => undefined))?.isSymbolicLink()) throw linkError(path);
+  }
+
   async function makeFolder(path: string): Promise<void> {
     if (made.has(path)) return;
     if (path !== root) await makeFolder(dirname(path));
+    await rejectLinks(path);
     const first = await makeDirectory(path, 0o777);
     for (let one = path; first !== undefined && one.length >= first.length; one = dirname(one))
       touched.add(dirname(one));
@@ -149,9 +157,14 @@ export function openDirectory(path: string): WritableFiles {
 
   /** Retries, because the lock is only held briefly. */
   async function lock(): Promise<() => Promise<void>> {
+    const path = join(root, LOCK);
+    await rejectLinks(path);
+    // LevelDB would overwrite the target of a link.
+    for (const entry of await fs.readdir(path, { withFileTypes: true }).catch(() => []))
+      if (entry.isSymbolicLink()) throw linkError(join(path, entry.name));
     for (let tries = 1; ; tries++) {
       try {
-        return await nodeDisk.lock(join(root, LOCK));
+        return await nodeDisk.lock(path);
       } catch (error) {
         const isHeld = error instanceof QedError && error.code === 'store-locked';
         if (!isHeld || tries === LOCK_TRIES) throw error;
@@ -204,7 +217,10 @@ export function openDirectory(path: string): WritableFiles {
     list: walk,
     async remove(path) {
       checkPath(path);
-      await run(`remove ${path}`, () => fs.rm(join(root, path), { force: true }));
+      await run(`remove ${path}`, async () => {
+        await rejectLinks(dirname(join(root, path)));
+        await fs.rm(join(root, path), { force: true });
+      });
     },
     removeTemporary: (now) => run('remove temporary files', () => removeUnfinished(root, now)),
     close: () => Promise.resolve(),
@@ -232,7 +248,7 @@ async function removeUnfinished(root: string, now: number): Promise<number> {
 
 async function read(path: string): Promise<File | undefined> {
   try {
-    const file = await fs.open(path, 'r');
+    const file = await fs.open(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW);
     try {
       const { size } = await file.stat();
       if (size > FILE_BYTES_MAX) throw new QedError('archive-damaged', `${path} has ${size} bytes`);
@@ -254,8 +270,14 @@ async function read(path: string): Promise<File | undefined> {
     }
   } catch (error) {
     if (['ENOENT', 'ENOTDIR', 'EISDIR'].includes(codeOf(error))) return undefined;
-    throw error;
+    throw codeOf(error) === 'ELOOP' ? linkError(path) : error;
   }
+}
+
+function linkError(path: string): QedError {
+  return new QedError('store-failed', `${path} is a symbolic link`, {
+    hint: 'An archive has no links. Find out who created it, remove it, and run qed archive sync --repair.',
+  });
 }
 
 function codeOf(error: unknown): string {

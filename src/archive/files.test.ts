@@ -9,6 +9,7 @@ import {
   type ObjectStore,
 } from '../../testutils/e2e/harness/object-store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { type WritableFiles } from '../storage/archive-files.ts';
 import { openDirectory } from './directory.ts';
 import { describeFiles } from './files.suite.ts';
 import { openBucket } from './s3.ts';
@@ -72,6 +73,41 @@ it('removes the temporary copy of a chunk that a crashed writer left', () =>
     await files.put(chunk, Uint8Array.of(2), { tag: (await files.get(chunk))!.tag });
     expect(await temporary()).toEqual([]);
   }));
+
+describe('a symbolic link in a directory', () => {
+  const bytes = Uint8Array.of(1);
+  const backup = (files: WritableFiles) => files.put('backups/one', bytes, 'new');
+
+  it.each<[string, string, (files: WritableFiles) => Promise<unknown>]>([
+    ['next', 'key', (files) => files.get('next')],
+    ['backups', '', backup],
+    ['backups', '', (files) => files.remove('backups/key')],
+    ['tile', '', (files) => files.put('tile/0/000', bytes, 'new')],
+    ['.lock', '', backup],
+    ['.lock/MANIFEST-000001', 'key', backup],
+  ])('is not followed at %s (%#)', (link, target, operation) =>
+    withTempDir(async (path) => {
+      const [archive, outside] = [join(path, 'archive'), join(path, 'outside')];
+      await fs.mkdir(outside);
+      await fs.writeFile(join(outside, 'key'), 'secret');
+      await fs.mkdir(join(archive, link, '..'), { recursive: true });
+      await fs.symlink(join(outside, target), join(archive, link));
+      await expect(operation(openDirectory(archive))).rejects.toMatchObject({ code: 'store-failed' });
+      expect(await fs.readdir(outside)).toEqual(['key']);
+      expect(await fs.readFile(join(outside, 'key'), 'utf8')).toBe('secret');
+    }),
+  );
+
+  it('may name the archive itself', () =>
+    withTempDir(async (path) => {
+      await fs.mkdir(join(path, 'archive'));
+      await fs.symlink('archive', join(path, 'link'));
+      const files = openDirectory(join(path, 'link'));
+      await backup(files);
+      expect((await files.get('backups/one'))?.bytes).toEqual(bytes);
+      await files.remove('backups/one');
+    }));
+});
 
 if (noObjectStore === undefined) {
   describe('with an object store', () => {

@@ -43,3 +43,18 @@ it('serves immutable files like a node, and private files only with a key', asyn
     await app.close();
   }
 });
+
+it('serves only checkpoints as backups, and only chunks as private files', async () => {
+  const files = memoryFiles();
+  await createArchiver({ source: filesOfLog(log), files, log: log.trust.log, hash }).advance();
+  await files.put('backups/one', (await files.get('checkpoint'))!.bytes, 'new');
+  const foreign = ['backups/key.pem', 'private/key.pem'];
+  for (const path of foreign) await files.put(path, Buffer.from('secret\n'), 'new');
+  const key = 'a key that is long enough for everybody';
+  const app = await buildMirror({ files, eventKeys: [singleKey(key)], logger: silent });
+  const statuses: number[] = [];
+  for (const path of ['backups/one', 'private/payloads/000/0', ...foreign])
+    statuses.push((await app.inject({ url: `/${path}`, headers: { 'api-key': key } })).statusCode);
+  await app.close();
+  expect(statuses).toEqual([200, 200, 404, 404]);
+});
