@@ -93,7 +93,7 @@ const auditCommand: Command<typeof options> = {
       return files;
     }
     const narrower = (['foreign', 'history-only'] as const).find((name) => flags[name]);
-    const scope = await readScope(flags, narrower, open);
+    const scope = await readScope(flags, narrower, open, true);
     const bar = await openProgressBar(context, 'events');
     try {
       const files = await open(target, 'TARGET');

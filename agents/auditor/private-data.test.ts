@@ -1,9 +1,11 @@
-import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
+import { filesOfLog, memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
 import { retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { createArchiver } from '../../src/archive/archiver.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
+import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { headOf } from '../../src/replay/log-source.ts';
@@ -30,4 +32,17 @@ it('submits the snapshot that proves a later entry for comparison, once', async 
   }).open(headOf(snapshotOf(0)));
   for (const version of [1, 2]) expect(await provenEntry?.(version)).toBeDefined();
   expect(submitted).toEqual([2]);
+});
+
+it.each(['next', 'backups/one'])('counts the lost entries that only %s shows', async (path) => {
+  const log = signedLog([secret, retention({ hold: true })]);
+  const files = memoryFiles();
+  await createArchiver({ source: filesOfLog(log, 1), files, log: log.trust.log, hash }).advance();
+  const named = openCheckpoint(log.signedSnapshot(0).checkpoint, log.trust.log);
+  expect((await predecessorIn(files, hash, true)(named)).tree.size).toBe(1);
+  await files.put(path, encodeUtf8(log.signedSnapshot(1).checkpoint), 'any');
+  expect(await codeOf(predecessorIn(files, hash, true)(named))).toBe('busy');
+  await files.put(path, encodeUtf8('corrupt'), 'any');
+  expect(await codeOf(predecessorIn(files, hash, true)(named))).toBe('busy');
+  expect((await predecessorIn(files, hash)(named)).tree.size).toBe(1);
 });

@@ -1,8 +1,8 @@
 // The auditor agent's access to headers and payloads, which need a key with the `read` scope.
 import { openPrivateReaders, type PrivateReaders } from '../../src/archive/private-reader.ts';
-import { CHECKPOINT, readNote } from '../../src/archive/signed-notes.ts';
+import { backupPaths, CHECKPOINT, NEXT, readNote } from '../../src/archive/signed-notes.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
+import { parseCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
 import { parseNote } from '../../src/crypto/note.ts';
@@ -97,20 +97,38 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
   };
 }
 
-export function predecessorIn(files: Files, hash: Hash): OpenPredecessor {
+/**
+ * `countsLost` includes the entries that only `next` or a backup shows. The agent omits them,
+ * because it could never audit the successor of a log that has lost entries.
+ */
+export function predecessorIn(files: Files, hash: Hash, countsLost = false): OpenPredecessor {
   return async (checkpoint) => {
-    // A successor could drop a hold by naming an earlier size. Without the old key the note is
-    // unverified, so it can only make the check incomplete.
-    const note = await readNote(files, CHECKPOINT);
-    const latest = note === undefined ? undefined : parseCheckpoint(parseNote(note).text);
-    if (latest?.origin === checkpoint.origin && latest.size > checkpoint.size)
-      throw new QedError(
-        'busy',
-        `cannot confirm the take-over: the log continues after ${checkpoint.size} entries of ${checkpoint.origin}, but ${files.name} has ${latest.size}`,
-        { hint: 'Check the later entries for holds, rules and revocations that the successor lacks.' },
-      );
+    const { origin, size } = checkpoint;
+    // A successor could drop a hold by naming an earlier size. Without the old key the notes are
+    // unverified, so they can only make the check incomplete.
+    for (const path of [CHECKPOINT, ...(countsLost ? [NEXT, ...(await backupPaths(files))] : [])]) {
+      const latest = await readUnverified(files, path);
+      if (latest?.origin === origin && latest.size > size)
+        throw new QedError(
+          'busy',
+          `cannot confirm the take-over: the log continues after ${size} entries of ${origin}, but ${path} of ${files.name} has ${latest.size}`,
+          { hint: 'Check the later entries for holds, rules and revocations that the successor lacks.' },
+        );
+    }
     return { tree: await openTree({ files, hash, checkpoint }), headers: openPrivateReaders(files).headers };
   };
+}
+
+async function readUnverified(files: Files, path: string): Promise<Checkpoint | undefined> {
+  try {
+    const note = await readNote(files, path);
+    return note === undefined ? undefined : parseCheckpoint(parseNote(note).text);
+  } catch (cause) {
+    if (!(cause instanceof QedError) || cause.kind !== 'verification') throw cause;
+    throw new QedError('busy', `cannot confirm the take-over: ${path} of ${files.name} is corrupt`, {
+      cause,
+    });
+  }
 }
 
 export function isAccessDenied(error: unknown): error is QedError {

@@ -26,6 +26,7 @@ export async function readScope(
   flags: InferredOptionTypes<typeof scopeOptions>,
   narrower: string | undefined,
   open: (location: string, flag: string) => Promise<Files>,
+  countsLost = false,
 ): Promise<AuditScope> {
   const { 'public-only': publicOnly, events, predecessor } = flags;
   const excluding = publicOnly ? 'public-only' : narrower;
@@ -35,5 +36,8 @@ export async function readScope(
   if (predecessor === undefined) return scope;
   const { predecessorIn } = await import('../../agents/auditor/private-data.ts');
   const { nativeHash } = await import('../../src/crypto/hash-node.ts');
-  return { ...scope, predecessor: predecessorIn(await open(predecessor, '--predecessor'), nativeHash) };
+  return {
+    ...scope,
+    predecessor: predecessorIn(await open(predecessor, '--predecessor'), nativeHash, countsLost),
+  };
 }

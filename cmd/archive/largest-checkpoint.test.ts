@@ -162,6 +162,31 @@ it('reports to a successor the entries that only a backup shows', () =>
     ).toMatchObject({ oldSize: 3, missing: 1 });
   }));
 
+it('restores a replaced log at its end, without the payloads that pending entries erase', () =>
+  withArchives(async ({ at, archive, qed }) => {
+    const batches = [...BATCHES, payloadRequest(['lost'])];
+    await archive('a', 3, batches);
+    await archive('crashed', 3, batches);
+    await archive('crashed', 5, batches);
+    // The archiver crashed after the headers of the pending entries, and before their payloads.
+    await rm(at('crashed/private/payloads'), { recursive: true });
+    for (const name of ['checkpoint', 'private/payloads'])
+      await cp(at(`a/${name}`), at(`crashed/${name}`), { recursive: true });
+    await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
+    await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+    expect(
+      await qed(
+        'successor --from ~/crashed -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new --accept-data-loss',
+      ),
+    ).toMatchObject({ oldSize: 3, missing: 2 });
+    expect(await qed('archive restore --from ~/crashed -p ~/data')).toMatchObject({
+      ...INCOMPLETE,
+      size: 3,
+      missing: 2,
+      payloads: { present: 1, erased: 1 },
+    });
+  }));
+
 it('creates no successor after a loss while the records of a source are unreadable', () =>
   withArchives(async ({ at, archive, end, qed }) => {
     await archive('a', 3);

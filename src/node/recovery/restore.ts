@@ -118,9 +118,12 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   const pending = await readPending(files, log, Math.max(target.size, target.laterSize));
   const records = await readAllRecords(files);
   await checkRecords(files, records, log, tree);
+  const endFile = await readEndFile(files, log);
+  // A successor continues after `checkpoint`, and queries of the series need exactly that state.
+  const omitsPending = isBackup || endFile?.end.size === target.size;
   const later = await readLaterEvents(archived, {
     laterSize: target.laterSize,
-    pendingSize: isBackup ? pending.size : 0,
+    pendingSize: omitsPending ? pending.size : 0,
     openNewer: (older) => openNewestTree({ files, log, hash }, older),
   });
   const source = {
@@ -148,7 +151,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     const before = state.balloon.size;
     // An earlier run may have continued beyond `checkpoint`, into `next`.
     const resumed =
-      !isBackup && before > target.size ? await pendingTree(pending, state, options) : undefined;
+      !omitsPending && before > target.size ? await pendingTree(pending, state, options) : undefined;
     mismatch = await findMismatch(state, resumed ?? tree, target.path);
     if (mismatch !== undefined)
       throw new QedError('node-mismatch', `${path} ${mismatch}`, {
@@ -160,11 +163,10 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
       });
     if (!resumed) await importTree(tree, target.note, state, options);
     await importWithheld(before, state, { ...options, source: { ...source, tree: resumed ?? tree } });
-    const newer = isBackup ? undefined : (resumed ?? (await pendingTree(pending, state, options)));
+    const newer = omitsPending ? undefined : (resumed ?? (await pendingTree(pending, state, options)));
     if (newer) await checkRecords(files, records, log, newer);
     if (newer) await importTree(newer, pending.note, state, options);
     const { size, note } = newer ? pending : target;
-    const endFile = await readEndFile(files, options.log);
     const last = endFile?.end;
     if (last) checkEndRoot(files, last, state.balloon.view.history);
     const end = last?.size === state.balloon.size ? last : undefined;
