@@ -104,7 +104,9 @@ export const restoreCommand: Command<typeof options> = {
         ...(missing > 0
           ? [
               `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}. Do not append to this copy.`,
-              'Look for a node, disk or archive that has them. Otherwise create a successor log: qed successor --lost-key.',
+              end
+                ? describeClosure(end)
+                : 'Look for a node, disk or archive that has them. Otherwise create a successor log: qed successor --lost-key.',
             ]
           : [...(end ? [describeClosure(end)] : []), ADVICE[mode]]),
       ];
