@@ -46,6 +46,10 @@ export const membership: Command<typeof options> = {
       if (flags.json) context.out(formatJson(membershipJson(found)));
       else printMembership(found, context);
       if (!found.exists && !flags.json) await warnIfSuccessor(client, context);
+      if (!found.exists && !flags.json && client.tenant !== undefined && flags['event-digest'] !== undefined)
+        context.err(
+          "--digest is the SHA-256 of the payload. A tenant's displayed digests are blinded and never match.",
+        );
       saveMembership(flags, found, connection.vkey, context);
     } finally {
       await close();

@@ -1,5 +1,5 @@
 // A file that only a retired key has signed is never verified without a proof that it is a prefix.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -21,6 +21,7 @@ async function saveFiles(log: TestServer, event: string): Promise<readonly strin
   await run(log, 'add', '--event', event);
   await run(log, 'membership', '--event', event, '--save', path('json'), '--save-tlog-proof', path('tlog'));
   await run(log, 'export', '-o', path('export'));
+  expect(statSync(path('json')).mode & 0o077).toBe(0);
   writeFileSync(path('escaped'), readFileSync(path('json'), 'utf8').replaceAll('—', '\\u2014'));
   return [[path('json')], [path('escaped')], [path('export')], [path('tlog'), '--event', event]];
 }

@@ -51,7 +51,8 @@ export function saveBundle(path: string, bundle: unknown, context: ProcessContex
 
 function saveText(path: string, text: string, context: ProcessContext): void {
   try {
-    writeFileSync(path, text);
+    // A proof can contain payloads and the tenant key.
+    writeFileSync(path, text, { mode: 0o600 });
   } catch (cause) {
     throw new QedError('store-failed', `the proof could not be saved to ${path}: ${reasonOf(cause)}`, {
       cause,

@@ -14,6 +14,6 @@ export function rejectUnknownOptions<Options extends object | undefined>(
   const unknown = Object.keys(options ?? {}).find((name) => !Object.hasOwn(names, name));
   if (unknown === undefined) return options;
   throw new QedError('bad-request', `${subject}: unknown option ${JSON.stringify(unknown)}`, {
-    hint: `The options are ${Object.keys(names).join(', ')}.`,
+    hint: `The options are ${Object.keys(names).join(', ') || 'none'}.`,
   });
 }

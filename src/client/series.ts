@@ -244,7 +244,9 @@ export function openSeries(options: SeriesOptions): Series {
     return [...known];
   }
 
-  async function membership(query: EventQuery): Promise<SeriesMembership> {
+  async function membership(query: EventQuery, given?: object): Promise<SeriesMembership> {
+    // An ignored `tenant` would prove absence in another tenant.
+    rejectUnknownOptions('membership', given, {});
     const failure = await followOnce();
     const all = [...known];
     const responses = await Promise.all(all.map((log) => queryLog(log, query)));

@@ -41,6 +41,10 @@ it.each<[string, () => unknown]>([
   ['suggestTenants', () => client.suggestTenants('a', extra)],
   ['openSeries', () => qed.openSeries({ ...options, ...extra })],
   ['find in a series', () => series.find('label', extra).next()],
+  [
+    'membership in a series',
+    () => Reflect.apply(series.membership, series, [{ eventDigest }, extra]) as unknown,
+  ],
   ['openLog', () => openLog({ path, ...extra })],
   ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
   ['the trust of createGateway', () => createGateway({ to: endpoints, spool: path, trust: wrong })],
