@@ -77,7 +77,7 @@ export interface Audit {
   /** Polls the log immediately. */
   readonly recheck: () => void;
   readonly stats: () => AuditStats;
-  /** True if no snapshot awaits a comparison. */
+  /** True if the log's list is read and no snapshot awaits a comparison. */
   readonly isSettled: () => boolean;
   /**
    * Runs a request. On a missing or invalid response, sets an alert condition and returns
@@ -124,6 +124,8 @@ export function startAudit(options: AuditOptions): Audit {
   let wake = new AbortController();
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
+  /** The size of the replica when the log's list last ended. */
+  let listEndedAt = 0;
   let compared = 0;
   const drops = trackDrops(conditions, now);
   const unsettled = openUnsettled(options, { durable: false, onFull: () => drops.add(1) });
@@ -341,7 +343,9 @@ export function startAudit(options: AuditOptions): Audit {
       }
       if (listed > before)
         await state.write([{ type: 'put', key: LISTED, value: encodeU64(listed + 1) }], { durable: false });
-      if (page.length < PAGE) return;
+      if (page.length === PAGE) continue;
+      if (!stop.signal.aborted) listEndedAt = coverage.size;
+      return;
     }
   }
 
@@ -439,7 +443,8 @@ export function startAudit(options: AuditOptions): Audit {
       wake.abort();
     },
     attempt,
-    isSettled: unsettled.isEmpty,
+    isSettled: () =>
+      unsettled.isEmpty() && (!coverage.isFull || Math.max(listed + 1, listEndedAt) >= coverage.size),
     stats: () => ({
       newest,
       behindEvents: Math.max(0, newest + 1 - coverage.size),

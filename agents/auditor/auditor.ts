@@ -4,6 +4,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { sleep } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
@@ -120,7 +121,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
       const { head, size = 0 } = running?.coverage ?? {};
       return head && head.snapshot.version < size ? head : undefined;
     },
-    isSettled: () => running?.audit.isSettled() ?? false,
+    isSettled: () => running?.audit.isSettled() === true && running.stores.every((one) => one.isSettled()),
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
     observe: (checkpoint) => running?.coverage.observe(checkpoint),
     status,
@@ -213,6 +214,7 @@ async function start(
       }),
       onSigned: (signed) => audit.offer(signed, 'store'),
       hasRoom: audit.hasRoom,
+      isLogClosed: () => isClosed(coverage.head?.snapshot),
     }),
   );
   agent.onUrls(() => audit.recheck());

@@ -835,6 +835,7 @@ describe('a snapshot that is not verified', () => {
 
   it('delays the switch to a successor, also after a restart', async () => {
     const at = world({ a: { size: 20 } });
+    at.published.push(snapshot(19));
     const monitor = await start(at);
     await until('it is settled', monitor.isSettled);
     at.nodes.get('http://a')!.rejection = rejection;

@@ -112,7 +112,10 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
 
   return {
     head: () => parts?.history.head,
-    isSettled: () => parts?.worker.stats().waiting === 0 && parts.checker.isSettled(),
+    isSettled: () =>
+      parts?.worker.stats().waiting === 0 &&
+      journal.complete >= (parts.history.head?.snapshot.version ?? -1) &&
+      [parts.intake, parts.stores, parts.checker].every((part) => part.isSettled()),
     observe({ size, root, note }) {
       const { log } = trustResolver;
       if (!log || size === 0) return;
@@ -178,6 +181,7 @@ function openParts(
     ...shared,
     urls: options.stores,
     apiKey: options.storeKey,
+    isLogClosed: () => isClosed(history.head?.snapshot),
     onOlder: checker.tryVerify,
     onDropped: () => checker.drop(1),
     onFailure,

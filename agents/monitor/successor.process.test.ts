@@ -1,19 +1,23 @@
-// The log shows a monitor a fork in a response that arrives after its decision to switch.
-import { existsSync, writeFileSync } from 'node:fs';
+// A closed log tries to make agents switch to its successor before they have finished their checks.
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { type Transport } from '../../src/client/transport.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
+import { createLogSigner, signRotation } from '../../src/crypto/signer.ts';
 import { closeLog } from '../../src/features/closing/service.ts';
+import { formatSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { openLevelStore } from '../../src/storage/level.ts';
+import { rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { qedProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { disksOf, openTestSeries } from '../../testutils/fixtures/series.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { openTestApi } from '../../testutils/fixtures/test-node.ts';
+import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { openJournal } from '../runtime/snapshots/journal.ts';
 
 const { start, killAll } = qedProcesses();
 const opened: (() => unknown)[] = [];
@@ -40,6 +44,22 @@ async function serve(route: (path: string) => Promise<Transport>): Promise<strin
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
+const respond =
+  (status: number, json: unknown = {}): Transport =>
+  () =>
+    Promise.resolve({ status, headers: {}, bytes: Buffer.from(JSON.stringify(json)) });
+
+/** Serves a node. A test node lists no snapshots by itself. */
+function listing({ app, node }: TestApi, older: readonly SignedSnapshot[] = []): Transport {
+  return (method, url, ...rest) => {
+    const from = new URL(url).searchParams.get('from');
+    if (from === null || !url.includes('/snapshots?')) return injectTransport(app)(method, url, ...rest);
+    const all = [...older, node.reader.latest().signedSnapshot];
+    const snapshots = all.filter(({ snapshot }) => snapshot.version >= Number(from));
+    return respond(200, { snapshots: snapshots.map(formatSignedSnapshot) })(method, url, ...rest);
+  };
+}
+
 it.each([false, true])('switches unless the last response is a fork (%s)', (isForked) =>
   withTempDir(async (directory) => {
     const series = await openTestSeries();
@@ -50,7 +70,7 @@ it.each([false, true])('switches unless the last response is a fork (%s)', (isFo
     let stage: 'watching' | 'searching' | 'polling' = 'watching';
     const says = (text: string) => monitor.output().includes(text);
     const oldUrl = await serve(async (path) => {
-      if (stage === 'watching' || path !== '/snapshots/latest') return injectTransport(old.app);
+      if (stage === 'watching' || path !== '/snapshots/latest') return listing(old);
       stage = 'polling';
       await until('the decision', () => says('Continuing with'));
       return injectTransport((isForked ? liar : old).app);
@@ -74,3 +94,127 @@ it.each([false, true])('switches unless the last response is a fork (%s)', (isFo
     await killAll();
   }),
 );
+
+/** A closed log of three entries. `fork` is another first entry, signed by the same key. */
+async function openClosed(directory: string) {
+  const series = await openTestSeries();
+  const other = await openTestSeries();
+  opened.push(series.close, other.close);
+  const old = series.logs[0]!;
+  await old.add('one');
+  const first = old.node.reader.latest().signedSnapshot;
+  await old.add('two');
+  await other.logs[0]!.add('another');
+  const next = await series.rollOver();
+  const hooks = { onSearch: () => Promise.resolve() };
+  const nextUrl = await serve(() => hooks.onSearch().then(() => injectTransport(next.app)));
+  const config = join(directory, 'next.json');
+  const addresses = { bind: '127.0.0.1:0', 'metrics-addr': '127.0.0.1:0' };
+  function run(role: string, url: string, flags = '') {
+    const sink = role === 'publisher' ? `file:${config}.out` : undefined;
+    writeFileSync(config, JSON.stringify({ ...addresses, qedUrls: nextUrl, sink }));
+    const agent = start(`agent ${role} --qedUrls ${url} --vkey ${old.vkey} --successor-config ${config}
+      --bind 127.0.0.1:0 --metrics-addr 127.0.0.1:0 ${flags}`);
+    const says = (pattern: RegExp) => pattern.test(agent.output());
+    return { ...agent, says };
+  }
+  return { old, first, hooks, run, fork: other.logs[0]!.node.reader.latest().signedSnapshot };
+}
+
+const DECIDED = /Continuing with|continues once/;
+const SWITCHED = /(watching|auditing|snapshots of) example.org\/2/;
+
+it.each([
+  ['monitor', true],
+  ['monitor', false],
+  ['auditor', true],
+  ['auditor', false],
+])('the %s reads its stores before it switches (fork: %s)', (role, isForked) =>
+  withTempDir(async (directory) => {
+    const { old, run, fork } = await openClosed(directory);
+    let isBlocked = true;
+    const storeUrl = await serve((path) => {
+      if (isBlocked) return Promise.resolve(respond(503));
+      if (path === '/conflicts') return Promise.resolve(respond(200, { conflicts: [] }));
+      return Promise.resolve(listing(old, isForked ? [fork] : []));
+    });
+    const url = await serve(() => Promise.resolve(listing(old)));
+    const agent = run(role, url, `--pubUrls ${storeUrl} ${role === 'auditor' ? '--public-only' : ''}`);
+    await until('the decision', () => agent.says(DECIDED));
+    isBlocked = agent.says(/Continuing with/);
+    await until('the outcome', () => agent.says(/ALERT tampering/) || agent.says(SWITCHED));
+    expect([isBlocked, agent.says(/ALERT/), agent.says(SWITCHED)]).toEqual([false, isForked, !isForked]);
+    await killAll();
+  }),
+);
+
+it('a publisher fills its gaps before it switches', () =>
+  withTempDir(async (directory) => {
+    const { old, first, run } = await openClosed(directory);
+    const [state, sink] = [join(directory, 'old'), join(directory, 'sink.jsonl')];
+    mkdirSync(state);
+    const store = await openLevelStore(join(state, 'db'), { cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 });
+    await (await openJournal(store, 100)).add([old.node.reader.latest().signedSnapshot]);
+    await store.close();
+    let isBlocked = true;
+    const url = await serve((path) =>
+      Promise.resolve(isBlocked && path.startsWith('/snapshots?') ? respond(503) : listing(old, [first])),
+    );
+    const agent = run('publisher', url, `--state ${state} --sink file:${sink}`);
+    await until('the decision', () => agent.says(DECIDED));
+    isBlocked = agent.says(/Continuing with/);
+    await until('the switch', () => agent.says(SWITCHED));
+    expect(readFileSync(sink, 'utf8').trim().split('\n')).toHaveLength(2);
+    await killAll();
+  }));
+
+it('stops on a SIGTERM during the switch', () =>
+  withTempDir(async (directory) => {
+    const { old, run, hooks } = await openClosed(directory);
+    const agent = run('monitor', await serve(() => Promise.resolve(listing(old))));
+    hooks.onSearch = () => {
+      hooks.onSearch = () => Promise.resolve();
+      process.kill(agent.pid, 'SIGTERM');
+      return Promise.resolve();
+    };
+    await until('the outcome', () => !agent.isRunning() || agent.says(SWITCHED));
+    expect(agent.exitCode()).toBe(0);
+  }));
+
+it('fails without --state if the last response is not proven', () =>
+  withTempDir(async (directory) => {
+    const { old, run, hooks, fork } = await openClosed(directory);
+    let stage: 'watching' | 'searching' | 'polling' = 'watching';
+    const url = await serve(async (path) => {
+      if (stage === 'polling' && path.includes('incremental') && agent.says(/Continuing with/))
+        return respond(503);
+      if (stage !== 'searching' || path !== '/snapshots/latest') return listing(old);
+      stage = 'polling';
+      await until('the decision', () => agent.says(/Continuing with/));
+      return respond(200, formatSignedSnapshot(fork));
+    });
+    hooks.onSearch = () => {
+      if (stage === 'watching') stage = 'searching';
+      return until('a poll', () => stage === 'polling');
+    };
+    const agent = run('monitor', url, '--every 0.1');
+    await until('the outcome', () => !agent.isRunning() || agent.says(/watching[^]*watching/));
+    expect([agent.isRunning(), agent.says(/without --state/)]).toEqual([false, true]);
+    expect(agent.exitCode()).not.toBe(0);
+  }));
+
+it('does not follow the closing of a retired key within the grace period of its rotation', () =>
+  withTempDir(async (directory) => {
+    const { old, run } = await openClosed(directory);
+    const event = Buffer.from(signRotation('example.org/1', keyOfSeed(101), keyOfSeed(2), 0));
+    const rotations = respond(200, rotationsJson([{ version: 1, event }]));
+    // A proxy withdraws the rotation after the first response.
+    let lists = 0;
+    const url = await serve((path) =>
+      Promise.resolve(path === '/rotations' && lists++ === 0 ? rotations : listing(old)),
+    );
+    const agent = run('monitor', url);
+    await until('the outcome', () => agent.says(/failing checks/) || agent.says(SWITCHED));
+    expect(agent.says(SWITCHED)).toBe(false);
+    await killAll();
+  }));

@@ -36,8 +36,9 @@ export interface PublisherOptions {
 }
 
 export interface Publisher {
-  /** The newest snapshot, once all sinks have everything up to it. */
   readonly head: () => SignedSnapshot | undefined;
+  /** True if all sinks have every snapshot up to the head. */
+  readonly isSettled: () => boolean;
   readonly close: () => Promise<void>;
 }
 
@@ -81,7 +82,8 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
   trustResolver.known.then(start).catch((error: unknown) => agent.alert(startFailure('publisher', error)));
   agent.setStatus(() => statusOf(journal, workers, servers, ingester));
   return {
-    head: () => (workers.every((one) => one.stats().waiting === 0) ? journal.head : undefined),
+    head: () => journal.head,
+    isSettled: () => ingester?.isSettled() === true && workers.every((one) => one.stats().waiting === 0),
     async close() {
       isClosed = true;
       await stopWatchdog();

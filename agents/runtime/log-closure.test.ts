@@ -33,6 +33,7 @@ const follow = (
     primitives: NATIVE,
     logger,
     health: () => health,
+    conditions: { isFailing: () => false },
   } as unknown as ClosureOptions['agent'];
   return waitForSuccessor({
     agent,
@@ -86,7 +87,7 @@ it('follows the successor once the log is verified and no alert is open', async 
   await says('once its open alerts are resolved');
   isSettled = false;
   health = 'ready';
-  await says('once every signed state is verified');
+  await says('once every signed state is read and verified');
   isSettled = true;
   await expect(following).resolves.toBe(next.vkey);
   await says('start the agent with --successor-config');

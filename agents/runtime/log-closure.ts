@@ -1,5 +1,6 @@
 // Reports that the log is closed and, with --successor-config, finds its successor. The agent
-// switches only after verifying the whole closed log, with no open alert or tampering case.
+// switches only after verifying the whole closed log and reading every source to its end, with no
+// failing check, open alert or tampering case.
 import { sleep } from '../../src/base/sleep.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -9,11 +10,17 @@ import { QedError } from '../../src/base/errors.ts';
 import { type Agent } from './agent.ts';
 
 export interface ClosureOptions {
-  readonly agent: Pick<Agent, 'trustResolver' | 'source' | 'transport' | 'primitives' | 'logger' | 'health'>;
+  readonly agent: Pick<
+    Agent,
+    'trustResolver' | 'source' | 'transport' | 'primitives' | 'logger' | 'health' | 'conditions'
+  >;
   /** The latest snapshot, once everything up to it is processed. */
   readonly head: () => SignedSnapshot | undefined;
-  /** False while a signed state awaits a proof. Its alert may not have been raised yet. */
-  readonly isSettled?: (() => boolean) | undefined;
+  /**
+   * False while a source is not read to its end or a signed state awaits a proof. Health does not
+   * imply this, because an alert is raised only after its grace period.
+   */
+  readonly isSettled: () => boolean;
   /**
    * The successor's endpoints and the witness policies for both logs. Undefined disables following.
    */
@@ -32,15 +39,16 @@ export function closedOf(head: SignedSnapshot | undefined): unknown {
 
 /** Resolves with the successor's vkey, or undefined if aborted. */
 export async function waitForSuccessor(options: ClosureOptions): Promise<string | undefined> {
-  const { agent, head, isSettled = () => true, next, signal, everyMs = EVERY_MS } = options;
-  const { logger, trustResolver } = agent;
+  const { agent, head, isSettled, next, signal, everyMs = EVERY_MS } = options;
+  const { logger, trustResolver, conditions } = agent;
   let lastMessage = '';
   const logOnce = (text: string): void => {
     if (text !== lastMessage) logger.info(text);
     lastMessage = text;
   };
-  for (let isFirst = true; !signal.aborted; isFirst = false) {
+  for (let isFirst = true; ; isFirst = false) {
     if (!isFirst) await sleep(everyMs, signal);
+    if (signal.aborted) return undefined;
     const last = head();
     const { log } = trustResolver;
     if (!log || !last || !isClosed(last.snapshot)) continue;
@@ -50,19 +58,21 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<string 
       logOnce(`${closed}. Review and acknowledge the evidence before the agent can continue`);
     else if (agent.health() !== 'ready')
       logOnce(`${closed}. The agent continues once its open alerts are resolved`);
-    else if (!isSettled()) logOnce(`${closed}. The agent continues once every signed state is verified`);
+    else if (conditions.isFailing())
+      logOnce(`${closed}. The agent continues once its failing checks succeed`);
+    else if (!isSettled())
+      logOnce(`${closed}. The agent continues once every signed state is read and verified`);
     else {
       const found = await findSuccessor(options, log.vkey, last);
       if (typeof found === 'string') {
         // The log controls how long the search takes.
-        if (agent.health() !== 'ready' || !isSettled()) continue;
+        if (agent.health() !== 'ready' || conditions.isFailing() || !isSettled()) continue;
         logger.info(`${closed}, and verified. Continuing with ${found}`);
         return found;
       }
       logOnce(`${closed}. Cannot continue yet: ${found.message}`);
     }
   }
-  return undefined;
 }
 
 async function findSuccessor(

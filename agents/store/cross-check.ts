@@ -31,6 +31,7 @@ export interface StoreWatchOptions extends WatchContext {
   readonly onSigned: (signed: SignedSnapshot) => void;
   /** Whether `onSigned` can take another page. Otherwise reading waits, so nothing is dropped. */
   readonly hasRoom: () => boolean;
+  readonly isLogClosed: () => boolean;
   /** Further requests to the store in each poll. Their failures are reported like the others. */
   readonly afterPoll?: () => Promise<void>;
   readonly timing?: Partial<StoreTiming>;
@@ -39,6 +40,8 @@ export interface StoreWatchOptions extends WatchContext {
 export interface StoreWatch {
   /** Records a snapshot received over gossip. */
   readonly expect: (signed: SignedSnapshot) => void;
+  /** True once the whole store has been read after the log was closed. */
+  readonly isSettled: () => boolean;
   readonly stats: () => {
     readonly url: string;
     readonly read: number;
@@ -80,6 +83,10 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   const ranges: Range[] = [rangeFrom(0)];
   let relisted = 0;
   let polls = 0;
+  /** The last pass over all ranges. It starts at the closing, before a switch. */
+  let lastPass: 'waiting' | 'running' | 'done' = 'waiting';
+  let isAtEnd = false;
+  let isSettled = false;
   let read = 0;
   let missing = 0;
   /** The trusted key when the store first served a snapshot of an unknown one. */
@@ -130,13 +137,15 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   async function readNew(signal: AbortSignal): Promise<boolean> {
     for (let pages = 0; pages < PAGES_AT_ONCE && !signal.aborted; pages++) {
       const page = await store.published(versionLast + 1, PAGE, REQUEST_TIMEOUT_MS);
+      isAtEnd = false;
       if (!options.hasRoom()) return false;
       for (const signed of page) {
         if (ranges.at(-1)!.count >= PAGE - 1) ranges.push(rangeFrom(versionLast + 1));
         if (!take(signed)) return false;
         extend(ranges.at(-1)!, signed);
       }
-      if (page.length < PAGE) break;
+      isAtEnd = page.length < PAGE;
+      if (isAtEnd) break;
     }
     return true;
   }
@@ -159,6 +168,14 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     const rest = found[PAGE - 1]?.snapshot.version ?? range.from;
     if (rest > range.from) ranges.splice(relisted + 1, 0, rangeFrom(rest));
     relisted = (relisted + 1) % ranges.length;
+    if (relisted === 0 && lastPass === 'running') lastPass = 'done';
+  }
+
+  async function relist(signal: AbortSignal): Promise<void> {
+    if (lastPass === 'running') {
+      const isRunning = (): boolean => lastPass === 'running' && !signal.aborted;
+      for (let pages = 0; pages < PAGES_AT_ONCE && isRunning(); pages++) await relistRange();
+    } else if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
   }
 
   /** Checks that the store has every gossiped snapshot older than the grace period. */
@@ -200,14 +217,16 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   }
 
   const close = repeat(timing.everyMs, async (signal) => {
+    if (lastPass === 'waiting' && options.isLogClosed()) [lastPass, relisted] = ['running', 0];
     try {
       if (await readNew(signal)) {
         await compareGossiped();
         // Counted only on success, so that a failing request is repeated and raises the outage.
-        if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
+        await relist(signal);
         polls += 1;
       }
       await options.afterPoll?.();
+      isSettled = lastPass === 'done';
       conditions.set('outage', subject);
     } catch (error) {
       if (signal.aborted) return;
@@ -227,6 +246,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
       const { version } = snapshot;
       if (!gossiped.has(version)) gossiped.set(version, { snapshot, at: now() });
     },
+    isSettled: () => isSettled && isAtEnd,
     stats: () => ({ url, read, versionLast, missing }),
     close,
   };

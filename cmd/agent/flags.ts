@@ -1,10 +1,11 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
 import type { ClosureOptions } from '../../agents/runtime/log-closure.ts';
+import { writeFileAtomic } from '../../src/base/atomic-file.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
@@ -107,7 +108,7 @@ export interface RoleOptions {
 export interface Role {
   /** The latest head, once everything up to it has been processed. */
   readonly head: ClosureOptions['head'];
-  readonly isSettled?: ClosureOptions['isSettled'];
+  readonly isSettled: () => boolean;
   readonly close: () => Promise<void>;
 }
 
@@ -128,10 +129,15 @@ export async function runSeries<Table extends Record<string, Options>>(
     const next = config === undefined ? undefined : await readFollowing(table, now, config);
     const vkey = (await readFollowed(now)) ?? (await run(now, next));
     if (vkey === undefined || !next) return;
-    if (now.state !== undefined) await writeFile(join(now.state, FOLLOWED), `${vkey}\n`, { flush: true });
+    if (now.state !== undefined) await writeFileAtomic(join(now.state, FOLLOWED), `${vkey}\n`);
+    if (stop.signal.aborted) return;
     now = { ...next, vkey };
   }
 }
+
+/** Shared by the agents of a series, so that a signal between two of them is not lost. */
+const stop = new AbortController();
+let stopped: Promise<void> | undefined;
 
 /** File in the state directory that records the successor's vkey after a switch. */
 const FOLLOWED = 'followed.vkey';
@@ -208,20 +214,20 @@ export async function runAgent(
   });
   try {
     const running = await start(agent);
-    const stop = new AbortController();
+    stopped ??= waitForShutdown().then(() => stop.abort());
     const { waitForSuccessor } = await import('../../agents/runtime/log-closure.ts');
     const { head, isSettled } = running;
-    const followed = waitForSuccessor({ agent, head, isSettled, next, signal: stop.signal });
-    const stopped = waitForShutdown().then(() => stop.abort());
-    await Promise.race([followed, stopped]);
-    const vkey = await followed;
+    const vkey = await waitForSuccessor({ agent, head, isSettled, next, signal: stop.signal });
     await running.close();
     // Closing waits for the last responses, and the log can put a fork in them.
-    const isClean = agent.health() !== 'tampering' && (isSettled?.() ?? true);
-    if (vkey === undefined || isClean) return vkey;
+    if (vkey === undefined || (agent.health() === 'ready' && isSettled())) return vkey;
     if (stop.signal.aborted) return undefined;
     if (state === undefined && agent.health() === 'tampering')
       throw new QedError('consistency-mismatch', 'tampering was proven before the switch to the successor');
+    if (state === undefined)
+      throw new QedError('server-failed', 'the last responses of the closed log could not be verified', {
+        hint: 'An agent without --state cannot check them again.',
+      });
   } finally {
     await agent.close();
   }

@@ -54,7 +54,7 @@ export async function withWitness(
   agent.setStatus(() => ({ ...role.status(), ...witness.status() }));
   return {
     head: role.head,
-    isSettled: () => role.isSettled?.() !== false && witness.isSettled(),
+    isSettled: () => role.isSettled() && witness.isSettled(),
     async close() {
       await witness.close();
       await role.close();

@@ -28,6 +28,8 @@ export interface Conditions {
   readonly set: (kind: AlertKind, subject: string, failure?: Failure, afterMs?: number) => void;
   /** The messages of all firing conditions. */
   readonly open: () => readonly string[];
+  /** True if a check has failed and not succeeded since, even within its grace period. */
+  readonly isFailing: () => boolean;
 }
 
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
@@ -54,16 +56,20 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
 
 export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
   const active = new Map<string, { readonly since: number; lastMessage: string | undefined }>();
+  /** When each failure was last observed. It expires, because not every check is repeated. */
+  const failedAt = new Map<string, number>();
   return {
     set(kind, subject, failure, afterMs = 0) {
       const key = `${kind} ${subject}`;
       const condition = active.get(key) ?? { since: now(), lastMessage: undefined };
       if (failure === undefined) {
         active.delete(key);
+        failedAt.delete(key);
         if (condition.lastMessage !== undefined) clear(kind, subject);
         return;
       }
       active.set(key, condition);
+      if (kind !== 'lag') failedAt.set(key, now());
       const lastedMs = now() - condition.since;
       // Allow time to discover a key rotation.
       const graceMs = failure.code === 'note-unsigned' ? Math.max(afterMs, ROTATION_MS) : afterMs;
@@ -73,6 +79,7 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions): Condi
       condition.lastMessage = message;
       raise({ kind, subject, ...failure, message });
     },
+    isFailing: () => [...failedAt.values()].some((at) => now() - at < BACKLOG_MS),
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
   };
 }

@@ -41,6 +41,13 @@ export function watchRotations({
   let announced: readonly LoggedRotation[] = [];
   let failure = '';
 
+  function report(): void {
+    const { log } = trustResolver;
+    const isBehind = log !== undefined && isRetiredBy(log.verifier, announced);
+    const message = `the log has retired the trusted key, but does not prove the rotation${failure && `: ${failure}`}`;
+    conditions.set('outage', 'rotation', isBehind ? { message } : undefined, ROTATION_MS);
+  }
+
   async function poll(): Promise<void> {
     const { log } = trustResolver;
     const caller = source.caller();
@@ -54,6 +61,8 @@ export function watchRotations({
     const rotations = openRotations(json, shared.primitives.verify);
     if (isRetiredBy(log.verifier, rotations)) announced = rotations;
     if (rotations.length === 0) return;
+    // The log can delay the proof.
+    report();
     const client = createClient({
       ...shared,
       endpoints: source.urls,
@@ -79,9 +88,6 @@ export function watchRotations({
       if (message !== failure) logger.info({ err: error }, 'cannot check for key rotations');
       failure = message;
     }
-    const { log } = trustResolver;
-    const isBehind = log !== undefined && isRetiredBy(log.verifier, announced);
-    const message = `the log has retired the trusted key, but does not prove the rotation${failure && `: ${failure}`}`;
-    conditions.set('outage', 'rotation', isBehind ? { message } : undefined, ROTATION_MS);
+    report();
   });
 }
