@@ -46,3 +46,11 @@ it.each(['next', 'backups/one'])('counts the lost entries that only %s shows', a
   expect(await codeOf(predecessorIn(files, hash, true)(named))).toBe('busy');
   expect((await predecessorIn(files, hash)(named)).tree.size).toBe(1);
 });
+
+it('does not report a lagging copy of the predecessor as damaged', async () => {
+  const whole = signedLog([secret, retention({ hold: true })]);
+  const named = openCheckpoint(whole.signedSnapshot(1).checkpoint, whole.trust.log);
+  const files = memoryFiles();
+  await createArchiver({ source: filesOfLog(whole, 1), files, log: whole.trust.log, hash }).advance();
+  expect(await codeOf(predecessorIn(files, hash)(named))).toBe('busy');
+});

@@ -115,7 +115,17 @@ export function predecessorIn(files: Files, hash: Hash, countsLost = false): Ope
           { hint: 'Check the later entries for holds, rules and revocations that the successor lacks.' },
         );
     }
-    return { tree: await openTree({ files, hash, checkpoint }), headers: openPrivateReaders(files).headers };
+    const tree = await openTree({ files, hash, checkpoint }).catch(async (cause: unknown) => {
+      if (!(cause instanceof QedError) || cause.code !== 'archive-damaged') throw cause;
+      const latest = await readUnverified(files, CHECKPOINT);
+      if (latest?.origin !== origin || latest.size >= size) throw cause;
+      throw new QedError(
+        'busy',
+        `cannot confirm the take-over: ${files.name} has only ${latest.size} of the ${size} entries of ${origin}`,
+        { cause, hint: 'Retry, or use a source that has the whole log.' },
+      );
+    });
+    return { tree, headers: openPrivateReaders(files).headers };
   };
 }
 

@@ -158,6 +158,11 @@ export async function openWritable(
     });
   }
   if (!target.startsWith('s3://')) {
+    // Otherwise a copy that is meant to be remote would be written to the working directory.
+    if (/^\s*[a-z][a-z0-9+.-]+:\//i.test(target))
+      throw usage(`${flag}: unsupported location ${JSON.stringify(target)}`, {
+        hint: 'Specify s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores), or begin a directory with ./ or /.',
+      });
     const { openDirectory } = await import('../../src/archive/directory.ts');
     return openDirectory(target);
   }
