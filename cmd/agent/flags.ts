@@ -157,7 +157,7 @@ async function readFollowing<Table extends Record<string, Options>>(
   const settings = {
     // The parser would turn an unset list into a list of one undefined value.
     ...Object.fromEntries(inherited.filter(([, value]) => value !== undefined)),
-    ...readSettings(path, '--successor-config'),
+    ...readSettings(path, '--successor-config', table),
   };
   const next = await createParser([]).options(table).config(settings).parseAsync();
   const read = next as unknown as InferredOptionTypes<Table> & AgentFlags;

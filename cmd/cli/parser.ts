@@ -2,6 +2,7 @@
 import yargs, { type Argv } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { dashed } from './command-tree.ts';
+import { checkBooleans } from './settings.ts';
 
 const WIDTH_MAX = 100;
 
@@ -15,6 +16,16 @@ export function createParser(args: readonly string[]): Argv {
       .locale('en')
       .wrap(Math.min(process.stdout.columns || WIDTH_MAX, WIDTH_MAX))
       .strict()
+      // The typings misdeclare the command's options as its aliases.
+      .check((_flags, options: unknown) => {
+        // `--version` is a boolean of yargs, and QED_VERSION often names a release.
+        const names = (options as { readonly boolean: readonly string[] }).boolean;
+        checkBooleans(
+          args,
+          names.filter((name) => name !== 'version'),
+        );
+        return true;
+      })
       .exitProcess(false)
       .fail((message: string | null, error: Error | undefined, help: unknown) => {
         // yargs reports a wrong configuration file with a YError. Other errors are our own.

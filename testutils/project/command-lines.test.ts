@@ -48,7 +48,7 @@ async function problemWith(args: readonly string[], isMention = false): Promise<
       ),
     config: (name: string) => parser.option(name, { type: 'string' }),
     demandOption: same,
-    ...(isPartial ? { demandCommand: same, nargs: same, implies: same } : {}),
+    ...(isPartial ? { demandCommand: same, nargs: same, requiresArg: same, implies: same } : {}),
   });
   const context = { ...createProcessContext(), hideArguments: () => undefined };
   for (const { names, load } of modules) if (names.includes(args[0]!)) (await load())(parser, context);

@@ -1,0 +1,67 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createParser } from './parser.ts';
+import { withSettings } from './settings.ts';
+
+const TABLE = {
+  'dry-run': { type: 'boolean', alias: 'n', default: false },
+  verify: { type: 'boolean', default: true },
+  'max-age': { type: 'number' },
+  reason: { type: 'string' },
+} as const;
+
+async function parse(args: readonly string[], env: Record<string, string> = {}, config?: object) {
+  const directory = mkdtempSync(join(tmpdir(), 'qed-settings-'));
+  const path = join(directory, 'qed.json');
+  writeFileSync(path, JSON.stringify(config ?? {}));
+  Object.assign(process.env, env);
+  let parsed: unknown;
+  try {
+    await createParser(['run', '--config', path, ...args])
+      .command(
+        'run',
+        '',
+        (argv) => withSettings(argv, TABLE),
+        (flags) => void (parsed = flags),
+      )
+      .parseAsync();
+    return parsed;
+  } finally {
+    for (const name of Object.keys(env)) Reflect.deleteProperty(process.env, name);
+    rmSync(directory, { recursive: true });
+  }
+}
+
+describe('settings', () => {
+  it.each([
+    [['--dry-run=1'], {}, {}],
+    [['--dryRun=yes'], {}, {}],
+    [['-n=1'], {}, {}],
+    [['--verify='], {}, {}],
+    [[], { QED_DRY_RUN: '1' }, {}],
+    [[], { QED_VERIFY: 'True' }, {}],
+    [[], { QED_VERIFY: '' }, {}],
+    [[], {}, { 'dry-run': 'yes' }],
+    [[], {}, { dryRun: '1' }],
+    [[], {}, { verify: null }],
+  ])('rejects a boolean that is neither true nor false: %j %j %j', async (args, env, config) => {
+    await expect(parse(args, env, config)).rejects.toMatchObject({
+      code: 'option-malformed',
+      message: expect.stringContaining('expected true or false') as string,
+    });
+  });
+
+  it('accepts true and false, and ignores the values of other options', async () => {
+    const args = ['--dry-run=true', '--reason=1', '--max-age', '5'];
+    expect(await parse(args, { QED_OTHER: '1' }, { verify: false })).toMatchObject({
+      dryRun: true,
+      verify: false,
+      maxAge: 5,
+    });
+  });
+
+  it.each([[['--max-age']], [['--max-age', '--verify']]])('rejects a missing number: %j', async (args) => {
+    await expect(parse(args)).rejects.toThrow('--max-age needs a value');
+  });
+});
