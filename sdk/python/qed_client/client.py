@@ -375,6 +375,8 @@ class Client:
         self, payloads: Iterable[bytes | str], *, tenant: str | Tenant | None = None
     ) -> list[Membership]:
         """Checks many events and returns results in input order."""
+        if isinstance(payloads, str | bytes):
+            raise QedError("bad-request", "payloads must be a list, not one string")
         deadline = self._deadline()
         resolved = self._resolve(tenant, deadline)
         digests = [event_digest(payload, resolved) for payload in payloads]

@@ -356,6 +356,11 @@ class ExampleTest(unittest.TestCase):
         with self.assertRaisesRegex(QedError, "not one string"):
             client.add("paid", labels="ab")
 
+    def test_memberships_take_a_list(self) -> None:
+        client = Client("http://127.0.0.1:1", vkey=self.vkeys[0], timeout=0.1)
+        with self.assertRaisesRegex(QedError, "not one string"):
+            client.memberships("paid")
+
     def test_weak_keys(self) -> None:
         weak = {
             "of order 4": "00" * 31 + "80",
