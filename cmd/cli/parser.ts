@@ -2,7 +2,7 @@
 import yargs, { type Argv } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { dashed } from './command-tree.ts';
-import { checkBooleans } from './settings.ts';
+import { checkValues, type TypedNames } from './settings.ts';
 
 const WIDTH_MAX = 100;
 
@@ -19,11 +19,8 @@ export function createParser(args: readonly string[]): Argv {
       // The typings misdeclare the command's options as its aliases.
       .check((_flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
-        const names = (options as { readonly boolean: readonly string[] }).boolean;
-        checkBooleans(
-          args,
-          names.filter((name) => name !== 'version'),
-        );
+        const { boolean, number } = options as TypedNames;
+        checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
         return true;
       })
       .exitProcess(false)

@@ -61,6 +61,15 @@ describe('settings', () => {
     });
   });
 
+  it.each([
+    [['--max-age', ''], {}, {}],
+    [['--max-age='], {}, {}],
+    [[], { QED_MAX_AGE: ' ' }, {}],
+    [[], {}, { 'max-age': '' }],
+  ])('rejects an empty number: %j %j %j', async (args, env, config) => {
+    await expect(parse(args, env, config)).rejects.toThrow('expected a number');
+  });
+
   it.each([[['--max-age']], [['--max-age', '--verify']]])('rejects a missing number: %j', async (args) => {
     await expect(parse(args)).rejects.toThrow('--max-age needs a value');
   });

@@ -31,22 +31,28 @@ function namesOfType(table: Record<string, Options>, type: Options['type']): str
   );
 }
 
-/** Checks the flags and variables of a command, given the names of its boolean options. */
-export function checkBooleans(args: readonly string[], names: readonly string[]): void {
-  for (const arg of args) {
-    const [, flag, value] = /^(--?[\w-]+)=(.*)$/s.exec(arg) ?? [];
-    if (flag !== undefined) checkBoolean(names, flag.replace(/^-+/, ''), value, flag);
+/** The names and aliases of a command's options, by type. */
+export type TypedNames = Readonly<Record<'boolean' | 'number', readonly string[]>>;
+
+/** Checks the text of flags and variables, which yargs discards when it converts them. */
+export function checkValues(args: readonly string[], names: TypedNames): void {
+  for (const [at, arg] of args.entries()) {
+    const [, flag, name = '', inline] = /^(--?([\w-]+))(?:=(.*))?$/s.exec(arg) ?? [];
+    const value = inline ?? (args[at + 1]?.trim() === '' ? '' : undefined);
+    if (flag !== undefined && value !== undefined) checkValue(names, name, value, flag);
   }
   for (const [variable, value] of Object.entries(process.env))
     if (variable.startsWith(PREFIX))
-      checkBoolean(names, variable.slice(PREFIX.length).toLowerCase(), value, variable);
+      checkValue(names, variable.slice(PREFIX.length).toLowerCase(), value, variable);
 }
 
-/** yargs reads all text but `true` as false, so `--dry-run=1` would not be a dry run. */
-function checkBoolean(names: readonly string[], name: string, value: unknown, source: string): void {
+/** yargs would read `--dry-run=1` as false, and `--version ""` as 0. */
+function checkValue(names: TypedNames, name: string, value: unknown, source: string): void {
   const dashed = name.replace(/(?<=[a-z])[A-Z]/g, (one) => `-${one.toLowerCase()}`).replaceAll('_', '-');
-  if (names.includes(dashed) && typeof value !== 'boolean' && value !== 'true' && value !== 'false')
+  if (names.boolean.includes(dashed) && typeof value !== 'boolean' && value !== 'true' && value !== 'false')
     throw usage(`${source}: expected true or false`);
+  if (names.number.includes(dashed) && typeof value === 'string' && value.trim() === '')
+    throw usage(`${source}: expected a number`);
 }
 
 function foreignVariables(table: Record<string, Options>): string[] {
@@ -69,7 +75,7 @@ export function readSettings(
     throw usage(`${flag}: ${path} is not JSON: ${reasonOf(cause)}`, { cause });
   }
   if (!isObject(settings)) throw usage(`${flag}: ${path} does not hold a JSON object`);
-  for (const [name, value] of Object.entries(settings))
-    checkBoolean(namesOfType(table, 'boolean'), name, value, `${flag}: ${name}`);
+  const names = { boolean: namesOfType(table, 'boolean'), number: namesOfType(table, 'number') };
+  for (const [name, value] of Object.entries(settings)) checkValue(names, name, value, `${flag}: ${name}`);
   return { ...settings };
 }
