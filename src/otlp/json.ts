@@ -1,10 +1,16 @@
 // Reads OTLP messages from parsed JSON. As in the protobuf JSON mapping, 64-bit integers may be
-// strings or numbers, and `null` means absent.
+// strings or numbers, `null` means absent, and a field may have its original name in snake case.
 import { isObject } from '../base/json.ts';
 import { QedError } from '../base/errors.ts';
 import { exactNumber, isMessage, MESSAGES, type Fields, type Message, type MessageName } from './messages.ts';
 
 const DOUBLE_WORDS = ['NaN', 'Infinity', '-Infinity'];
+/** Ignoring these as unknown fields would acknowledge records without logging them. */
+const ORIGINAL_NAMES = new Map(
+  Object.values<Fields>(MESSAGES)
+    .flatMap((fields) => Object.keys(fields))
+    .map((name) => [name, name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)]),
+);
 
 export function readJson<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
   return readFields(name, input, name) as Message<Name>;
@@ -14,7 +20,7 @@ function readFields(message: MessageName, input: unknown, where: string): Readon
   if (!isObject(input)) throw typeError(where, 'an object');
   const read: Record<string, unknown> = {};
   for (const [name, [, kind]] of Object.entries<Fields[string]>(MESSAGES[message])) {
-    const value: unknown = Reflect.get(input, name);
+    const value: unknown = Reflect.get(input, name) ?? Reflect.get(input, ORIGINAL_NAMES.get(name)!);
     if (value === undefined || value === null) continue;
     const path = `${where}.${name}`;
     if (typeof kind === 'string') read[name] = readValue(kind, value, path);

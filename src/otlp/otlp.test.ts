@@ -114,6 +114,14 @@ describe('a log record', () => {
     expect(eventsOf(readJson, all)).toEqual([event]);
   });
 
+  it('may have the field names of the protobuf definition in JSON', () => {
+    const request = exported(paid, shop);
+    const renamed = JSON.stringify(request).replaceAll(/"\w+":/g, (name) =>
+      name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+    );
+    expect(eventsOf(readJson, JSON.parse(renamed))).toEqual(eventsOf(readJson, request));
+  });
+
   it('may have unknown fields', () => {
     const unknown = concat(varint(BigInt(99 * 8 + 2)), Uint8Array.of(2, 0, 0), varint(98n * 8n), varint(7n));
     const record = concat(encode('LogRecord', paid), unknown);
