@@ -52,6 +52,10 @@ describe('settings', () => {
     });
   });
 
+  it('rejects a negated variable', async () => {
+    await expect(parse([], { QED_NO_VERIFY: 'true' })).rejects.toThrow('set verify to true or false');
+  });
+
   it('accepts true and false, and ignores the values of other options', async () => {
     const args = ['--dry-run=true', '--reason=1', '--max-age', '5'];
     expect(await parse(args, { QED_OTHER: '1' }, { verify: false })).toMatchObject({

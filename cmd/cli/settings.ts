@@ -51,6 +51,9 @@ function checkValue(names: TypedNames, name: string, value: unknown, source: str
   const dashed = name.replace(/(?<=[a-z])[A-Z]/g, (one) => `-${one.toLowerCase()}`).replaceAll('_', '-');
   if (names.boolean.includes(dashed) && typeof value !== 'boolean' && value !== 'true' && value !== 'false')
     throw usage(`${source}: expected true or false`);
+  // It would otherwise be ignored like a variable of another command.
+  if (dashed.startsWith('no-') && names.boolean.includes(dashed.slice(3)))
+    throw usage(`${source}: not supported; set ${dashed.slice(3)} to true or false`);
   if (names.number.includes(dashed) && typeof value === 'string' && value.trim() === '')
     throw usage(`${source}: expected a number`);
 }

@@ -17,3 +17,13 @@ export function rejectUnknownOptions<Options extends object | undefined>(
     hint: `The options are ${Object.keys(names).join(', ') || 'none'}.`,
   });
 }
+
+/** A value such as the string "false" would otherwise select the opposite behaviour. */
+export function rejectNonBooleans<Options extends object>(
+  subject: string,
+  options: Options,
+  names: readonly (keyof Options & string)[],
+): void {
+  const wrong = names.find((name) => options[name] !== undefined && typeof options[name] !== 'boolean');
+  if (wrong !== undefined) throw new QedError('bad-request', `${subject}: "${wrong}" must be true or false`);
+}

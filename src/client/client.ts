@@ -16,7 +16,7 @@ import { portableHash } from '../crypto/hash.ts';
 import { createLogKey } from '../crypto/log-key.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import {
   add,
   addBulk,
@@ -212,6 +212,7 @@ export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
 
 export function createClient(options: ClientOptions): Client {
   const known = rejectUnknownOptions;
+  rejectNonBooleans('createClient', options, ['sendEvents', 'discover', 'coalesce']);
   const session = openSession(known('createClient', options, { ...SHARED_OPTIONS, headStore: true }));
   const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
     linearizable ? linearizableSession(session) : session;

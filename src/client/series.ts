@@ -17,7 +17,7 @@ import { type Trust } from '../protocol/proofs/verify.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { type Membership } from './proof-requests.ts';
 import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
@@ -130,6 +130,7 @@ export function openSeries(options: SeriesOptions): Series {
     findByName = false,
     ...shared
   } = rejectUnknownOptions('openSeries', options, OPTIONS);
+  rejectNonBooleans('openSeries', options, ['acceptLoss', 'findByName']);
   const transport = options.transport ?? fetchTransport();
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
   const known: SeriesLog[] = [];

@@ -20,7 +20,7 @@ import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
-import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { keyOf } from '../server/append-routes.ts';
 import { readAll } from '../server/append-bodies.ts';
@@ -95,6 +95,7 @@ const OPTIONS: OptionNames<GatewayOptions> = {
   transport: true,
   onEvent: true,
 };
+const SWITCHES = ['sendEvents', 'abandonRange', 'follow', 'acceptLoss', 'forgetRotations'] as const;
 
 export type GatewayEvent =
   | DeliveryEvent
@@ -172,6 +173,7 @@ const PURGE_PAUSE_MS = 5_000;
 
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   rejectUnknownOptions('createGateway', options, OPTIONS);
+  rejectNonBooleans('createGateway', options, SWITCHES);
   if (typeof options.trust === 'object') checkTrust(options.trust);
   // The application may change its working directory.
   const directory = resolvePath(options.spool);

@@ -70,3 +70,15 @@ it.each<[string, () => unknown]>([
 ])('%s rejects an unknown option', async (_, call) => {
   await expect(Promise.resolve().then(call)).rejects.toThrow('unknown option "policie"');
 });
+
+describe.each(['false', '', 0, null])('the switch value %j', (value) => {
+  const [send, accept]: readonly object[] = [{ sendEvents: value }, { acceptLoss: value }];
+  it.each<[string, () => unknown]>([
+    ['createClient', () => qed.createClient({ ...options, ...send })],
+    ['openSeries', () => qed.openSeries({ ...options, ...accept })],
+    ['createGateway', () => createGateway({ to: endpoints, spool: path, ...send })],
+    ['the pino transport', () => pinoTransport({ ...options, directory: path, ...send })],
+  ])('is rejected by %s', async (_, call) => {
+    await expect(Promise.resolve().then(call)).rejects.toThrow('must be true or false');
+  });
+});
