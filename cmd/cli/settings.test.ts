@@ -52,6 +52,10 @@ describe('settings', () => {
     });
   });
 
+  it('rejects a negated number', async () => {
+    await expect(parse(['--no-max-age'])).rejects.toThrow('only a switch');
+  });
+
   it('rejects a negated variable', async () => {
     await expect(parse([], { QED_NO_VERIFY: 'true' })).rejects.toThrow('set verify to true or false');
   });

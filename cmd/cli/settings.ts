@@ -38,6 +38,9 @@ export type TypedNames = Readonly<Record<'boolean' | 'number', readonly string[]
 export function checkValues(args: readonly string[], names: TypedNames): void {
   for (const [at, arg] of args.entries()) {
     const [, flag, name = '', inline] = /^(--?([\w-]+))(?:=(.*))?$/s.exec(arg) ?? [];
+    // yargs would read it as 0.
+    if (name.startsWith('no-') && names.number.includes(name.slice(3)))
+      throw usage(`${arg}: only a switch can be negated`);
     const value = inline ?? (args[at + 1]?.trim() === '' ? '' : undefined);
     if (flag !== undefined && value !== undefined) checkValue(names, name, value, flag);
   }

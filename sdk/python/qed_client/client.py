@@ -105,6 +105,8 @@ class Client:
         self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None
+        if not isinstance(send_payloads, bool):
+            raise QedError("bad-request", "send_payloads must be True or False")
         self._send_payloads = send_payloads
         self._writer, self._lifetime_ms = writer, round(min_lifetime * 1000)
         self._timeout = timeout

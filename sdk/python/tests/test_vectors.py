@@ -361,6 +361,10 @@ class ExampleTest(unittest.TestCase):
         with self.assertRaisesRegex(QedError, "not one string"):
             client.memberships("paid")
 
+    def test_send_payloads_is_a_boolean(self) -> None:
+        with self.assertRaisesRegex(QedError, "True or False"):
+            Client("http://127.0.0.1:1", vkey=self.vkeys[0], send_payloads=None)  # type: ignore[arg-type]
+
     def test_weak_keys(self) -> None:
         weak = {
             "of order 4": "00" * 31 + "80",
