@@ -2,6 +2,7 @@
 // tests.
 import { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { createClient } from '../client/index.ts';
 import { nodeTransport } from '../client/transport-node.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
@@ -234,7 +235,8 @@ describe('spool files', () => {
 
 it('keeps its spool when the application changes its working directory', () =>
   withTempDir(async (directory) => {
-    const options = { endpoints: [`http://127.0.0.1:${await freePort()}`], trust: 'none', closeMs: 0 };
+    const rejecting = () => Promise.resolve(jsonResponse(401, { code: 'unauthorized', error: 'wrong key' }));
+    const options = { endpoints: ['http://log.example'], trust: 'none', closeMs: 0, transport: rejecting };
     const before = process.cwd();
     try {
       process.chdir(directory);

@@ -54,6 +54,7 @@ export default class ProcessEnvironment {
   }
 
   async teardown() {
+    process.emit('testFileEnd');
     globalThis.console = this.#console;
     process.exit = this.#exit;
     for (let waited = 0; waited < CLOSE_TIMEOUT_MS; waited += POLL_MS) {
