@@ -83,6 +83,11 @@ it.each([
   }),
 );
 
+async function writeKeys(at: (name: string) => string): Promise<void> {
+  await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
+  await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+}
+
 it('copies the record that the log has signed more', () =>
   withArchives(async ({ at, archive, qed }) => {
     await archive('a', 3);
@@ -153,8 +158,7 @@ it('reports to a successor the entries that only a backup shows', () =>
     await archive('a', 3);
     await archive('whole', 4);
     await cp(at('whole/checkpoint'), at('a/backups/new'));
-    await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
-    await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+    await writeKeys(at);
     expect(
       await qed(
         'successor --from ~/a -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new --accept-data-loss',
@@ -172,8 +176,7 @@ it('restores a replaced log at its end, without the payloads that pending entrie
     await rm(at('crashed/private/payloads'), { recursive: true });
     for (const name of ['checkpoint', 'private/payloads'])
       await cp(at(`a/${name}`), at(`crashed/${name}`), { recursive: true });
-    await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
-    await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
+    await writeKeys(at);
     expect(
       await qed(
         'successor --from ~/crashed -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new --accept-data-loss',
