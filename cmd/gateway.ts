@@ -200,15 +200,13 @@ function describeStatus(now: z.output<typeof statusResponse>): string {
     `Spool:        ${megabytes(now.bytes)} of ${megabytes(now.bytesMax)}`,
     ...describeMissing(now),
   ];
-  if (now.alerts > 0)
-    lines.push(`Alerts:       ${now.alerts} receipts had a wrong time or an unstored payload`);
   if (now.failingSince === null) lines.push('Log:          reachable');
   else
     lines.push(`Log:          unavailable since ${new Date(now.failingSince).toISOString()}: ${now.trouble}`);
   return lines.join('\n');
 }
 
-/** One line for each reason why accepted events are not in the log. */
+/** One line for each reason why accepted events are not in the log as they were sent. */
 function describeMissing(now: z.output<typeof statusResponse>): string[] {
   const lines = [];
   if (now.lostAt !== null)
@@ -216,6 +214,8 @@ function describeMissing(now: z.output<typeof statusResponse>): string[] {
       `Lost:         released events were missing from the log at ${new Date(now.lostAt).toISOString()}`,
     );
   if (now.refused > 0) lines.push(`Rejected:     ${now.refused}; see refused.ndjson in the spool`);
+  if (now.alerts > 0)
+    lines.push(`Alerts:       ${now.alerts} receipts had a wrong time or an unstored payload`);
   return lines;
 }
 

@@ -23,7 +23,8 @@ it.each([
   [{}, 0, 'Delivered 3 of 3 events'],
   [{ lostAt: 0 }, 2, 'missing from the log'],
   [{ refused: 1 }, 2, 'Delivered 2 of 3 events'],
-])('drain exits with 0 only if no event was lost or rejected: %j', (changes, code, text) =>
+  [{ alerts: 1 }, 2, 'an unstored payload'],
+])('drain exits with 0 only if every event is proven as sent: %j', (changes, code, text) =>
   withProcesses(async ({ start }) => {
     const server = createServer((_request, response) =>
       response.setHeader('content-type', 'application/json').end(JSON.stringify({ ...DRAINED, ...changes })),
