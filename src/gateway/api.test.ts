@@ -108,7 +108,10 @@ it('accepts OpenTelemetry log records with labels', () =>
     const record = { body: { stringValue: 'paid' }, attributes: [{ key: 'enduser.id', value }] };
     const logs = { resourceLogs: [{ scopeLogs: [{ logRecords: [record] }] }] };
     for (let times = 0; times < 2; times++) {
-      expect(await post(opened.app, '/v1/logs', logs)).toEqual({ status: 200, json: {} });
+      expect(await post(opened.app, '/v1/logs', logs, { 'idempotency-key': 'k' })).toEqual({
+        status: 200,
+        json: {},
+      });
     }
     await delivered(opened);
     const found = await post(opened.log.app, '/proofs/label', { label: 'user:alice' });

@@ -93,7 +93,11 @@ it('OTLP: takes the tenant from a bound key or a header, and deduplicates per te
       ['admin', 'a, b', 400],
       ['admin', '', 400],
     ] as const) {
-      const headers = { 'api-key': key, ...(tenant === undefined ? {} : { 'qed-tenant': tenant }) };
+      const headers = {
+        'api-key': key,
+        'idempotency-key': 'k',
+        ...(tenant === undefined ? {} : { 'qed-tenant': tenant }),
+      };
       const { statusCode } = await api.app.inject({ method: 'POST', url: '/v1/logs', headers, payload });
       expect([tenant, statusCode]).toEqual([tenant, status]);
     }

@@ -109,7 +109,7 @@ describe('the OpenTelemetry SDK', () => {
   }
   const compression = 'gzip' as never;
 
-  it('logs OTLP_RECORDS (default 5,000) records exactly once despite lost responses', async () => {
+  it('logs OTLP_RECORDS (default 5,000) records at least once despite lost responses', async () => {
     const count = Number(process.env['OTLP_RECORDS'] ?? 5_000);
     const headers = { 'api-key': API_KEY };
     await withTestServer(
@@ -120,7 +120,7 @@ describe('the OpenTelemetry SDK', () => {
         const seen = new Uint8Array(count);
         for await (const { attributes } of servedEvents(served.url))
           seen[attributes['number'] as number]! += 1;
-        expect(seen.every((times) => times === 1)).toBe(true);
+        expect(seen.every((times) => times >= 1)).toBe(true);
       },
       { storeEvents: true },
     );
@@ -140,11 +140,31 @@ describe('the OpenTelemetry SDK', () => {
 });
 
 describe('POST /v1/logs', () => {
-  it('splits a large export and deduplicates its retry', async () => {
+  it('logs each of several identical requests', async () => {
+    const send = () =>
+      inject(exportOf([said('failed login', { timeUnixNano: '1' })]), { 'content-type': JSON_TYPE });
+    await Promise.all([send(), send()]);
+    await send();
+    expect(await storedEvents()).toHaveLength(3);
+  });
+
+  it('skips the logged parts when a failed request is retried', async () => {
+    const { add } = api.node.writer;
+    let calls = 0;
+    const failSecond: typeof add = (...request) =>
+      ++calls === 2 ? Promise.reject(new QedError('busy', 'not now')) : add(...request);
+    Object.assign(api.node.writer, { add: failSecond });
+    const body = exportOf(['a', 'b', 'c'].map((text) => said(text.repeat(800_000))));
+    for (const status of [503, 200])
+      expect((await inject(body, { 'content-type': JSON_TYPE })).statusCode).toBe(status);
+    expect(await storedEvents()).toHaveLength(3);
+  });
+
+  it('splits a large export and deduplicates its retry by key', async () => {
     const body = gzipSync(
       exportOf(Array.from({ length: 10_001 }, (_, at) => said(`event ${at}`, by('alice')))),
     );
-    const headers = { 'content-type': JSON_TYPE, 'content-encoding': 'gzip' };
+    const headers = { 'content-type': JSON_TYPE, 'content-encoding': 'gzip', 'idempotency-key': 'k' };
     for (let time = 0; time < 2; time++) {
       const response = await inject(body, headers);
       expect([response.statusCode, response.body]).toEqual([200, '{}']);
@@ -156,9 +176,10 @@ describe('POST /v1/logs', () => {
 
   it('deduplicates a retry after the label rules change', async () => {
     const body = exportOf([said('a', by('alice')), said('b')]);
-    await inject(body, { 'content-type': JSON_TYPE });
+    const headers = { 'content-type': JSON_TYPE, 'idempotency-key': 'k' };
+    await inject(body, headers);
     await api.app.inject({ method: 'POST', url: '/rules', payload: { rules: PRESETS.opentelemetry } });
-    expect((await inject(body, { 'content-type': JSON_TYPE })).statusCode).toBe(200);
+    expect((await inject(body, headers)).statusCode).toBe(200);
     expect(await storedEvents()).toMatchObject([
       { body: 'a' },
       { body: 'b' },

@@ -1,11 +1,6 @@
 // The OTLP/HTTP receiver: POST /v1/logs, as protobuf or JSON, optionally gzipped. Each log record
 // becomes one event (otlp/events.ts).
-//
-// Exporters retry with the same body, possibly on another node. Idempotency keys are derived from
-// the body, so each record is logged once.
 import { type FastifyError, type FastifyReply, type FastifyRequest } from 'fastify';
-import { encodeUtf8 } from '../crypto/encoding.ts';
-import { nativeDigest } from '../crypto/hash-node.ts';
 import { QedError } from '../base/errors.ts';
 import { JSON_TYPE, sendJson, type App } from '../http/create-server.ts';
 import { openExport, readEvents } from '../otlp/events.ts';
@@ -16,17 +11,15 @@ import { octets } from '../http/schemas.ts';
 import { bytesOf, checkMedia, parseJson, type JsonLimits } from '../http/request-body.ts';
 import {
   acceptGzip,
-  addInParts,
-  requestedTenant,
+  createAppendRecords,
   setErrorStatus,
   SHIPPED_BYTES_MAX,
   type AddPart,
+  type AppendRecords,
 } from './shipper-requests.ts';
 
 const PROTOBUF = 'application/x-protobuf';
 const JSON_LIMITS: JsonLimits = { depthMax: 200, valuesMax: 2_000_000 };
-
-const KEY_PREFIX = encodeUtf8('qed otlp v1\0');
 
 interface Outcome {
   /** The number of permanently rejected records. */
@@ -36,6 +29,7 @@ interface Outcome {
 }
 
 export function otlpRoute(app: App, add: AddPart): void {
+  const append = createAppendRecords(add);
   app.addContentTypeParser(PROTOBUF, { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
   acceptGzip(app);
   app.post(
@@ -57,7 +51,7 @@ export function otlpRoute(app: App, add: AddPart): void {
     async (request, reply) => {
       checkMedia(request.mediaType, [PROTOBUF, JSON_TYPE]);
       const body = bytesOf(request.body);
-      const { rejected, message } = await addExport(add, body, request);
+      const { rejected, message } = await addExport(append, body, request);
       if (request.mediaType === JSON_TYPE) {
         const partialSuccess = { rejectedLogRecords: String(rejected), errorMessage: message };
         return sendJson(reply, JSON.stringify(message === undefined ? {} : { partialSuccess }));
@@ -68,9 +62,8 @@ export function otlpRoute(app: App, add: AddPart): void {
   );
 }
 
-async function addExport(add: AddPart, body: Uint8Array, request: FastifyRequest): Promise<Outcome> {
-  const { mediaType, credential } = request;
-  const tenant = requestedTenant(request);
+async function addExport(append: AppendRecords, body: Uint8Array, request: FastifyRequest): Promise<Outcome> {
+  const { mediaType } = request;
   const groups =
     mediaType === JSON_TYPE
       ? openExport(readJson, parseJson(body, JSON_LIMITS))
@@ -88,7 +81,7 @@ async function addExport(add: AddPart, body: Uint8Array, request: FastifyRequest
     }
   }
 
-  await addInParts(add, { keyPrefix: KEY_PREFIX, id: nativeDigest(body), credential, tenant }, validEvents());
+  await append(request, { body, format: mediaType, records: validEvents() });
   return { rejected, message };
 }
 

@@ -1,22 +1,24 @@
 // Shared by /ingest and /v1/logs: tenants, decompression, appending in parts and error statuses.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
+import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { errorTable, QedError, reasonOf } from '../base/errors.ts';
 import { gunzip } from '../base/gunzip.ts';
 import { fieldOf } from '../base/json.ts';
-import { concat, encodeU64, encodeUtf8 } from '../crypto/encoding.ts';
+import { concat, encodeHex, encodeU64, encodeUtf8 } from '../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { type Credential } from '../http/auth.ts';
 import { bodyBytesOf, createBodyMemoryLimit } from '../http/body-memory-limit.ts';
 import { toPublicError, type App } from '../http/create-server.ts';
-import { bindEvents } from '../http/tenant-access.ts';
+import { bindEvents, tenantFor } from '../http/tenant-access.ts';
 import { createTenantShare, type Hold } from '../http/tenant-resource-limit.ts';
 import { type Node } from '../node/node.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { REQUEST_KEY_BYTES } from '../state/request.ts';
 import { readAll, type Events, type ReadOptions } from './append-bodies.ts';
-import { checkAdded } from './append-routes.ts';
+import { checkAdded, requestKey } from './append-routes.ts';
 
 /** Also applies after decompression. Collectors send batches of 8,192 records by default. */
 export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;
@@ -24,6 +26,8 @@ export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;
 const UNPACKED_BYTES_MAX = 128 * 1024 * 1024;
 /** Leaves space in a record for the digests and tenant names of a full batch. */
 const PART_BYTES_MAX = 2 * 1024 * 1024;
+const FAILED_REQUESTS_MAX = 1024;
+const KEY_PREFIX = encodeUtf8('qed ingest v1\0');
 
 /** Appends one part of a request, parsed by `read`. Also resolves if it was already appended. */
 export type AddPart = (
@@ -37,7 +41,7 @@ export function addTo({ writer: log, reader }: Node): AddPart {
 }
 
 /** From `?tenant=` or Qed-Tenant. Ignoring either would log the events in the default tenant. */
-export function requestedTenant({ headers, query }: FastifyRequest): string | undefined {
+function requestedTenant({ headers, query }: FastifyRequest): string | undefined {
   const inHeader = readTenantHeader(headers['qed-tenant']);
   const name = fieldOf(query, 'tenant') ?? inHeader;
   if (name === undefined) return undefined;
@@ -63,26 +67,78 @@ function percentDecode(text: string): string | undefined {
   }
 }
 
+type Payload = string | Uint8Array;
+
+interface ParsedBody {
+  readonly body: Uint8Array;
+  /** With the body, it determines the records. */
+  readonly format: string | undefined;
+  readonly records: Iterable<Payload>;
+}
+
+export type AppendRecords = (request: FastifyRequest, parsed: ParsedBody) => Promise<void>;
+
+/**
+ * Only an idempotency key identifies a retry. The body does not: two occurrences of an event within
+ * the resolution of the sender's clock produce identical requests.
+ */
+export function createAppendRecords(add: AddPart): AppendRecords {
+  const withRandomId = createRandomIds();
+  return async (request, { body, format, records }) => {
+    const { credential } = request;
+    const tenant = tenantFor(credential, requestedTenant(request));
+    const key = requestKey(request);
+    const append = (id: Uint8Array) => addInParts(add, { id, credential, tenant }, records);
+    const fingerprint = () =>
+      JSON.stringify([credential.name, tenant, format, encodeHex(nativeDigest(body))]);
+    // A gateway's spool does not scope keys by credential.
+    if (key) await append(nativeDigest(concat(key, encodeUtf8(credential.name))));
+    else await withRandomId(body.length, fingerprint, append);
+  };
+}
+
+/**
+ * Assigns ids to requests without an idempotency key. The id of a failed request passes to one
+ * identical request; otherwise, under a rate limit, retries would append the first part forever.
+ * An id succeeds at most once, so every acknowledged request has its own events.
+ */
+function createRandomIds() {
+  const failed: { readonly bytes: number; readonly fingerprint: string; readonly id: Uint8Array }[] = [];
+  return async (
+    bytes: number,
+    fingerprintOf: () => string,
+    append: (id: Uint8Array) => Promise<void>,
+  ): Promise<void> => {
+    // Comparing lengths first avoids hashing most bodies.
+    const fingerprint = failed.some((one) => one.bytes === bytes) ? fingerprintOf() : undefined;
+    const at = failed.findIndex((one) => one.fingerprint === fingerprint);
+    const id = at < 0 ? randomBytes(DIGEST_BYTES) : failed.splice(at, 1)[0]!.id;
+    try {
+      await append(id);
+    } catch (error) {
+      if (failed.length === FAILED_REQUESTS_MAX) failed.shift();
+      failed.push({ bytes, fingerprint: fingerprint ?? fingerprintOf(), id });
+      throw error;
+    }
+  };
+}
+
 interface Shipment {
-  /** Separates the idempotency keys of different routes. */
-  readonly keyPrefix: Uint8Array;
   /** A retry with the same id and tenant appends only the missing parts. */
   readonly id: Uint8Array;
   readonly credential: Credential;
   readonly tenant: string | undefined;
 }
 
-type Payload = string | Uint8Array;
-
 /** Appends in order, and stops at the first error. Each part is atomic. */
-export async function addInParts(
+async function addInParts(
   add: AddPart,
-  { keyPrefix, id, credential, tenant }: Shipment,
+  { id, credential, tenant }: Shipment,
   payloads: Iterable<Payload>,
 ): Promise<void> {
   let number = 0;
   for (const part of partsOf(payloads)) {
-    const key = nativeDigest(concat(keyPrefix, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
+    const key = nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
     const eventAt = (at: number) => ({ event: part[at]!, tenant });
     await add(
       key.slice(0, REQUEST_KEY_BYTES),

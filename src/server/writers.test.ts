@@ -1,6 +1,6 @@
 // What one writer can and cannot do to the events of others.
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
-import { concat, encodeHex, encodeU64, encodeUtf8 } from '../crypto/encoding.ts';
+import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { closeLog, initSuccessor } from '../features/closing/service.ts';
 import { addedResponse } from '../http/schemas.ts';
@@ -47,19 +47,13 @@ it('returns the original receipt for a retry, even after a policy change and clo
 
 it('does not acknowledge an OTLP export whose idempotency key was taken for other events', () =>
   withApi(options, async (api) => {
-    const body = { resourceLogs: [{ scopeLogs: [{ logRecords: [{ body: { stringValue: 'theft' } }] }] }] };
-    const key = nativeDigest(
-      concat(encodeUtf8('qed otlp v1\0'), encodeU64(0), nativeDigest(JSON.stringify(body))),
-    );
-    await postAs(
-      api,
-      'mallory',
-      '/events',
-      { event: 'junk' },
-      { 'idempotency-key': encodeHex(key.slice(0, 16)) },
-    );
-    expect((await postAs(api, 'mallory', '/v1/logs', body)).statusCode).toBe(409);
-    expect((await postAs(api, 'alice', '/v1/logs', body)).statusCode).toBe(200);
+    const send = (key: string, stringValue: string) => {
+      const body = { resourceLogs: [{ scopeLogs: [{ logRecords: [{ body: { stringValue } }] }] }] };
+      return postAs(api, key, '/v1/logs', body, { 'idempotency-key': 'k' });
+    };
+    await send('mallory', 'junk');
+    expect((await send('mallory', 'theft')).statusCode).toBe(409);
+    expect((await send('alice', 'theft')).statusCode).toBe(200);
     expect(await clientOf(api, { apiKey: 'alice' }).event(1)).toMatchObject({
       text: expect.stringContaining('theft') as string,
       writer: 'local:alice',
