@@ -11,6 +11,18 @@ const ORIGINAL_NAMES = new Map(
     .flatMap((fields) => Object.keys(fields))
     .map((name) => [name, name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)]),
 );
+/** The field of each message that leads to the log records. */
+const RECORD_LISTS: Partial<Record<MessageName, string>> = {
+  Request: 'resourceLogs',
+  ResourceLogs: 'scopeLogs',
+  ScopeLogs: 'logRecords',
+};
+const KNOWN_NAMES = new Map(
+  Object.entries<Fields>(MESSAGES).map(([message, fields]) => [
+    message,
+    new Set(Object.keys(fields).flatMap((name) => [name, ORIGINAL_NAMES.get(name)])),
+  ]),
+);
 
 export function readJson<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
   return readFields(name, input, name) as Message<Name>;
@@ -28,6 +40,10 @@ function readFields(message: MessageName, input: unknown, where: string): Readon
       read[name] = value.map((item, at) => readValue(kind[0], item, `${path}[${at}]`));
     else throw typeError(path, 'a list');
   }
+  // An unknown field in place of the list has the records under an obsolete or misspelled name.
+  const list = RECORD_LISTS[message];
+  if (list && !read[list] && Object.keys(input).some((name) => !KNOWN_NAMES.get(message)!.has(name)))
+    throw typeError(where, `the field ${list}`);
   return read;
 }
 

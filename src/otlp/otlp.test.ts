@@ -122,6 +122,22 @@ describe('a log record', () => {
     expect(eventsOf(readJson, JSON.parse(renamed))).toEqual(eventsOf(readJson, request));
   });
 
+  it.each([
+    [{ body: 'paid' }, 'resourceLogs'],
+    [{ resourceLogs: [{ resource: {}, instrumentationLibraryLogs: [{}] }] }, 'scopeLogs'],
+    [{ resourceLogs: [{ scopeLogs: [{ logs: [{}] }] }] }, 'logRecords'],
+  ])('are not silently dropped from %j', (request, field) => {
+    expect(() => eventsOf(readJson, request)).toThrow(`expected the field ${field}`);
+  });
+
+  it('may be absent, and their lists may be next to unknown fields', () => {
+    const resourceLogs = [
+      { resource: {}, scope_logs: null },
+      { scopeLogs: [{ scope: {} }], later: 1 },
+    ];
+    expect([eventsOf(readJson, {}), eventsOf(readJson, { resourceLogs })]).toEqual([[], []]);
+  });
+
   it('may have unknown fields', () => {
     const unknown = concat(varint(BigInt(99 * 8 + 2)), Uint8Array.of(2, 0, 0), varint(98n * 8n), varint(7n));
     const record = concat(encode('LogRecord', paid), unknown);
