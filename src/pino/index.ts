@@ -9,7 +9,7 @@
 // Lines are spooled to disk (spool.ts) until a receipt proves them, so they survive log outages
 // and process exit. They are delivered in order. While a batch is in flight, new lines accumulate
 // in the next one.
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
@@ -28,6 +28,7 @@ import { decodeJson } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-openssl.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { openSpool, type Batch, type Spool } from './spool.ts';
+import { abandonedSpools, subdirectoryOf } from './subdirectory.ts';
 
 /** `pino.transport` runs this in a worker thread, so it can pass every option but `transport`. */
 export interface PinoTransportOptions extends Pick<ClientOptions, 'endpoints' | 'apiKey' | 'transport'> {
@@ -76,7 +77,8 @@ export default function transport(options: PinoTransportOptions): Writable {
   const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS, sendEvents = true } = options;
   const append = createAppend(options);
   // The application may change its working directory.
-  const directory = resolve(directoryOf(options));
+  const root = resolve(options.directory ?? DIRECTORY);
+  const directory = join(root, subdirectoryOf(options));
   const spool = openSpool({
     directory,
     bytesMax: limitBytes,
@@ -84,6 +86,11 @@ export default function transport(options: PinoTransportOptions): Writable {
     now: Date.now,
     newId: () => randomBytes(16).toString('hex'),
   });
+  // After a change of settings, no process may ever send these lines.
+  for (const other of abandonedSpools(root).filter((path) => path !== directory))
+    warn(
+      `${other} has undelivered lines of another log or tenant setting. If they belong in this log and tenant, move the files to ${directory} and restart`,
+    );
   const worker = createDeliveryWorker(append, spool, directory);
   const decoder = new StringDecoder('utf8');
   let rest = '';
@@ -208,9 +215,7 @@ function createDeliveryWorker(append: Append, spool: Spool, directory: string): 
       isStopped = true;
       backoff.abort();
       if (isRunning)
-        warn(
-          `undelivered lines remain in ${directory}. The next process that uses this directory sends them`,
-        );
+        warn(`undelivered lines remain in ${directory}. The next process with these settings sends them`);
     },
   };
 }
@@ -225,17 +230,6 @@ function checkTenantOption(tenant: unknown): void {
   if (typeof tenant === 'string') checkTenantName(tenant);
   else if (tenant !== undefined && (typeof field !== 'string' || field === ''))
     throw new QedError('bad-request', 'qed/pino: "tenant" must be a name or { field }');
-}
-
-/** Each tenant setting has its own directory, so that recovered lines never change tenant. */
-function directoryOf({ directory = DIRECTORY, apiKey, tenant: given }: PinoTransportOptions): string {
-  const select = tenantSelector(apiKey);
-  const tenant = typeof given === 'object' ? { ...given, bound: select(undefined) } : select(given);
-  if (tenant === undefined) return directory;
-  return join(
-    directory,
-    `tenant-${createHash('sha256').update(JSON.stringify(tenant)).digest('hex').slice(0, 32)}`,
-  );
 }
 
 /** Resolves when the batch may be deleted. */

@@ -1,6 +1,6 @@
 // End-to-end tests of the pino transport that kill the logger and the server, then spool unit
 // tests.
-import { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { createClient } from '../client/index.ts';
@@ -49,7 +49,10 @@ async function logIn(directory: string, { start }: Processes): Promise<Log> {
 }
 
 /** Empty if the directory does not exist yet. */
-const filesIn = (directory: string) => (existsSync(directory) ? readdirSync(directory) : []);
+const filesIn = (directory: string) =>
+  existsSync(directory)
+    ? readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ndjson'))
+    : [];
 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
 
@@ -72,7 +75,7 @@ it('logs each line once and in order, though the log is killed while pino writes
     await ending;
     expect(program.exitCode()).toBe(0);
     expect(await log.numbers()).toEqual(upTo(Number(count)));
-    expect(readdirSync(spool)).toEqual([]);
+    expect(filesIn(spool)).toEqual([]);
   });
 });
 
@@ -99,6 +102,19 @@ it('delivers the spool of a killed process before new lines', async () => {
   });
 });
 
+it('reports the spool of other settings, and leaves its lines', () =>
+  withProcesses(async ({ start }, directory) => {
+    const run = (port: number) => {
+      const options = { endpoints: [`http://127.0.0.1:${port}`], trust: 'none', directory };
+      return start([JSON.stringify(options), '0'], { program: 'pino-child' });
+    };
+    const first = run(1);
+    await until('lines are spooled', () => filesIn(directory).length > 0);
+    await first.kill('SIGKILL');
+    const [other] = await run(2).waitForOutput(/(\S+) has undelivered lines of another log/);
+    expect(filesIn(other!)).not.toEqual([]);
+  }));
+
 it('records the number of lines dropped while the spool was full', async () => {
   await withTestServer(
     async ({ url, vkey, directory }) => {
@@ -110,7 +126,7 @@ it('records the number of lines dropped while the spool was full', async () => {
           .map((number) => `{"number":${number}}\n`)
           .join(''),
       );
-      await until('the lines are sent', () => readdirSync(directory).length === 0);
+      await until('the lines are sent', () => filesIn(directory).length === 0);
       stream.write('{"number":50}\n');
       await new Promise<void>((resolve) => stream.end(resolve));
       const texts: string[] = [];
@@ -221,6 +237,13 @@ describe('spool files', () => {
       return Promise.resolve();
     }),
   );
+
+  it('may disappear while the directory is listed', () =>
+    withTempDir((directory) => {
+      symlinkSync('deleted', join(directory, ended));
+      expect(open(directory).next()).toBeUndefined();
+      return Promise.resolve();
+    }));
 
   it('can be recovered by two processes concurrently', () => {
     return withTempDir((directory) => {

@@ -1,11 +1,12 @@
 // The pino transport deletes a line only after a receipt has proven it.
-import { readdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Transport } from '../client/index.ts';
 import transport, { type PinoTransportOptions } from './index.ts';
+import { subdirectoryOf } from './subdirectory.ts';
 
 const LINE = '{"labels":["user:mallory"]}';
 /** From an exited process, long ago. */
@@ -16,6 +17,12 @@ let proxy: Transport | undefined;
 afterEach(() => void (proxy = undefined));
 
 const optionsOf = ({ url, vkey }: TestServer) => ({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+
+function spoolOf(log: TestServer): string {
+  const path = join(log.directory, subdirectoryOf(optionsOf(log)));
+  mkdirSync(path, { recursive: true });
+  return path;
+}
 
 function run(log: TestServer, text: string, options: Partial<PinoTransportOptions> = {}): Promise<void> {
   return new Promise(
@@ -55,17 +62,17 @@ it.each([
 ])('deletes an old line only if it is logged with its label: %s', (label, left) =>
   withTestServer(async (log) => {
     intercept((body) => body.replace('["user:mallory"]', `["${label}"]`));
-    writeFileSync(join(log.directory, ORPHAN), `${LINE}\n`);
+    writeFileSync(join(spoolOf(log), ORPHAN), `${LINE}\n`);
     await run(log, '');
     await run(log, '');
     expect(await textsOf(log)).toEqual([LINE]);
-    expect(readdirSync(log.directory)).toHaveLength(left);
+    expect(readdirSync(spoolOf(log))).toHaveLength(left);
   }, stored),
 );
 
 it('stops at a failed receipt, and resumes once the batch has a new name', () =>
   withTestServer(async (log) => {
-    const path = join(log.directory, ORPHAN);
+    const path = join(spoolOf(log), ORPHAN);
     intercept((body) => body.replace('theft', 'gift'));
     writeFileSync(path, 'theft\n');
     await run(log, 'later\n');
@@ -79,7 +86,7 @@ it('stops at a failed receipt, and resumes once the batch has a new name', () =>
 it('recovers a lost receipt with the persisted key, and logs an identical line again', () =>
   withTestServer(async (log) => {
     await createClient(optionsOf(log)).addBulk(['a', 'b'], { idempotencyKey: `qed/pino/${ORPHAN}` });
-    writeFileSync(join(log.directory, ORPHAN), 'a\nb\n');
+    writeFileSync(join(spoolOf(log), ORPHAN), 'a\nb\n');
     await run(log, 'b\n');
     expect(await textsOf(log)).toEqual(['a', 'b', 'b']);
   }, stored));
@@ -90,7 +97,7 @@ it('retries 429 and 503, and does not resend a misdated line', () =>
       const statuses = [429, 503];
       intercept((body) => statuses.shift() ?? body);
       await run(log, 'a\n');
-      expect([statuses, await textsOf(log), readdirSync(log.directory)]).toEqual([[], ['a'], []]);
+      expect([statuses, await textsOf(log), readdirSync(spoolOf(log))]).toEqual([[], ['a'], []]);
     },
     { ...stored, now: () => Date.now() - 3_600_000 },
   ));
@@ -100,7 +107,7 @@ it('quarantines a rejected line, and delivers the others in order', () =>
     intercept((body) => (body.includes('poison') ? 413 : body));
     await run(log, 'a\npoison\nb\nc\n');
     expect(await textsOf(log)).toEqual(['a', expect.stringContaining('was rejected'), 'b', 'c']);
-    expect(readdirSync(log.directory)).toEqual([expect.stringMatching(/\.rejected$/)]);
+    expect(readdirSync(spoolOf(log))).toEqual([expect.stringMatching(/\.rejected$/)]);
   }, stored));
 
 it.each([true, false])('keeps sendEvents: %s for spooled lines when the option changes', (sendEvents) =>
@@ -108,7 +115,7 @@ it.each([true, false])('keeps sendEvents: %s for spooled lines when the option c
     intercept(() => 401);
     await run(log, 'a\nb\n', { sendEvents, closeMs: 0 });
     // As if an earlier process with this PID had written them.
-    for (const name of readdirSync(log.directory)) utimesSync(join(log.directory, name), 0, 0);
+    for (const name of readdirSync(spoolOf(log))) utimesSync(join(spoolOf(log), name), 0, 0);
     // The halves of a rejected batch keep the setting too.
     const statuses = [413];
     intercept((body) => statuses.shift() ?? body);
@@ -120,13 +127,34 @@ it.each([true, false])('keeps sendEvents: %s for spooled lines when the option c
 
 it('takes the tenant from its option or a field, and never moves a line to another tenant', () =>
   withTestServer(async (log) => {
-    writeFileSync(join(log.directory, ORPHAN), 'of the default tenant\n');
+    writeFileSync(join(spoolOf(log), ORPHAN), 'of the default tenant\n');
     await run(log, 'fixed\n', { tenant: 'acme' });
     await run(log, '{"org":"acme"}\n{"org":7}\n{}\n{"org":["acme"]}\n', { tenant: { field: 'org' } });
     expect(await textsOf(log, 'acme')).toEqual(['fixed', '{"org":"acme"}']);
     expect(await textsOf(log, '7')).toEqual(['{"org":7}']);
     expect(await textsOf(log)).toEqual(['{}', expect.stringContaining('was rejected')]);
   }, stored));
+
+it.each([{}, { trust: 'none' }])('never sends a line to another log that shares the directory: %j', (trust) =>
+  withTestServer(
+    (one) =>
+      withTestServer(
+        async (other) => {
+          const { directory } = one;
+          intercept(() => 401);
+          await run(one, 'a\n', { ...trust, closeMs: 0 });
+          for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }))
+            utimesSync(join(directory, name), 0, 0);
+          proxy = undefined;
+          await run(other, 'b\n', { ...trust, directory });
+          await run(one, '', trust);
+          expect([await textsOf(one), await textsOf(other)]).toEqual([['a'], ['b']]);
+        },
+        { ...stored, origin: 'example.org/other' },
+      ),
+    stored,
+  ),
+);
 
 it('rejects a line whose tenant field cannot be read', () =>
   withTestServer(async (log) => {

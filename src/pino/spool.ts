@@ -88,6 +88,7 @@ export function openSpool(options: SpoolOptions): Spool {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const pathOf = (name: string): string => join(directory, name);
   const queue = orphanedFiles(directory);
+  for (const { name } of queue) seal(pathOf(name));
   let spooledBytes = queue.reduce((sum, { bytes }) => sum + bytes, 0);
   let count = 0;
   let open: OpenBatch | undefined;
@@ -211,12 +212,22 @@ function orphanedFiles(directory: string): SpoolFile[] {
     .flatMap((name) => {
       const pid = Number(NAME.exec(name)?.groups?.['pid']);
       if (Number.isNaN(pid)) return [];
-      const { size: bytes, mtimeMs } = statSync(join(directory, name));
+      // A running process deletes its files at any time.
+      const stat = statSync(join(directory, name), { throwIfNoEntry: false });
+      if (!stat) return [];
       // In a container, a restarted process often gets the same PID.
-      const hasEnded = pid === process.pid ? mtimeMs < startedAt : !isRunning(pid);
-      if (hasEnded) seal(join(directory, name));
-      return hasEnded ? [{ name, bytes }] : [];
+      const hasEnded = pid === process.pid ? stat.mtimeMs < startedAt : !isRunning(pid);
+      return hasEnded ? [{ name, bytes: stat.size }] : [];
     });
+}
+
+/** False also if the directory cannot be read, as when it belongs to another user. */
+export function hasOrphanedFiles(directory: string): boolean {
+  try {
+    return orphanedFiles(directory).length > 0;
+  } catch {
+    return false;
+  }
 }
 
 function seal(path: string): void {
