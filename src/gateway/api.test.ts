@@ -276,6 +276,35 @@ it('reports one continuous failure and backs off when reads succeed but writes f
   );
 });
 
+it('fails the health check after ten seconds without a response, but not while idle', async () => {
+  let respond: (() => void) | undefined;
+  const { now } = Date;
+  async function statusesLater(app: App): Promise<number[]> {
+    Date.now = () => now() + 10_000;
+    return statuses(app).finally(() => (Date.now = now));
+  }
+  await withGateway(
+    async (opened) => {
+      await opened.gateway.add('first');
+      await until('the request is sent', () => respond !== undefined);
+      const stalled = await statusesLater(opened.app);
+      respond!();
+      expect(stalled).toEqual([200, 200, 503]);
+      await delivered(opened);
+      await until('it is idle and healthy', async () => (await statusesLater(opened.app))[2] === 200);
+    },
+    {
+      proxy:
+        (log) =>
+        async (...request) => {
+          if (!respond && request[1].endsWith('/events/bulk'))
+            await new Promise<void>((resolve) => (respond = resolve));
+          return log(...request);
+        },
+    },
+  );
+});
+
 it('removes released payloads from all files', () =>
   withGateway(async (opened) => {
     const db = join(opened.spool, 'db');

@@ -11,13 +11,11 @@ import { bulkOf, digestsOf, eventOf, requestKey } from '../server/append-routes.
 import { type AddPart } from '../server/shipper-requests.ts';
 import { otlpRoute } from '../server/otlp-route.ts';
 import { readAll, type Events, type ReadOptions } from '../server/append-bodies.ts';
-import { type Gateway, type GatewayStatus } from './gateway.ts';
+import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
 
 const config = { scope: 'append' } as const;
 const open = { config: { scope: 'anyone' } } as const;
-/** Shorter delivery failures, such as during an election, do not fail the health check. */
-const DELIVERY_GRACE_MS = 10_000;
 
 export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions, 'metrics'>): Promise<App> {
   const registry = new Registry();

@@ -1,7 +1,6 @@
 // A gateway runs next to an application, spools its events to disk, and delivers each to the log
 // exactly once, across restarts and outages.
 import { randomBytes } from 'node:crypto';
-import { appendFile } from 'node:fs/promises';
 import { join, resolve as resolvePath } from 'node:path';
 import { sleep } from '../base/sleep.ts';
 import { gatewayLabel } from '../protocol/labels.ts';
@@ -9,14 +8,13 @@ import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { RANGE_MAX } from '../protocol/writer-identity.ts';
 import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
-import { syncDirectory } from '../base/atomic-file.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
 import { rotationOnlyStore } from '../client/verified-head.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport.ts';
 import { nodeTransport } from '../client/transport-node.ts';
-import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
@@ -32,14 +30,8 @@ import { createDelivery, POLL_MS, type DeliveryEvent } from './delivery.ts';
 import { openDiskReserve } from './disk-reserve.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { createLogClient } from './log-client.ts';
-import {
-  openSpool,
-  type Receipt,
-  type Spool,
-  type SpoolEvent,
-  type SpoolState,
-  type SpoolRequest,
-} from './spool.ts';
+import { openSpool, type Receipt, type Spool, type SpoolState, type SpoolRequest } from './spool.ts';
+import { storeRejected } from './store-rejected.ts';
 
 export interface GatewayOptions {
   /** URLs of nodes of the log. */
@@ -162,6 +154,8 @@ export interface Gateway {
   readonly close: () => Promise<void>;
 }
 
+/** Shorter delivery failures, such as during an election, do not fail the health check. */
+export const DELIVERY_GRACE_MS = 10_000;
 const BYTES_MAX = 1024 ** 3;
 const BACKOFF = { initialMs: 50, maxMs: 10_000 };
 /** Small, because opening the spool needs that much free disk space. */
@@ -260,6 +254,8 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     storeRejected: (event, offset, reason) => storeRejected(directory, event, offset, reason),
   });
   let deliveryFailure: { readonly since: number; readonly error: unknown } | undefined;
+  /** The start of the current work, or its latest progress. Undefined while idle. */
+  let busySince: number | undefined;
   let isDraining = false;
   /** Requests waiting for a spool write. */
   let pendingWrites = 0;
@@ -273,10 +269,8 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
 
   async function run(): Promise<void> {
     let failures = 0;
-    /** When the first failed step began: a step retries until its timeout before it fails. */
-    let since = 0;
     while (!isClosing() && !failure) {
-      if (failures === 0) since = Date.now();
+      const since = (busySince ??= Date.now());
       try {
         const before = spool.proven.offset;
         const isBusy = await delivery.step();
@@ -284,6 +278,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         if (!isBusy || spool.proven.offset > before) {
           if (deliveryFailure) onEvent({ kind: 'recovered' });
           deliveryFailure = undefined;
+          busySince = undefined;
           failures = 0;
         }
         if (isDraining && isEmpty()) resolveDrained();
@@ -298,6 +293,13 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         await sleep(backoffMs(failures++, BACKOFF, Math.random), closing.signal);
       }
     }
+  }
+
+  /** A request to a node that does not respond may not have timed out yet. */
+  function currentFailure(): typeof deliveryFailure {
+    if (deliveryFailure || busySince === undefined || Date.now() - busySince < DELIVERY_GRACE_MS)
+      return deliveryFailure;
+    return { since: busySince, error: new QedError('unreachable', 'the log has not responded in time') };
   }
 
   /** Resolves on a new event, when an archive poll is due, or on close. */
@@ -370,6 +372,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     readinessError: () => stopped() ?? spool.readinessError(),
     status() {
       const own = ownRange(spool);
+      const failing = currentFailure();
       return {
         range: own ?? null,
         label: own === undefined ? null : gatewayLabel(own),
@@ -380,8 +383,8 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         lostAt: spool.state.lostAt ?? null,
         bytes: spool.bytes,
         bytesMax,
-        failingSince: deliveryFailure?.since ?? null,
-        trouble: deliveryFailure ? reasonOf(deliveryFailure.error) : null,
+        failingSince: failing?.since ?? null,
+        trouble: failing ? reasonOf(failing.error) : null,
         refused: spool.state.refused,
         alerts: spool.state.alerts,
         isDraining,
@@ -470,24 +473,4 @@ async function chooseRange({ state, save }: Spool, wanted: number | undefined): 
     );
   }
   await save({ wanted, range: undefined });
-}
-
-/** Appends a rejected event to refused.ndjson, which then has the only copy of its payload. */
-async function storeRejected(
-  directory: string,
-  { eventDigest, event, labels, tenant }: SpoolEvent,
-  offset: number,
-  reason: string,
-): Promise<void> {
-  const eventBase64 = event && Buffer.from(event).toString('base64');
-  const line = JSON.stringify({
-    offset,
-    reason,
-    eventDigest: encodeHex(eventDigest),
-    labels,
-    tenant,
-    eventBase64,
-  });
-  await appendFile(join(directory, 'refused.ndjson'), `${line}\n`, { mode: 0o600, flush: true });
-  await syncDirectory(directory);
 }
