@@ -20,6 +20,7 @@ import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { mgmtRequest, mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { sleep } from '../../src/base/sleep.ts';
+import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { checkArchiveFormat } from '../../src/archive/format-file.ts';
@@ -205,17 +206,20 @@ function printBackup(
   const { name, events, payloads } = backup;
   const subject = name === null ? "the archive's checkpoint" : `backup ${name}`;
   const verdict = copyVerdict({ from: 0, size: events, payloads, name }, readScope(flags));
-  const unverified =
-    flags.archive === undefined ? ["the node's report: --vkey applies only with --archive"] : [];
-  printVerdict(
-    context,
-    flags.json,
-    { ...verdict, notChecked: [...verdict.notChecked, ...unverified] },
-    {
-      json: backup,
-      heading: `${subject}: ${events} events, ${payloads.present} payloads`,
-    },
-  );
+  const heading = `${subject}: ${events} events, ${payloads.present} payloads`;
+  if (flags.archive !== undefined) {
+    printVerdict(context, flags.json, verdict, { json: backup, heading });
+    return;
+  }
+  const lines = [
+    heading,
+    ...verdict.checks.flatMap(({ status, message }) =>
+      status === 'verified' ? [] : `Incomplete: ${message}`,
+    ),
+    `This is the node's unsigned report. To check it, run qed archive backup verify ${name} with --from and --vkey.`,
+  ];
+  context.exit(VERDICT_EXIT_CODES[verdict.status]);
+  print(context, flags.json, { ...backup, verified: false }, lines.join('\n'));
 }
 
 function withName(command: Argv): Argv {

@@ -47,12 +47,13 @@ async function startLog({ path, start }: TestCluster, storeEvents = true) {
 
 it.each([true, false])('copies and counts payloads on every route (stored: %s)', (stored) =>
   withTestCluster(async (context) => {
-    const { server, url, qed } = await startLog(context, stored);
+    const { server, url, text, qed } = await startLog(context, stored);
     const counts = { present: stored ? 3 : 0, erased: 0, expired: 0, withheld: 0 };
     const management = `--mgmt-endpoint http://${server.addresses.mgmtAddr!} ${KEY}`;
+    for (const line of [`archive backup create --name b`, `archive backup verify b`])
+      expect(await qed(`${line} ${management}`)).toMatchObject({ ...success(counts), verified: false });
+    expect((await text(`archive backup verify b ${management}`)).out).not.toMatch(/Checked|OK/);
     for (const line of [
-      `archive backup create --name b ${management}`,
-      `archive backup verify b ${management}`,
       `archive backup create --name b --to ~/backup --source ${url} ${KEY}`,
       'archive backup verify b --from ~/backup',
       `archive --from ${url} --to ~/archive ${KEY}`,
@@ -63,7 +64,6 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
       `archive restore --from ${url} -p ~/from-node ${KEY}`,
     ])
       expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...success(counts) });
-    expect(JSON.stringify(await qed(`archive backup verify b ${management}`))).toContain("the node's report");
     for (const name of ['from-copy', 'from-node']) {
       const { node } = await context.start(name);
       expect((await node.reader.payloads([2]))[0]?.payload).toEqual(stored ? encodeUtf8('three') : undefined);
@@ -82,6 +82,9 @@ it('does not call a backup verified on the management port if payloads are withh
       headers: { authorization: `Bearer ${OPERATOR_KEY}` },
     });
     expect(await response.json()).toMatchObject({ verified: false, payloads: { withheld: 3 } });
+    expect(await qed(`archive backup verify b --mgmt-endpoint ${management} ${KEY}`)).toMatchObject({
+      exitCode: 2,
+    });
   }));
 
 it('needs a vkey unless the source is a node on this machine', () =>
