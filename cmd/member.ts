@@ -4,6 +4,7 @@ import { type Argv } from 'yargs';
 import { decodeHex } from '../src/crypto/encoding.ts';
 import { mgmtOptions, mgmtRequest, parseResponse, withExitCodes } from './cli/admin.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
+import { splitList, usage } from './cli/flags.ts';
 import { formatTable } from './cli/table.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 
@@ -89,6 +90,9 @@ const remove: Command<typeof nodeOptions> = {
     ['$0 member remove node2 -k "$KEY"', 'remove node2 even if it is down; requires a quorum'],
   ],
   async run(flags, context) {
+    // Failing over would remove a healthy node instead of the unreachable one.
+    if (flags.node === undefined && splitList(flags['mgmt-endpoint']).length > 1)
+      throw usage('specify the node to remove: --mgmt-endpoint has several addresses');
     const { left } = parseResponse(
       leaveResponse,
       await mgmtRequest(flags, context, '/leave', nodeBody(flags.node)),
