@@ -66,6 +66,8 @@ export interface Access {
   readonly hasLoggedKeys?: boolean;
   /** True while the node may not have replicated the first logged key. */
   readonly mayLackKeys?: boolean;
+  /** True once the node knows that it has left its cluster, whose erasures no longer reach it. */
+  readonly isRemoved?: boolean;
   /** Names of logged keys that this node rejects. A closed log cannot log a revocation. */
   readonly deniedKeys?: ReadonlySet<string> | undefined;
   /** How long logged keys can read without a leader. Default: one day. */
@@ -217,6 +219,11 @@ function needsKey(access: Access, permission: Permission): boolean {
 }
 
 export function checkAccess(access: Access, permission: Permission, credential: Credential): void {
+  if (access.isRemoved && permission !== 'anyone') {
+    throw new QedError('node-removed', 'this node was removed from its cluster', {
+      hint: 'Use another node. To rejoin this one, stop it and run qed rebuild.',
+    });
+  }
   if (access.mayLackKeys && !hasKeys(access) && needsKey({ ...access, hasLoggedKeys: true }, permission)) {
     throw new QedError('busy', 'cannot check whether the log requires an API key: this node is catching up', {
       hint: 'Retry, use another node, or start this node with a local key.',

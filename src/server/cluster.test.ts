@@ -331,7 +331,12 @@ it('removes members, transfers leadership and rejects invalid commands', () =>
     });
     expect(await manage(c, '/leave', { nodeId: 'b' })).toEqual({ status: 200, json: { left: 'b' } });
     await until('b has noticed', () => b.node.health.status().error?.code === 'node-removed');
-    expect(await add(b, 'x')).toMatchObject({ status: 503, json: { code: 'node-removed' } });
+    const removed = { status: 503, json: { code: 'node-removed' } };
+    expect(await add(b, 'x')).toMatchObject(removed);
+    for (const path of ['/events/0', '/events', '/private/payloads/000/000', '/keys'])
+      expect([path, await send(b.addresses.httpAddr, path)]).toMatchObject([path, removed]);
+    expect(await send(b.addresses.httpAddr, '/proofs/label', {})).toMatchObject(removed);
+    expect(await send(b.addresses.httpAddr, '/info')).toMatchObject({ status: 200 });
     await addWithRetry([a, c], 'x');
     await expectAgreement([a, c], ['x']);
     await cluster.stopGracefully(b);

@@ -120,6 +120,27 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
   }),
 );
 
+itHere('stops serving reads on a removed node, and on one that the log has left', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const [a, b, c] = [
+      await cluster.start('a', on),
+      await cluster.start('b', on),
+      await cluster.start('c', on),
+    ];
+    await untilAdded(a, 'one');
+    async function expectNoReads({ node, addresses }: Server, code: string): Promise<void> {
+      await until(code, () => node.health.status().error?.code === code);
+      const response = await fetch(`http://${addresses.httpAddr}/events/0`);
+      expect([response.status, await response.json()]).toMatchObject([503, { code: 'node-removed' }]);
+    }
+    await a.node.cluster.admin.remove('b');
+    await expectNoReads(b, 'node-removed');
+    await cluster.stop(a);
+    await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
+    await expectNoReads(c, 'engine-mismatch');
+  }),
+);
+
 itHere('continues on an empty etcd after a recovery or a restore, but not with --bootstrap-from', () =>
   withEtcd(async (cluster, etcd, on) => {
     const under = (prefix: string) => ({ ...on, etcd: { endpoints: [etcd.url], prefix } });

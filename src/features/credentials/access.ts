@@ -45,11 +45,14 @@ export function createAccess(node: Node, local: () => Access, features: readonly
   const resolve = createResolver(node, local, features);
   return () => {
     const { tenantSecret, credentials } = node.reader.view;
+    const failure = node.cluster.status().failure?.code;
     // Runs for every request. A spread followed by more fields takes several microseconds.
     return Object.assign({}, local(), {
       hasTenants: tenantSecret !== undefined,
       hasLoggedKeys: credentials.size > 0,
       mayLackKeys: credentials.size === 0 && node.isCatchingUp?.() === true,
+      // On etcd, a recovery or a move replaces all members at once.
+      isRemoved: failure === 'node-removed' || failure === 'engine-mismatch',
       resolve,
     });
   };
