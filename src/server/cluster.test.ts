@@ -205,7 +205,9 @@ it('gossips published snapshots to all nodes and resumes under a new leader', ()
     expect((await published(b))[0]).toMatchObject({ snapshot: { version: 0 } });
     expect(await manage(a, '/transfer-leadership', { nodeId: 'b' })).toMatchObject({ status: 200 });
     await addWithRetry([a], 'two');
-    await until('a sees the change', async () => (await published(a)).length === 2);
+    // The transfer is logged too, and may be published separately.
+    const latest = `"version":${a.node.reader.version}`;
+    await until('a sees the change', async () => JSON.stringify(await published(a)).includes(latest));
   }));
 
 it('survives leader loss and readmits the old leader without a join address', () =>
