@@ -1,6 +1,7 @@
 // qed rotate: rotates the signing key of a running log.
 import { z } from 'zod';
 import { commandAdder, print, type Command } from './cli/command.ts';
+import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { usage } from './cli/flags.ts';
 import { mgmtRequest, mgmtOptions, parseResponse, withExitCodes } from './cli/admin.ts';
 
@@ -41,7 +42,7 @@ const rotate: Command<typeof options> = {
   options,
   positional: withExitCodes,
   examples: [
-    ['$0 rotate -k "$KEY"', 'first run: generate the new key'],
+    ['$0 rotate -k "$KEY"', 'first run: generate the new key, and exit with 2'],
     ['$0 rotate -k "$KEY"', 'second run: activate it'],
     ['$0 rotate -k "$KEY" --stolen', 'update witnesses first; see docs/guides/keys.md'],
   ],
@@ -51,7 +52,9 @@ const rotate: Command<typeof options> = {
     const until = flags.stolen ? 0 : Math.round(context.now() + days * DAY_MS);
     const body = { until, ...(flags.next === undefined ? {} : { vkey: flags.next }) };
     const json = await mgmtRequest(flags, context, '/rotate', body);
-    print(context, flags.json, json, textOf(parseResponse(responseSchema, json)));
+    const result = parseResponse(responseSchema, json);
+    print(context, flags.json, json, textOf(result));
+    if (result.kind === 'made') context.exit(EXIT_INCOMPLETE);
   },
 };
 

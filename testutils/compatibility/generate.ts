@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { software } from '../../cmd/version.ts';
 import { singleKey } from '../../src/http/auth.ts';
+import { rotateKey } from '../../src/features/rotation/service.ts';
 import { startServer } from '../../src/server/server.ts';
 import { serverOptions } from '../fixtures/servers.ts';
 import { withTempDir } from '../fixtures/temp.ts';
@@ -41,8 +42,8 @@ await withTempDir(async (directory) => {
     await client('add --event other-login --label user:alice --tenant globex', 'first.vkey');
     await client('add --event personal-data --label user:alice --tenant acme', 'first.vkey');
     await qed(`erase --version ${version()} --tenant acme --reason request-1 --endpoint ${httpAddr}`);
-    // The first run generates the key, and the second activates it.
-    await rotate();
+    // Generates the key, which the command activates.
+    await rotateKey(server.node, { until: 0 });
     await rotate();
     if (server.node.reader.rotations().length !== 1) throw new Error('the key was not rotated');
 

@@ -53,7 +53,10 @@ it('keeps a verifying client working across two rotations', () =>
       ]) {
         const args = ['rotate', '--mgmt-endpoint', server.addresses.mgmtAddr ?? '', '-k', KEY, ...flags];
         const rotate = async () => Object.values(await runCommand(addRotate, args)).join('');
-        expect(await rotate()).toContain('Run the same command again');
+        expect(await runCommand(addRotate, args)).toMatchObject({
+          exitCode: 2,
+          out: expect.stringContaining('Run the same command again') as unknown,
+        });
         expect(await rotate()).toContain('The log has a new key');
         const { vkey } = server.node.identity.signer;
         await until('the client has followed', () => formatVkey(client.trust!.log) === vkey);
