@@ -17,11 +17,21 @@ const PREFIX = Buffer.from('audit\0');
 /** The slot also yields the messages of other applications. Type, flags and LSN take 10 bytes. */
 const isEvent = ({ data }) => data[0] === MESSAGE && PREFIX.equals(data.subarray(10, 10 + PREFIX.length));
 
-/** Adds the LSN to the event to make it unique. */
-function eventOf({ lsn, data }) {
+/** A commit message has the microseconds since 2000 after its type, flags and two LSNs. */
+function commitTimeOf({ data }) {
+  const microseconds = data.readBigInt64BE(18);
+  const time = new Date(Date.UTC(2000, 0) + Number(microseconds / 1000n));
+  return time.toISOString().replace('Z', `${String(microseconds % 1000n).padStart(3, '0')}Z`);
+}
+
+/** The LSN and time make the event unique. LSNs repeat on other servers, and after a restore. */
+function eventOf({ lsn, data }, time) {
   // The content follows the prefix and a 4-byte length.
   const content = new TextDecoder('utf-8', { fatal: true }).decode(data.subarray(14 + PREFIX.length));
-  return { text: `{"lsn":"${lsn}","event":${content}}`, labels: JSON.parse(content)?.labels ?? [] };
+  return {
+    text: `{"lsn":"${lsn}","time":"${time}","event":${content}}`,
+    labels: JSON.parse(content)?.labels ?? [],
+  };
 }
 
 /** After a restart, the log may contain transactions that were not confirmed to the database. */
@@ -54,11 +64,13 @@ async function add(batch) {
   isRecovering = false;
 }
 
-async function addTransaction(messages, endLsn) {
+async function addTransaction(messages, commit) {
+  const time = commitTimeOf(commit);
   try {
-    for (let at = 0; at < messages.length; at += 500) await add(messages.slice(at, at + 500).map(eventOf));
+    for (let at = 0; at < messages.length; at += 500)
+      await add(messages.slice(at, at + 500).map((message) => eventOf(message, time)));
   } catch (error) {
-    throw new Error(`the transaction that ends at ${endLsn}: ${error.message}`, { cause: error });
+    throw new Error(`the transaction that ends at ${commit.lsn}: ${error.message}`, { cause: error });
   }
 }
 
@@ -73,7 +85,7 @@ async function relay(db) {
     const [type] = row.data;
     if (type === BEGIN) messages = [];
     if (isEvent(row)) messages.push(row);
-    if (type === COMMIT) await addTransaction(messages, row.lsn);
+    if (type === COMMIT) await addTransaction(messages, row);
   }
   const isAll = rows.length < 1000;
   await db.query(`SELECT pg_replication_slot_advance(${SLOT}, $1)`, [isAll ? now.lsn : rows.at(-1).lsn]);
