@@ -1,7 +1,9 @@
 // Events as the SDK returns them, and the payload counts of a verdict.
 import { decodeUtf8 } from '../crypto/encoding.ts';
 import {
+  countPayload,
   countPayloads,
+  labelsOf,
   payloadsCheck,
   type PayloadClock,
   type PayloadCounts,
@@ -55,7 +57,7 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
       writer: erasure.writer,
       reason: erasure.reason,
     },
-    labels: header?.given.length === 0 && header.derived.length === 0 ? [] : event.labels,
+    labels: labelsOf(event),
     tenant: event.tenant?.name,
     writer: header?.writer,
     expiresAt: header?.expiresAt,
@@ -63,17 +65,11 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
   };
 }
 
-/** True if the response omitted the label names of a large payload. */
-export function lacksLabels({ payload, labels }: Pick<LoggedEvent, 'payload' | 'labels'>): boolean {
-  return payload === 'present' && labels === undefined;
-}
-
 export class PayloadTally {
   readonly counts = countPayloads();
 
   add(event: Pick<LoggedEvent, 'payload' | 'labels'>): void {
-    if (event.payload !== 'not-requested') this.counts[event.payload]++;
-    if (lacksLabels(event)) this.counts.labelsMissing = (this.counts.labelsMissing ?? 0) + 1;
+    if (event.payload !== 'not-requested') countPayload(this.counts, event.payload, event.labels);
   }
 
   check(): Check {

@@ -76,17 +76,33 @@ function checkErasureTime({ version, time }: Pick<LoggedErasure, 'version' | 'ti
   );
 }
 
+/** All label names of an event, or undefined if they are unknown. */
+type LabelNames = readonly string[] | undefined;
+
+export function labelsOf({
+  labels,
+  decodedHeader: header,
+}: Pick<VerifiedEvent, 'labels' | 'decodedHeader'>): LabelNames {
+  return header?.given.length === 0 && header.derived.length === 0 ? [] : labels;
+}
+
+/** True if the response omitted the label names of a large payload. */
+export function lacksLabels(event: { readonly payload: string; readonly labels: LabelNames }): boolean {
+  return event.payload === 'present' && event.labels === undefined;
+}
+
+export function countPayload(counts: PayloadCounts, payload: PayloadStatus, labels: LabelNames): void {
+  counts[payload]++;
+  if (lacksLabels({ payload, labels })) counts.labelsMissing = (counts.labelsMissing ?? 0) + 1;
+}
+
 /** Adds the events that have a status to `before`. */
 export function countPayloads(
   events: readonly Pick<VerifiedEvent, 'status' | 'labels' | 'decodedHeader'>[] = [],
   before?: PayloadCounts,
 ): PayloadCounts {
   const counts = { 'not-stored': 0, present: 0, erased: 0, expired: 0, withheld: 0, ...before };
-  for (const { status, labels, decodedHeader: header } of events) {
-    if (status) counts[status]++;
-    if (status === 'present' && !labels && header && header.given.length + header.derived.length > 0)
-      counts.labelsMissing = (counts.labelsMissing ?? 0) + 1;
-  }
+  for (const event of events) if (event.status) countPayload(counts, event.status, labelsOf(event));
   return counts;
 }
 

@@ -1,7 +1,7 @@
 // The words of the verdict line. The status comes from the client's verdict or from its error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
-import { lacksLabels } from '../../client/logged-event.ts';
+import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { formatInstant } from './instant.ts';

@@ -2,7 +2,8 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type ClientVerdict } from '../../../client/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { lacksLabels, type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
 import { Checks, ErrorNotice, saveAs } from '../../console/components.tsx';

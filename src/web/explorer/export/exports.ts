@@ -4,7 +4,8 @@ import { QedError } from '../../../base/errors.ts';
 import { UNCHECKED, type ClientVerdict } from '../../../client/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { formatCsvRow } from '../../../client/csv.ts';
-import { lacksLabels, type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
 import { findOptionsOf, type ExplorerQuery } from '../query.ts';
 
