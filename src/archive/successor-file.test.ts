@@ -13,7 +13,7 @@ import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { addSignatures } from '../crypto/note.ts';
-import { createLogSigner } from '../crypto/signer.ts';
+import { createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { type Node } from '../node/node.ts';
 import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
 import { type StateMachine } from '../state/state-machine.ts';
@@ -73,6 +73,16 @@ async function inRestored(files: Files, work: (state: StateMachine) => void): Pr
     await state.close();
   });
 }
+
+it('rejects a note that replaces the closing', () =>
+  closedLog(async (served, node) => {
+    const last = openCheckpoint(node.reader.latest().signedSnapshot.checkpoint, log);
+    const { verifier: successor } = createLogSigner('example.org/other', keyOfSeed(3));
+    const note = signSuccession(keyOfSeed(1), { successor, last });
+    const files = memoryFiles({ content: new Map([['successor', encodeUtf8(JSON.stringify({ note }))]]) });
+    const tree = await openTree({ files: served, hash, checkpoint: last });
+    expect(await codeOf(verifyClosure(files, log, tree))).toBe('archive-damaged');
+  }));
 
 it('rejects the end of another history of the same size', () =>
   closedLog(async (files, node) => {

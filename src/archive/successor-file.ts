@@ -77,12 +77,15 @@ function isVerificationFailure(response: PromiseSettledResult<unknown>): respons
   );
 }
 
+async function endsWithClosing(tree: Tree): Promise<boolean> {
+  if (tree.size === 0) return false;
+  const { entries } = await tree.bundle(Math.floor((tree.size - 1) / TILE_WIDTH));
+  return isClosed(decodeEntry(entries.at(-1)!));
+}
+
 /** A missing `successor` file is unsigned. Only the last entry shows that the log is open. */
 export async function requireOpen(source: Files, tree: Tree): Promise<void> {
-  if (tree.size === 0) return;
-  const version = tree.size - 1;
-  const { entries } = await tree.bundle(Math.floor(version / TILE_WIDTH));
-  if (!isClosed(decodeEntry(entries.at(-1)!))) return;
+  if (!(await endsWithClosing(tree))) return;
   throw new QedError(
     'busy',
     `cannot read ${SUCCESSOR} from ${source.name}: the log is closed, but the file is missing`,
@@ -95,16 +98,19 @@ export async function requireOpen(source: Files, tree: Tree): Promise<void> {
 /** Reads the end of a log, and checks it, or its absence, against a verified tree. */
 export async function verifyClosure(files: Files, log: Verifier, tree: Tree): Promise<LogEnd | undefined> {
   const end = await readClosure(files, log);
-  if (end) checkEndRoot(files, end, tree);
+  if (end) checkEndRoot(files, end, tree, await endsWithClosing(tree));
   else await requireOpen(files, tree);
   return end;
 }
 
 type Head = Pick<Tree, 'size' | 'root'>;
 
-export function checkEndRoot(files: Files, end: LogEnd, { size, root }: Head): void {
-  if (end.size === size && !equalBytes(end.root, root))
-    throw corruptFile(files, SUCCESSOR, 'it closes a different history');
+/** `hasClosing`: the last entry closes the log, so a note would name a second successor. */
+export function checkEndRoot(files: Files, end: LogEnd, { size, root }: Head, hasClosing = false): void {
+  if (end.size !== size) return;
+  if (!equalBytes(end.root, root)) throw corruptFile(files, SUCCESSOR, 'it closes a different history');
+  if (hasClosing && end.closedAt === null)
+    throw corruptFile(files, SUCCESSOR, 'it declares a loss, but the last entry closes the log');
 }
 
 /** Explains why `archived` entries contradict the end of the log, if they exceed it. */

@@ -128,10 +128,11 @@ it.each([
   ['a prefix', 0, 2, 'accepted'],
   ['an open head', 1, 2, 'consistency-mismatch'],
   ['a closing', 1, 1, 'consistency-mismatch'],
+  ['the same state, closed', 2, 3, 'consistency-mismatch'],
 ] as const)('compares a successor note with %s: version %i, size %i', async (kind, version, size, code) => {
   const api = await attackerLog('one', 'two');
-  const { snapshot } = await clientOf({ transport: api.transport }).snapshot(1);
-  const root = kind === 'a prefix' ? snapshot.historyDigest : hash.digest(Buffer.of());
+  const { snapshot } = await clientOf({ transport: api.transport }).snapshot(size === 3 ? 2 : 1);
+  const root = kind === 'a prefix' || size === 3 ? snapshot.historyDigest : hash.digest(Buffer.of());
   const last = { origin: 'example.org/1', size, root };
   const note = signSuccession(keyOfSeed(101), { successor: outsider, last });
   const transport: Transport = async (method, url, ...rest) => {

@@ -119,7 +119,7 @@ async function checkExtendsHead(
 /** A note that ends before an open head declares a loss, which only the caller can accept. */
 async function checkNote(session: Session, known: Snapshot, { size, root }: LogEnd, until: number) {
   const last = { version: size - 1, historyDigest: root };
-  if (isSameState(known, last)) return;
+  if (!isClosed(known) && isSameState(known, last)) return;
   if (!isClosed(known) && last.version < known.version) return;
   if (!isClosed(known) && last.version > known.version) {
     const { hashes } = parseIncremental(await fetchProof(session, known.version, last.version, last, until));

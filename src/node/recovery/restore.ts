@@ -168,7 +168,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     if (newer) await importTree(newer, pending.note, state, options);
     const { size, note } = newer ? pending : target;
     const last = endFile?.end;
-    if (last) checkEndRoot(files, last, state.balloon.view.history);
+    if (last) checkEndRoot(files, last, state.balloon.view.history, isClosed(state.balloon.snapshot));
     const end = last?.size === state.balloon.size ? last : undefined;
     await state.finishImport(state.balloon.appliedIndex, []);
     raiseWithheld(options.counts, await countOwed(state, later, options.now()));
