@@ -12,6 +12,7 @@ import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { isRetiredBy } from '../../src/crypto/log-key.ts';
 import { QedError, assert } from '../../src/base/errors.ts';
+import { isHeldIn } from '../../src/archive/holds.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
@@ -78,6 +79,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
   checkOwnCopy();
   /** Retried first after a restart, so that an invalid segment yields the same evidence. */
   let unfinished = head === undefined ? reached : undefined;
+  /** An earlier run may have replayed this far without checking the take-over. */
+  let unconfirmed = options.predecessor && head;
 
   /** Detects local corruption by checking the replica against the stored head. */
   function checkOwnCopy(): void {
@@ -96,11 +99,22 @@ export function openFullCoverage(options: FullOptions): Coverage {
     );
   }
 
+  async function checkTakeOver(target: SignedSnapshot): Promise<Step | undefined> {
+    const skipped = await privateData.checkTakeOver(headOf(target));
+    if (skipped) return report(skipped);
+    unconfirmed = undefined;
+    return undefined;
+  }
+
   async function compare(signed: SignedSnapshot): Promise<boolean> {
     const { version, historyDigest } = signed.snapshot;
     const root = replica.rootAt(version + 1);
     // The audit proof has already tied the entry with the hyper digest to that root.
-    if (equalBytes(root, historyDigest)) return true;
+    if (equalBytes(root, historyDigest)) {
+      // An idle log is polled, but never replayed.
+      if (unconfirmed && !stopped) await checkTakeOver(unconfirmed);
+      return true;
+    }
     const known = head ?? reached;
     const evidence =
       evidenceAgainst(version + 1, signed.checkpoint) ?? (known && (await prove(signed, known)));
@@ -146,6 +160,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       archived: options.archived,
       // Otherwise a log could hide false derived labels by withholding their payloads.
       requiresPayloads: true,
+      isHeld: async (header) => isHeldIn(await privateData.policiesAt(headOf(target), replica), header),
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {
@@ -207,8 +222,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function replaySegment(target: SignedSnapshot): Promise<Step> {
     unfinished = undefined;
-    const skipped = run ? undefined : await privateData.checkTakeOver(headOf(target));
-    if (skipped) return report(skipped);
+    const skipped = run ? undefined : await checkTakeOver(target);
+    if (skipped) return skipped;
     const current = run ?? (await startReplay(target));
     run = undefined;
     try {
@@ -264,7 +279,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       return reached;
     },
     isFull: true,
-    rootAt: (size) => (size <= replica.size ? replica.rootAt(size) : undefined),
+    rootAt: (size) => (size <= replica.size && !unconfirmed ? replica.rootAt(size) : undefined),
     restMs: 0,
     compare,
     observe({ size, root, note }) {

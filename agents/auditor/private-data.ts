@@ -1,13 +1,17 @@
 // The auditor agent's access to headers and payloads, which need a key with the `read` scope.
+import { withPolicy } from '../../src/archive/holds.ts';
+import { readDeclaredSizes } from '../../src/archive/largest-checkpoint.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../src/archive/private-reader.ts';
-import { backupPaths, CHECKPOINT, NEXT, readNote } from '../../src/archive/signed-notes.ts';
+import { eventsAfter } from '../../src/archive/private-source.ts';
+import { CHECKPOINT } from '../../src/archive/signed-notes.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { parseCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
-import { parseNote } from '../../src/crypto/note.ts';
+import { KIND } from '../../src/protocol/entry-kinds.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
+import { type LogView } from '../../src/protocol/system-events/index.ts';
+import { AUDIT_ENTRIES } from '../../src/replay/audit-replica.ts';
 import { headOf, type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
 import { type Violation } from '../../src/replay/public-rules.ts';
 import { checkTakeOver, type OpenPredecessor } from '../../src/replay/handover-rules.ts';
@@ -33,11 +37,20 @@ export interface PrivateDataOptions extends AuditScope, Pick<WatchContext, 'log'
   readonly client: Pick<LogClient, 'latest'>;
   /** Called with each further snapshot that the replay fetches. It could belong to a fork. */
   readonly onSigned: (signed: SignedSnapshot) => void;
+  readonly signal?: AbortSignal;
+}
+
+/** The configuration after `size` entries. */
+interface ConfigAt {
+  readonly size: number;
+  readonly config: LogView;
 }
 
 export interface PrivateData {
   /** The private half of the source for a replay up to this head. */
   readonly open: (head: SignedHead) => Promise<Pick<LogSource, 'headers' | 'payloads' | 'provenEntry'>>;
+  /** The retention policies at this head or later, which the replay may not have reached. */
+  readonly policiesAt: (head: SignedHead, replayed: ConfigAt) => Promise<LogView>;
   readonly checkTakeOver: (head: SignedHead) => Promise<Violation | undefined>;
 }
 
@@ -74,7 +87,27 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
       : undefined;
   }
 
+  /** Kept across replays, so that a retry does not read the entries again. */
+  let ahead: ConfigAt | undefined;
+
+  async function policiesAt(checkpoint: SignedHead, replayed: ConfigAt): Promise<LogView> {
+    let { size, config } = ahead && ahead.size > replayed.size ? ahead : replayed;
+    if (size >= checkpoint.size) return config;
+    const tree = await openTree({ files, hash, checkpoint });
+    const source = { hash, tree, headers, payloads, newestTree: () => Promise.resolve(tree) };
+    while (size < tree.size) {
+      options.signal?.throwIfAborted();
+      const to = Math.min(tree.size, size + AUDIT_ENTRIES);
+      for await (const [, event] of eventsAfter(source, to, [KIND.retention], size))
+        config = withPolicy(config, event);
+      size = to;
+      ahead = { size, config };
+    }
+    return config;
+  }
+
   return {
+    policiesAt,
     open(head) {
       latest = undefined;
       if (publicOnly) return Promise.resolve({});
@@ -104,41 +137,32 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
 export function predecessorIn(files: Files, hash: Hash, countsLost = false): OpenPredecessor {
   return async (checkpoint) => {
     const { origin, size } = checkpoint;
-    // A successor could drop a hold by naming an earlier size. Without the old key the notes are
+    const unconfirmed = (reason: string, hint: string, cause?: unknown): QedError =>
+      new QedError('busy', `cannot confirm the take-over: ${reason}`, { hint, cause });
+    const retry = 'Retry, or use a source that has the whole log.';
+    // A successor could drop a hold by naming an earlier size. Without the old key the sizes are
     // unverified, so they can only make the check incomplete.
-    for (const path of [CHECKPOINT, ...(countsLost ? [NEXT, ...(await backupPaths(files))] : [])]) {
-      const latest = await readUnverified(files, path);
-      if (latest?.origin === origin && latest.size > size)
-        throw new QedError(
-          'busy',
-          `cannot confirm the take-over: the log continues after ${size} entries of ${origin}, but ${path} of ${files.name} has ${latest.size}`,
-          { hint: 'Check the later entries for holds, rules and revocations that the successor lacks.' },
+    const sizes = await readDeclaredSizes(files, origin, countsLost);
+    for (const [path, declared] of sizes) {
+      if (declared === undefined)
+        throw unconfirmed(`${path} of ${files.name} is missing, corrupt or not of ${origin}`, retry);
+      if (declared > size)
+        throw unconfirmed(
+          `the log continues after ${size} entries of ${origin}, but ${path} of ${files.name} has ${declared}`,
+          'Check the later entries for holds, rules and revocations that the successor lacks.',
         );
     }
-    const tree = await openTree({ files, hash, checkpoint }).catch(async (cause: unknown) => {
-      if (!(cause instanceof QedError) || cause.code !== 'archive-damaged') throw cause;
-      const latest = await readUnverified(files, CHECKPOINT);
-      if (latest?.origin !== origin || latest.size >= size) throw cause;
-      throw new QedError(
-        'busy',
-        `cannot confirm the take-over: ${files.name} has only ${latest.size} of the ${size} entries of ${origin}`,
-        { cause, hint: 'Retry, or use a source that has the whole log.' },
+    const tree = await openTree({ files, hash, checkpoint }).catch((cause: unknown) => {
+      const archived = sizes.get(CHECKPOINT)!;
+      if (!(cause instanceof QedError) || cause.code !== 'archive-damaged' || archived >= size) throw cause;
+      throw unconfirmed(
+        `${files.name} has only ${archived} of the ${size} entries of ${origin}`,
+        retry,
+        cause,
       );
     });
     return { tree, headers: openPrivateReaders(files).headers };
   };
-}
-
-async function readUnverified(files: Files, path: string): Promise<Checkpoint | undefined> {
-  try {
-    const note = await readNote(files, path);
-    return note === undefined ? undefined : parseCheckpoint(parseNote(note).text);
-  } catch (cause) {
-    if (!(cause instanceof QedError) || cause.kind !== 'verification') throw cause;
-    throw new QedError('busy', `cannot confirm the take-over: ${path} of ${files.name} is corrupt`, {
-      cause,
-    });
-  }
 }
 
 export function isAccessDenied(error: unknown): error is QedError {

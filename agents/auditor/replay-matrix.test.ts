@@ -23,7 +23,7 @@ import { batchOf, type SignedLog, NATIVE, signedLog } from '../../testutils/fixt
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
-import { openFullCoverage } from './full-coverage.ts';
+import { openFullCoverage, type FullOptions } from './full-coverage.ts';
 import { type AuditOptions, audit } from './one-shot/audit.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { TABLES } from '../../src/features/tables.ts';
@@ -104,7 +104,11 @@ const unexpected = (): Promise<never> => Promise.reject(new Error('unexpected re
 const auditOf = ({ log, files, readers }: Forged, options: Partial<AuditOptions> = {}) =>
   audit({ files, readers, log, hash, others: [], now: Date.now, onProgress: () => undefined, ...options });
 
-async function openAgent({ log, signed, served, rotations, files, readers }: Forged, scope: AuditScope = {}) {
+async function openAgent(
+  { log, signed, served, rotations, files, readers }: Forged,
+  scope: AuditScope = {},
+  saved: Partial<Pick<FullOptions, 'replica' | 'state'>> = {},
+) {
   const alerts: AlertInput[] = [];
   const raise = (alert: AlertInput): void => void alerts.push(alert);
   const coverage = openFullCoverage({
@@ -139,6 +143,7 @@ async function openAgent({ log, signed, served, rotations, files, readers }: For
     state: openMemoryStore(),
     below: () => 0,
     keepsFiles: true,
+    ...saved,
   });
   return { coverage, alerts };
 }
@@ -280,6 +285,20 @@ describe('the take-over by a successor', () => {
     expect(await judge(config.toSpliced(1, 0, retention({ tenant: 'acme' })))).toContain('minimum age');
   });
 
+  it.each([true, false])('is checked after a restart without new entries (%s)', async (isTakenOver) => {
+    const forged = build({ batches: [first, ...(isTakenOver ? config : []), event] });
+    const saved = {
+      replica: await openReplica({ hash, onEvent: () => undefined }),
+      state: openMemoryStore(),
+    };
+    await (await openAgent(forged, {}, saved)).coverage.advance(forged.signed);
+    const { coverage, alerts } = await openAgent(forged, { predecessor }, saved);
+    expect(coverage.rootAt(forged.size)).toBeUndefined();
+    await coverage.compare(forged.signed, false);
+    expect(summary(alerts)).toMatch(isTakenOver ? 'accepted' : 'has not taken over');
+    expect(coverage.rootAt(forged.size) !== undefined).toBe(isTakenOver);
+  });
+
   it('is reported as not checked without the predecessor', async () => {
     expect((await auditOf(build({ batches: [first, event] }))).notChecked.join()).toContain('--predecessor');
   });
@@ -366,4 +385,16 @@ it('resumes cosigning once a withheld payload is served', async () => {
   const { stored } = forged.served.state;
   stored.set(1, { ...stored.get(0)!, version: 1 });
   expect([await coverage.advance(forged.signed), coverage.size, alerts]).toEqual(['grown', 2, []]);
+});
+
+it.each(['audit', 'agent'] as const)('the %s requires an expired payload under a hold', async (caller) => {
+  const lifetimeMs = 60_000;
+  const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+  const judge = async (...batches: Scenario['batches']) =>
+    summary(await callers[caller](build({ batches, payload: [1, null] })));
+  expect(await judge(free, event)).toBe('accepted');
+  expect(await judge(held, event)).toMatch(/^payload-withheld/);
+  expect(await judge(free, event, held)).toMatch(/^payload-withheld/);
+  expect(await judge(held, event, free)).toBe('accepted');
+  expect(await judge(retention({ lifetimeMs: 1 }), event, held)).toBe('accepted');
 });

@@ -1,5 +1,6 @@
 // A payload under a hold is owed beyond its expiry. That is known only once all policies are read.
 import { KIND } from '../protocol/entry-kinds.ts';
+import { type Header } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import {
   effectivePolicy,
@@ -19,6 +20,11 @@ export function withPolicy(view: LogView, { version, time, kind, header, payload
   return typeof after === 'string' ? view : after;
 }
 
+/** True if a hold in `view` began before the payload's expiry. */
+export function isHeldIn(view: LogView, { expiresAt, tenantId }: Header): boolean {
+  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)));
+}
+
 interface HeldOptions {
   /** The latest policies, and the tenant secret. */
   readonly view: LogView;
@@ -36,8 +42,7 @@ export async function recountHeld(
   if (counts.expired === 0 || !view.policies.values().some(({ hold }) => hold)) return;
   const again = emptyCounts();
   const account = createAccounting(source, { counts: again, now: () => time });
-  const isHeld = ({ header: { expiresAt, tenantId } }: ReplayedEvent): boolean =>
-    expiresAt <= time && outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)));
+  const isHeld = ({ header }: ReplayedEvent): boolean => header.expiresAt <= time && isHeldIn(view, header);
   let held = 0;
   for await (const bundle of bundlesIn(source, from))
     await account(bundle, view.tenantSecret, (events, items) => {

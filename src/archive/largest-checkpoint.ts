@@ -4,14 +4,15 @@ import { QedError } from '../base/errors.ts';
 import { sleep } from '../base/sleep.ts';
 import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { decodeJson, decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { parseNote } from '../crypto/note.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { declaredEndSize } from '../protocol/proofs/succession.ts';
 import { type Tree } from '../replay/tile-reader.ts';
 import { type File, type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from './rotations.ts';
 import { backupPaths, CHECKPOINT, NEXT } from './signed-notes.ts';
-import { readClosure } from './successor-file.ts';
+import { readClosure, SUCCESSOR } from './successor-file.ts';
 
 export interface Largest {
   /** 0 if there is no checkpoint. */
@@ -152,19 +153,38 @@ function openFile(file: File | undefined, path: string, log: Verifier): Largest 
     if (!(error instanceof QedError)) throw error;
     // An unknown key may be the log's new one, if the rotations are unwritten or were rolled back.
     const counts = error.code === 'key-retired' || (error.code === 'note-unsigned' && path !== CHECKPOINT);
-    const size = counts ? declaredSize(note, log) : 0;
+    const size = (counts && declaredSize(note, log.name)) || 0;
     return size > 0 ? { size, note } : { ...NOTHING, isCorrupt: path === NEXT };
   }
 }
 
-/** The unverified size of a checkpoint with the log's name, or 0. */
-function declaredSize(note: string, log: Verifier): number {
+/** The unverified size of a checkpoint. Undefined if it is malformed or of another log. */
+function declaredSize(note: string, name: string): number | undefined {
   try {
     const { origin, size } = parseCheckpoint(parseNote(note).text);
-    return origin === log.name ? size : 0;
+    return origin === name ? size : undefined;
   } catch {
-    return 0;
+    return undefined;
   }
+}
+
+/**
+ * For readers without the log key: the unverified size in `checkpoint`, `successor` and optionally
+ * the records, by path. Undefined for an unusable file, and for a missing `checkpoint`.
+ */
+export async function readDeclaredSizes(
+  files: Files,
+  name: string,
+  withRecords: boolean,
+): Promise<ReadonlyMap<string, number | undefined>> {
+  const records = withRecords
+    ? await readAllRecords(files)
+    : [[CHECKPOINT, await files.get(CHECKPOINT)] as const];
+  const sizes = new Map<string, number | undefined>([[CHECKPOINT, undefined]]);
+  for (const [path, file] of records)
+    if (file) sizes.set(path, declaredSize(decodeUtf8(file.bytes) ?? '', name));
+  const end = await files.get(SUCCESSOR);
+  return end ? sizes.set(SUCCESSOR, declaredEndSize(decodeJson(end.bytes))) : sizes;
 }
 
 const WAIT_MS = 10_000;

@@ -3,7 +3,7 @@ import { QedError } from '../base/errors.ts';
 import { Lru } from '../base/lru.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
-import { type LabelLink } from '../protocol/header.ts';
+import { type Header, type LabelLink } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { deriveLabels } from '../protocol/label-rules/derive.ts';
 import { hasLabelDigest, labelDigest } from '../protocol/labels.ts';
@@ -53,6 +53,8 @@ export interface AccountingOptions {
   readonly now?: (() => number) | undefined;
   /** Makes a withheld payload a violation. Otherwise it is only counted. */
   readonly requiresPayloads?: boolean | undefined;
+  /** True if an expired payload is still owed. Without it, the caller must apply the holds. */
+  readonly isHeld?: ((header: Header) => Promise<boolean>) | undefined;
 }
 
 export interface PayloadCheckOptions extends AccountingOptions {
@@ -151,7 +153,8 @@ function isOwed({ kind, header }: ReplayedEvent): boolean {
   return kind === KIND.client && header.stored;
 }
 
-function createAbsenceCheck({ hash, source, now = Date.now, requiresPayloads }: PayloadCheckOptions) {
+function createAbsenceCheck(options: PayloadCheckOptions) {
+  const { hash, source, now = Date.now, requiresPayloads, isHeld } = options;
   const erasures = new Lru<number, ReturnType<typeof readErasure>>(CACHED_ERASURES);
   async function readErasure(version: number) {
     const event = await readEvent(source, hash, version);
@@ -182,7 +185,7 @@ function createAbsenceCheck({ hash, source, now = Date.now, requiresPayloads }: 
     const clock = { now: now() };
     const proven = erasure && erasure.time <= clock.now + SKEW_MS ? erasure : undefined;
     const status = payloadStatus({ version, kind, erasedBy: proven?.version }, header, proven, clock);
-    if (status === 'erased' || status === 'expired') return status;
+    if (status === 'erased' || (status === 'expired' && !(await isHeld?.(header)))) return status;
     if (!requiresPayloads) return 'withheld';
     return violation(
       'withheld',

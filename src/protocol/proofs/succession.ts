@@ -5,7 +5,7 @@
 //
 // The first is included in the signed tree, so cosignatures cover it. The second is authenticated
 // only by the log key. Browser-safe.
-import { equalBytes } from '../../crypto/encoding.ts';
+import { decodeDecimal, equalBytes } from '../../crypto/encoding.ts';
 import { canSucceed, openSuccession } from '../../crypto/succession.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
@@ -47,6 +47,18 @@ export function openEnd(json: unknown, log: Verifier, primitives: Primitives = P
   if (successor && !canSucceed(successor, log))
     throw new QedError('query-mismatch', `the successor of ${log.name} must have a different name and key`);
   return { successor, size: snapshot.version + 1, root: snapshot.historyDigest, closedAt: snapshot.time };
+}
+
+/** The unverified size in either form. Undefined if it is malformed. */
+export function declaredEndSize(json: unknown): number | undefined {
+  try {
+    const note = readNote(json);
+    if (note === undefined) return parseList(json).signedSnapshot.snapshot.version + 1;
+    return decodeDecimal(note.split('\n')[3] ?? '');
+  } catch (error) {
+    if (error instanceof QedError) return undefined;
+    throw error;
+  }
 }
 
 function readNote(json: unknown): string | undefined {
