@@ -1,5 +1,5 @@
 // Clients that share a pins file compare their heads, also if they run at the same time.
-import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { readdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { addClient } from '../client.ts';
 import { addRotate } from '../rotate.ts';
@@ -50,7 +50,7 @@ it.each([false, true])('rejects a fork of a head stored meanwhile; rotated: %s',
 
 it('lets clients of an honest log take turns, across a rotation and a stale lock', () =>
   withTestServer(async (log) => {
-    const lock = join(log.directory, 'pins.json.lock');
+    const lock = join(log.directory, 'pins.json.00000000.new');
     writeFileSync(lock, '');
     utimesSync(lock, 0, 0);
     const clients = await Promise.all([0, 1, 2].map(() => open(log, log.directory)));
@@ -68,7 +68,7 @@ it('does not let a suspended command write after its lock was taken over', () =>
     const heads = openPins(path).headStore('log');
     const suspended = {
       toJSON() {
-        utimesSync(`${path}.lock`, 0, 0);
+        for (const name of readdirSync(directory)) utimesSync(join(directory, name), 0, 0);
         void heads.save({ checkpoint: 'verified meanwhile' } as SavedHead);
         return { checkpoint: 'never compared' };
       },
@@ -76,6 +76,17 @@ it('does not let a suspended command write after its lock was taken over', () =>
     expect(() => heads.save(suspended as unknown as SavedHead)).toThrow('could not be written');
     expect(await heads.load()).toEqual({ checkpoint: 'verified meanwhile' });
     expect(readdirSync(directory)).toEqual(['pins.json']);
+  }));
+
+it('writes through a symbolic link', () =>
+  withTempDir(async (directory) => {
+    const [path, link] = [join(directory, 'pins.json'), join(directory, 'link')];
+    openPins(path).pin(['a'], 'log');
+    symlinkSync(path, link);
+    await openPins(link)
+      .headStore('log')
+      .save({ checkpoint: 'shared' } as SavedHead);
+    expect(await openPins(path).headStore('log').load()).toEqual({ checkpoint: 'shared' });
   }));
 
 it('compares the heads that are stored under two keys of a log', () =>

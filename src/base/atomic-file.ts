@@ -1,7 +1,18 @@
 // Replaces a file atomically and durably: write a temporary file, fsync it, rename it, and fsync
 // the directory. After a crash, the file has either its old or its new content.
-import { randomBytes } from 'node:crypto';
-import { closeSync, fsyncSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { randomBytes, randomInt } from 'node:crypto';
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { open, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 
@@ -11,6 +22,9 @@ type Content = string | Uint8Array;
 const CAN_SYNC_DIRECTORY = process.platform !== 'win32';
 /** Matches the names that `temporaryPath` returns. */
 const TEMPORARY = /^(.+)\.[0-9a-f]{8}\.new$/;
+const LOCK_RETRY_MS = 20;
+/** A lock covers one write, so its owner was killed or is suspended. */
+const LOCK_STALE_MS = 10_000;
 
 export async function writeFileAtomic(path: string, content: Content, mode = 0o600): Promise<void> {
   const temporary = temporaryPath(path);
@@ -42,24 +56,43 @@ export function writeFileAtomicSync(path: string, content: Content, mode = 0o600
 }
 
 /**
- * Replaces a file with what `edit` derives from it. Of two overlapping calls at least one throws,
- * however long a process is suspended: each creates its temporary file, and removes those of the
- * other calls before it reads.
+ * Replaces a file with what `edit` derives from it, one process at a time. The temporary file is
+ * the lock, so a suspended process whose lock was taken over cannot rename it, and throws.
  */
-export function editFileAtomicSync(path: string, edit: () => Content): void {
-  const [temporary, directory] = [temporaryPath(path), dirname(path)];
+export function editFileAtomicSync(given: string, edit: () => Content): void {
+  // Renaming over a symbolic link would detach this process from the others.
+  const path = existsSync(given) ? realpathSync(given) : given;
+  const temporary = temporaryPath(path);
   try {
-    writeFileSync(temporary, '', { mode: 0o600, flag: 'wx' });
-    for (const name of readdirSync(directory))
-      if (name !== basename(temporary) && TEMPORARY.exec(name)?.[1] === basename(path))
-        rmSync(join(directory, name), { force: true });
+    while (!tryLock(path, temporary))
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, randomInt(1, LOCK_RETRY_MS));
     writeFileSync(temporary, edit(), { flag: 'r+', flush: true });
     renameSync(temporary, path);
   } catch (error) {
     rmSync(temporary, { force: true });
     throw error;
   }
-  syncDirectorySync(directory);
+  syncDirectorySync(dirname(path));
+}
+
+function tryLock(path: string, temporary: string): boolean {
+  // Only the second test is needed for safety. The first keeps waiters from blocking each other.
+  if (hasOtherWriter(path, temporary)) return false;
+  writeFileSync(temporary, '', { mode: 0o600, flag: 'wx' });
+  if (!hasOtherWriter(path, temporary)) return true;
+  rmSync(temporary, { force: true });
+  return false;
+}
+
+/** Removes stale temporary files. */
+function hasOtherWriter(path: string, own: string): boolean {
+  return readdirSync(dirname(path)).some((name) => {
+    if (name === basename(own) || TEMPORARY.exec(name)?.[1] !== basename(path)) return false;
+    const other = join(dirname(path), name);
+    const stat = lstatSync(other, { throwIfNoEntry: false });
+    if (stat && Math.abs(Date.now() - stat.mtimeMs) > LOCK_STALE_MS) rmSync(other, { force: true });
+    return true;
+  });
 }
 
 function syncDirectorySync(path: string): void {

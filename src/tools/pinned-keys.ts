@@ -11,7 +11,7 @@
 // so any of them resolves to the current key.
 //
 // An unreadable file is an error: silently recreating it would trust whichever log responds next.
-import { lstatSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fieldOf, isObject } from '../base/json.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
@@ -38,9 +38,6 @@ export interface Pins {
 }
 
 const FORMAT = 'qed-pins/v1';
-const LOCK_RETRY_MS = 5;
-/** A lock covers one write, so its owner was killed, or is suspended and will fail to write. */
-const LOCK_STALE_MS = 10_000;
 
 interface Content {
   readonly vkeys: ReadonlyMap<string, string>;
@@ -49,7 +46,7 @@ interface Content {
 
 /** Every method reads the file again, because another command may have changed it. */
 export function openPins(path: string): Pins {
-  const change = (edit: (content: Content) => Content): void => withLock(path, () => editPins(path, edit));
+  const change = (edit: (content: Content) => Content): void => editPins(path, edit);
   return {
     path,
     vkeys(endpoints) {
@@ -118,34 +115,6 @@ function rotationsOf(head: unknown): readonly LoggedRotation[] {
     : openRotations({ rotations: fields['rotations'] }, nativeVerify);
 }
 
-/** Without the lock, a concurrent command could overwrite a head that it never compared. */
-function withLock(path: string, work: () => void): void {
-  const lock = `${path}.lock`;
-  try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-    while (!tryLock(lock)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_RETRY_MS);
-  } catch (cause) {
-    throw unwritable(path, cause);
-  }
-  try {
-    work();
-  } finally {
-    rmSync(lock, { force: true });
-  }
-}
-
-function tryLock(lock: string): boolean {
-  try {
-    writeFileSync(lock, '', { flag: 'wx' });
-    return true;
-  } catch (error) {
-    if (fieldOf(error, 'code') !== 'EEXIST') throw error;
-  }
-  const stat = lstatSync(lock, { throwIfNoEntry: false });
-  if (stat && Math.abs(Date.now() - stat.mtimeMs) > LOCK_STALE_MS) rmSync(lock, { force: true });
-  return false;
-}
-
 function readPins(path: string): Content {
   let json: unknown;
   try {
@@ -166,6 +135,7 @@ function readPins(path: string): Content {
 
 function editPins(path: string, edit: (content: Content) => Content): void {
   try {
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     editFileAtomicSync(path, () => {
       const { vkeys, heads } = edit(readPins(path));
       const json = { format: FORMAT, vkeys: Object.fromEntries(vkeys), heads: Object.fromEntries(heads) };
