@@ -78,10 +78,7 @@ const auditCommand: Command<typeof options> = {
   async run(flags, context) {
     context.hideArguments('qed audit');
     const named = flags['target'];
-    if (typeof named !== 'string' || named === '') throw usage('<target> is required');
-    // An unset shell variable must not disable the detection of a rollback.
-    if (flags.compare?.some((one) => splitList(one).length === 0)) throw usage('--compare is empty');
-    if (flags['state-dir'] === '') throw usage('--state-dir is empty');
+    if (typeof named !== 'string') throw usage('<target> is required');
     // Use an absolute path, since the report is read elsewhere.
     const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
     const log = readVkey(flags.vkey);

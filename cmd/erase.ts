@@ -187,7 +187,6 @@ function readRanges(given: readonly string[]): Ranges {
     if (first !== undefined && last !== undefined && first <= last) return [first, last];
     throw usage(`--version: ${JSON.stringify(text)} is not a version or a range such as 20-25`);
   });
-  if (ranges.length === 0) throw usage('--version is empty');
   return mergeRanges(ranges);
 }
 

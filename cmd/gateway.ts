@@ -248,14 +248,13 @@ function build(command: Argv) {
 async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> {
   hardenProcess('qed gateway');
   const logger = createLogger(flags.log);
-  // An empty QED_API_KEY means no key.
-  const key = flags['api-key'] === '' ? undefined : flags['api-key'];
+  const key = flags['api-key'];
   const wanted = readListen(flags.listen, key !== undefined);
   const to = readUrls(
     flags.to ?? process.env['NODE_URLS'] ?? 'http://127.0.0.1:8800',
     flags.to ? '--to' : 'NODE_URLS',
   );
-  if (to.length === 0) throw usage('--to is empty');
+  if (to.length === 0) throw usage('NODE_URLS is empty');
   const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
   if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
   const log = flags.vkey === undefined ? undefined : readVkey(flags.vkey);

@@ -115,7 +115,6 @@ const successor: Command<typeof options> = {
 async function findEnd(flags: Flags, old: Verifier, { network }: ProcessContext): Promise<LogEnd> {
   const { majorityClosure } = await import('../src/archive/successor-file.ts');
   const targets = splitList(flags.from);
-  if (targets.length === 0) throw usage('--from is empty');
   const locations: Files[] = [];
   try {
     for (const target of targets) locations.push(await openFiles(target, '--from', flags, network));

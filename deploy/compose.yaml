@@ -41,7 +41,8 @@ x-node: &node
 
 x-node-environment: &node-environment
   QED_API_KEY: ${QED_API_KEY:?make one with openssl rand -hex 32}
-  QED_BOOTSTRAP_NODE: ${QED_BOOTSTRAP_NODE:-}
+  # Without a value, Compose passes the variable only if it is set.
+  QED_BOOTSTRAP_NODE:
   QED_ARCHIVE: ${QED_ARCHIVE:-/archive}
   QED_METRICS_ADDR: ':8600'
 

@@ -228,7 +228,7 @@ function withName(command: Argv): Argv {
 
 function nameIn(flags: Readonly<Record<string, unknown>>): string {
   const { name } = flags;
-  if (typeof name === 'string' && name !== '') return name;
+  if (typeof name === 'string') return name;
   throw usage('a backup name is required');
 }
 

@@ -151,7 +151,6 @@ export async function openWritable(
   flag: string,
   flags: LocationFlags,
 ): Promise<WritableFiles> {
-  if (target === '') throw usage(`${flag} is empty`);
   if (isUrl(target)) {
     throw usage(`${flag}: files cannot be written over HTTP`, {
       hint: 'Specify a directory or s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores). For qed archive backup create, specify the source with --source.',

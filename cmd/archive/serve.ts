@@ -64,7 +64,7 @@ function readEventKeys({
 }: InferredOptionTypes<typeof options>): readonly ApiKey[] | undefined {
   if (!isWanted) return undefined;
   // Gateways send a bound key without its tenant suffix.
-  if (key !== undefined && key !== '') return [singleKey(key), singleKey(parseBoundCredential(key).secret)];
+  if (key !== undefined) return [singleKey(key), singleKey(parseBoundCredential(key).secret)];
   throw usage('--with-events requires an API key', {
     hint: 'Set QED_API_KEY.',
   });

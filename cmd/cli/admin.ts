@@ -47,7 +47,6 @@ export function requestVia<Flag extends string>(name: Flag, hint?: string) {
     const ca = readCa(flags['tls-ca']);
     const isTls = ca !== undefined || flags.insecure;
     const urls = splitList(flags[name]).map((endpoint) => urlOf(endpoint, { flag, isTls }));
-    if (urls.length === 0) throw usage(`${flag} is empty`);
     const { requestManagement } = await import('../../src/http/management-client.ts');
     const settings = {
       apiKey: flags['api-key'] ? parseBoundCredential(flags['api-key']).secret : undefined,

@@ -2,7 +2,7 @@
 import yargs, { type Argv } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { dashed } from './command-tree.ts';
-import { checkValues, type TypedNames } from './settings.ts';
+import { checkNotEmpty, checkValues, type TypedNames } from './settings.ts';
 
 const WIDTH_MAX = 100;
 
@@ -17,10 +17,11 @@ export function createParser(args: readonly string[]): Argv {
       .wrap(Math.min(process.stdout.columns || WIDTH_MAX, WIDTH_MAX))
       .strict()
       // The typings misdeclare the command's options as its aliases.
-      .check((_flags, options: unknown) => {
+      .check((flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
-        const { boolean, number } = options as TypedNames;
+        const { boolean, number, string } = options as TypedNames & { readonly string: readonly string[] };
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
+        checkNotEmpty(flags, string);
         return true;
       })
       .exitProcess(false)

@@ -8,7 +8,9 @@ const TABLE = {
   'dry-run': { type: 'boolean', alias: 'n', default: false },
   verify: { type: 'boolean', default: true },
   'max-age': { type: 'number' },
-  reason: { type: 'string' },
+  reason: { type: 'string', alias: 'r' },
+  label: { type: 'string', array: true },
+  event: { type: 'string' },
 } as const;
 
 async function parse(args: readonly string[], env: Record<string, string> = {}, config?: object) {
@@ -52,8 +54,31 @@ describe('settings', () => {
     });
   });
 
-  it('rejects a negated number', async () => {
-    await expect(parse(['--no-max-age'])).rejects.toThrow('only a switch');
+  it.each(['--no-max-age', '--no-reason'])('rejects %s', async (arg) => {
+    await expect(parse([arg])).rejects.toThrow('only a switch');
+  });
+
+  it('rejects a repeated number', async () => {
+    await expect(parse(['--max-age', '5', '--max-age', '1'])).rejects.toThrow('more than once');
+  });
+
+  it.each([
+    [['--reason', ''], {}, {}, '--reason'],
+    [['--reason='], {}, {}, '--reason'],
+    [['-r', '--verify'], {}, {}, '--reason'],
+    [['--label'], {}, {}, '--label'],
+    [['--label', 'a', '--label', ' ,'], {}, {}, '--label'],
+    [[], { QED_REASON: '' }, {}, 'QED_REASON'],
+    [[], {}, { reason: '' }, '--reason'],
+    [[], {}, { reason: null }, '--reason'],
+    [[], {}, { label: ['a', ''] }, '--label'],
+  ])('rejects empty text: %j %j %j', async (args, env, config, source) => {
+    await expect(parse(args, env, config)).rejects.toThrow(`${source} is empty`);
+  });
+
+  it('accepts an empty event, and an empty variable that is not used', async () => {
+    const env = { QED_REASON: '', QED_OTHER: '' };
+    expect(await parse(['--event', '', '-r', 'x'], env)).toMatchObject({ event: '', reason: 'x' });
   });
 
   it('rejects a negated variable', async () => {
@@ -74,6 +99,7 @@ describe('settings', () => {
     [['--max-age='], {}, {}],
     [[], { QED_MAX_AGE: ' ' }, {}],
     [[], {}, { 'max-age': '' }],
+    [[], {}, { 'max-age': null }],
   ])('rejects an empty number: %j %j %j', async (args, env, config) => {
     await expect(parse(args, env, config)).rejects.toThrow('expected a number');
   });

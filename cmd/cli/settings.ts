@@ -36,11 +36,15 @@ export type TypedNames = Readonly<Record<'boolean' | 'number', readonly string[]
 
 /** Checks the text of flags and variables, which yargs discards when it converts them. */
 export function checkValues(args: readonly string[], names: TypedNames): void {
+  const numbers = new Set<string>();
   for (const [at, arg] of args.entries()) {
     const [, flag, name = '', inline] = /^(--?([\w-]+))(?:=(.*))?$/s.exec(arg) ?? [];
     // yargs would read it as 0.
     if (name.startsWith('no-') && names.number.includes(name.slice(3)))
       throw usage(`${arg}: only a switch can be negated`);
+    // yargs would read `--version 5 --version 1` as 6.
+    if (numbers.has(name)) throw usage(`${flag} is given more than once`);
+    if (names.number.includes(name)) numbers.add(name);
     const value = inline ?? (args[at + 1]?.trim() === '' ? '' : undefined);
     if (flag !== undefined && value !== undefined) checkValue(names, name, value, flag);
   }
@@ -57,8 +61,26 @@ function checkValue(names: TypedNames, name: string, value: unknown, source: str
   // It would otherwise be ignored like a variable of another command.
   if (dashed.startsWith('no-') && names.boolean.includes(dashed.slice(3)))
     throw usage(`${source}: not supported; set ${dashed.slice(3)} to true or false`);
-  if (names.number.includes(dashed) && typeof value === 'string' && value.trim() === '')
-    throw usage(`${source}: expected a number`);
+  const isNumeric = typeof value === 'number' || (typeof value === 'string' && value.trim() !== '');
+  if (names.number.includes(dashed) && !isNumeric) throw usage(`${source}: expected a number`);
+}
+
+/**
+ * Rejects text options without content, whatever their source, so that an unset shell variable
+ * cannot select a default or disable a check. `--endpoint "$A,$B"` leaves only a comma.
+ */
+export function checkNotEmpty(flags: Readonly<Record<string, unknown>>, names: readonly string[]): void {
+  for (const name of names) {
+    const values = [flags[name]].flat();
+    for (const value of values.length === 0 ? [null] : values) {
+      if (value === false) throw usage(`--${name}: only a switch can be negated`);
+      // An event can be any text, and has --allow-empty.
+      const isBlank = typeof value === 'string' && /^[\s,]*$/.test(value) && name !== 'event';
+      if (!isBlank && value !== null) continue;
+      const variable = PREFIX + name.toUpperCase().replaceAll('-', '_');
+      throw usage(`${process.env[variable] === value ? variable : `--${name}`} is empty`);
+    }
+  }
 }
 
 function foreignVariables(table: Record<string, Options>): string[] {

@@ -181,8 +181,7 @@ export function readConnection(
     primitives: { hash: nativeHash, verify: nativeVerify },
     now: context.now,
     random: context.random,
-    // An empty QED_API_KEY means no key.
-    apiKey: flags['api-key'] === '' ? undefined : flags['api-key'],
+    apiKey: flags['api-key'],
     discover: flags.discover,
     deadlineMs,
     maxAgeMs:
@@ -361,7 +360,5 @@ export async function trustOnFirstUse(
 }
 
 export function readEndpoints(given: readonly string[]): readonly string[] {
-  const endpoints = readUrls(given, '--endpoint');
-  if (endpoints.length === 0) throw usage('--endpoint is empty');
-  return endpoints;
+  return readUrls(given, '--endpoint');
 }

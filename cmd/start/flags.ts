@@ -285,7 +285,6 @@ export function readJoin(flags: StartFlags, isTls: boolean): ServerOptions['join
   const { 'join-addr': text, 'api-key': apiKey } = flags;
   if (text === undefined) return undefined;
   const addresses = splitList(text);
-  if (addresses.length === 0) throw usage('--join-addr is empty');
   for (const address of addresses) urlOf(address, { flag: '--join-addr', isTls });
   const ca = flags['tls-ca'] === undefined ? undefined : readPem(flags['tls-ca'], '--tls-ca');
   const isBootstrapNode =
@@ -315,7 +314,6 @@ function readEtcd(flags: StartFlags): ServerOptions['etcd'] {
 
 export function readAccess(flags: StartFlags, logger: Logger): Access {
   const single = flags['api-key'];
-  if (single === '') throw usage('--api-key is empty');
   if (single !== undefined && isGuessable(single)) {
     logger.warn('the API key is short enough to be guessed; make one with: openssl rand -hex 32');
   }

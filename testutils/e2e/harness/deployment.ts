@@ -28,7 +28,7 @@ const composeFile = z.looseObject({
     z.string(),
     z.looseObject({
       command: z.string().optional(),
-      environment: z.record(z.string(), z.string()).default({}),
+      environment: z.record(z.string(), z.string().nullable()).default({}),
       volumes: z.array(z.string()),
     }),
   ),
@@ -42,7 +42,10 @@ export function readCompose(): readonly Workload[] {
     if (command === undefined) return [];
     const env = Object.entries(environment).map(
       ([key, value]) =>
-        [key, value.replace(/^\$\{\w+:-(.+)\}$/, '$1').replace(/^\$\{(\w+)(?::.*)?\}$/, '$$$1')] as const,
+        [
+          key,
+          value?.replace(/^\$\{\w+:-(.+)\}$/, '$1').replace(/^\$\{(\w+)(?::.*)?\}$/, '$$$1') ?? `$${key}`,
+        ] as const,
     );
     return [
       {
