@@ -42,14 +42,14 @@ export const membership: Command<typeof options> = {
         const when = version === undefined ? 'latest version' : `version [ ${version} ]`;
         context.out(`\nQuerying ${describeQuery(flags.event, eventDigest)} with ${when}\n`);
       }
-      const found = await client.membership({ eventDigest, version }, { linearizable: flags.linearizable });
+      const orBlinded = flags['event-digest'] !== undefined;
+      const found = await client.membership(
+        { eventDigest, orBlinded, version },
+        { linearizable: flags.linearizable },
+      );
       if (flags.json) context.out(formatJson(membershipJson(found)));
       else printMembership(found, context);
       if (!found.exists && !flags.json) await warnIfSuccessor(client, context);
-      if (!found.exists && !flags.json && client.tenant !== undefined && flags['event-digest'] !== undefined)
-        context.err(
-          "--digest is the SHA-256 of the payload. A tenant's displayed digests are blinded and never match.",
-        );
       saveMembership(flags, found, connection.vkey, context);
     } finally {
       await close();

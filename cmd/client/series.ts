@@ -75,7 +75,14 @@ export const series: Command<typeof options> = {
       if (flags.label !== undefined)
         output = await findLabel(seriesClient, flags.label, decide, flags, context);
       else if (isEventQuery)
-        output = await findEvent(seriesClient, await readEventDigest(flags, context), decide);
+        output = await findEvent(
+          seriesClient,
+          {
+            eventDigest: await readEventDigest(flags, context),
+            orBlinded: flags['event-digest'] !== undefined,
+          },
+          decide,
+        );
       else output = await listLogs(seriesClient, decide);
       const { json, lines, verdict } = output;
       exitWith(verdict, { verify: true }, context);
@@ -104,8 +111,13 @@ async function listLogs(seriesClient: Series, decide: Decide): Promise<Output> {
   return { json: { logs: logs.map(logJson) }, lines: logs.map(logLine), verdict: decide(logs) };
 }
 
-async function findEvent(seriesClient: Series, eventDigest: Uint8Array, decide: Decide): Promise<Output> {
-  const found = await seriesClient.membership({ eventDigest });
+async function findEvent(
+  seriesClient: Series,
+  query: { readonly eventDigest: Uint8Array; readonly orBlinded: boolean },
+  decide: Decide,
+): Promise<Output> {
+  const { eventDigest } = query;
+  const found = await seriesClient.membership(query);
   if (found.exists) {
     const { log, membership, unavailable } = found;
     const { version, proof } = membership;

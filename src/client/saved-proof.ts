@@ -146,6 +146,14 @@ function verifySavedMembership(
   primitives: Primitives,
 ): VerifiedBundle {
   const query = readFields(bundle['request'], 'request');
+  if (
+    expected.tenant !== undefined &&
+    expected.eventDigest &&
+    query['eventDigest'] === encodeHex(expected.eventDigest)
+  )
+    throw new QedError('bad-request', 'cannot verify the tenant: the proof is for the digest as given', {
+      hint: 'Specify the payload or its SHA-256, or verify a blinded digest without a tenant.',
+    });
   const eventDigest =
     expectedDigest(primitives.hash, expected) ?? readDigest(query['eventDigest'], 'request.eventDigest');
   const queryVersion = expected.version ?? query['version'];

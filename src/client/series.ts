@@ -18,7 +18,7 @@ import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
-import { type Membership } from './proof-requests.ts';
+import { type EventQuery, type Membership } from './proof-requests.ts';
 import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
 import { requirePassed } from './checks.ts';
@@ -26,7 +26,6 @@ import { type FindOptions } from './find.ts';
 import { isSameState, type HeadStore } from './verified-head.ts';
 import { type LoggedEvent } from './logged-event.ts';
 import { resolveEndpoints, fetchOrigin } from './endpoint-resolver.ts';
-import { type Content } from './session.ts';
 import { successorMissing } from './successor.ts';
 import { fetchTransport } from './transport.ts';
 import { type LabelQuery } from './query.ts';
@@ -89,7 +88,7 @@ export interface SeriesEvent extends LoggedEvent {
   readonly origin: string;
 }
 
-export type EventQuery = { readonly event: Content } | { readonly eventDigest: Uint8Array };
+export { type EventQuery };
 export interface SeriesFindOptions extends Pick<FindOptions, 'limit' | 'digestsOnly' | 'byField'> {
   /** Called after the last event of each log. */
   readonly onVerdict?: ((verdict: ClientVerdict, origin: string) => void) | undefined;
