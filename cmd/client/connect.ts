@@ -280,13 +280,12 @@ export function readTrust(
   flags: TrustFlags,
   context: ProcessContext,
   claimedVkey: string | undefined,
-): Trust {
+): { readonly trust: Trust; readonly pins: Pins } {
   const endpoints = readEndpoints(flags.endpoint);
   const policy = readPolicy(flags.policy, '--policy');
   const pins = pinsFor(flags, endpoints, context);
   const vkey = givenVkey(flags) ?? logOf(policy) ?? pinned(pins, endpoints);
-  // A key is retired regardless of the endpoint, which defaults to loopback for offline commands.
-  if (vkey !== undefined) return trustOf(flags, vkey, policy, pins ?? defaultPins(context));
+  if (pins && vkey !== undefined) return { trust: trustOf(flags, vkey, policy, pins), pins };
   throw new QedError('vkey-unknown', 'cannot verify: no vkey is known for the log', {
     hint:
       claimedVkey === undefined
@@ -325,10 +324,7 @@ function pinsFor(
 ): Pins | undefined {
   if (flags.pins !== undefined) return openPins(flags.pins);
   const isNamed = (flags.vkey ?? flags.policy) !== undefined;
-  return isNamed || !endpoints.every(isLoopback) ? defaultPins(context) : undefined;
-}
-
-function defaultPins(context: ProcessContext): Pins {
+  if (!isNamed && endpoints.every(isLoopback)) return undefined;
   return openPins(join(context.configHome, 'qed', 'pins.json'));
 }
 

@@ -123,3 +123,24 @@ it('remembers a rotation in a cursor that has delivered nothing', () =>
       expect(ran.out).not.toContain('forged');
     }),
   ));
+
+it('compares a file with the stored head', () =>
+  withTestServer((log) =>
+    withTestServer(async (fork) => {
+      const pins = ['--pins', join(log.directory, 'pins.json')];
+      const verify = (file: readonly string[]) => runClient(['verify', ...file, '--vkey', log.vkey, ...pins]);
+      const [real, forged] = [await saveFiles(log, 'real'), await saveFiles(fork, 'forged')];
+      await run(log, 'get', ...pins);
+      for (const file of real) expect((await verify(file)).exitCode).toBe(0);
+      for (const file of forged) expect((await verify(file)).exitCode).toBe(1);
+      expect((await verify(real[0]!)).out).not.toContain('stored head');
+      await run(log, 'add', '--event', 'later', ...pins);
+      expect((await verify(real[0]!)).out).toMatch(/Not checked: .*stored head/);
+
+      // A client that has only ever used the new key stores no rotation.
+      const [next] = await rotate(log, 2);
+      await run({ ...log, vkey: next }, 'get', '--forget', ...pins);
+      const ran = await verify(forged[0]!);
+      expect([ran.exitCode, ran.err]).toEqual([2, expect.stringContaining('no proven rotation')]);
+    }),
+  ));

@@ -36,7 +36,7 @@ export const verifyEvidence: Command<typeof options> = {
   // eslint-disable-next-line @typescript-eslint/require-await -- all commands are asynchronous
   async run(flags, context) {
     const document = parse(readBytes(flags.evidence, '<evidence>'));
-    const trust = readTrust(flags, context, declaredVkey(document));
+    const { trust } = readTrust(flags, context, declaredVkey(document));
     const found = checkEvidence(document, trust, { hash: nativeHash, verify: nativeVerify });
     const verdict = evidenceVerdict(trust.log, found);
     context.exit(VERDICT_EXIT_CODES[verdict.status]);

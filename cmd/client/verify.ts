@@ -1,5 +1,5 @@
 // qed client verify: verifies a saved proof offline against the caller's vkey and event.
-import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
+import { closeSync, createReadStream, openSync, readSync, statSync } from 'node:fs';
 import { type Argv } from 'yargs';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { type VerifiedFind } from '../../src/client/saved-label.ts';
@@ -15,6 +15,7 @@ import { confirmOptions, verifyConfirmed } from '../archive/confirm-with.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes } from '../cli/flags.ts';
 import { readTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
+import { compareWithHeads } from './compare-heads.ts';
 import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { printVerdict } from './print.ts';
@@ -50,6 +51,7 @@ const options = {
   ...trustOptions,
 } as const;
 
+const EXPORT_START = /^(?:\{"version":|\{"proof":\{"format":"qed-export|version,time,)/;
 const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
 
 export const verify: Command<typeof options> = {
@@ -81,13 +83,24 @@ export const verify: Command<typeof options> = {
       tenant: readCredential(flags['api-key'], scope.tenant).tenant,
     };
     const file = readProofFile(flags.proof);
-    const trust = readTrust(flags, context, file.kind === 'proof' ? declaredVkey(file.json) : undefined);
-    const { content, verified, verdict } = await verifyConfirmed(
+    const { trust, pins } = readTrust(
+      flags,
+      context,
+      file.kind === 'proof' ? declaredVkey(file.json) : undefined,
+    );
+    const {
+      content,
+      verified,
+      verdict: own,
+      log: signer,
+    } = await verifyConfirmed(
       flags,
       trust.log,
-      (log) => verifyFile(file, request, { ...trust, log }, PRIMITIVES),
+      async (log) => ({ log, ...(await verifyFile(file, request, { ...trust, log }, PRIMITIVES)) }),
       context.network,
     );
+    const notChecked = [...own.notChecked, ...(await compareWithHeads(file, content, signer, pins))];
+    const verdict = { ...own, notChecked };
     context.exit(VERDICT_EXIT_CODES[verdict.status]);
     // The content of a file that does not cover the request could be mistaken for the result.
     const fields = verified ? fieldsOf(content) : {};
@@ -108,6 +121,7 @@ function readProofFile(path: string): ProofFile {
   if (isExport(path)) return { kind: 'export', parts: readParts(path) };
   const text = decodeUtf8(readBytes(path, '<proof>'));
   if (text === undefined) throw malformed('it is not UTF-8 text');
+  if (EXPORT_START.test(text)) return { kind: 'export', parts: [text] };
   if (text.startsWith(TLOG_PROOF_MARK)) return { kind: 'tlog-proof', text };
   const json = decodeJson(text);
   if (json === undefined) throw malformed('it is neither JSON nor a tlog-proof');
@@ -199,13 +213,15 @@ function timeBounds({ bounds }: Pick<VerifiedFind, 'bounds'>): Readonly<Record<s
 function isExport(path: string): boolean {
   const begin = Buffer.alloc(32);
   try {
+    // A pipe can be read only once.
+    if (!statSync(path).isFile()) return false;
     const file = openSync(path, 'r');
     readSync(file, begin);
     closeSync(file);
   } catch {
     return false; // The subsequent full read reports the error.
   }
-  return /^(?:\{"version":|\{"proof":\{"format":"qed-export|version,time,)/.test(begin.toString());
+  return EXPORT_START.test(begin.toString());
 }
 
 function malformed(why: string): QedError {

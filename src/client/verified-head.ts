@@ -273,7 +273,7 @@ function longerChain(
   return other.length > own.length ? other : own;
 }
 
-function readSaved(
+export function readSaved(
   saved: unknown,
   { verify }: Primitives,
 ): { readonly signed: SignedSnapshot; readonly followed: readonly LoggedRotation[] } {
