@@ -21,3 +21,25 @@ it('suggests a subcommand instead of running the default one', async () => {
   expect(await run(['archive', 'restor'], (line) => lines.push(line))).toBe(64);
   expect(lines.join('\n')).toContain('Did you mean qed archive restore?');
 });
+
+it.each([
+  ['client add --event --help', 64],
+  ['client verify help --vkey x', 64],
+  ['client add --event --get-yargs-completions', 64],
+  ['client add --json --help', undefined],
+  ['client add --event x --no-verify --help', undefined],
+  ['client membership --version 3 --help', undefined],
+  ['client --help', undefined],
+  ['--version', undefined],
+  ['version', undefined],
+])('succeeds without running a command only if help was requested: %s', async (line, code) => {
+  await captureOutput(async () => expect(await run(line.split(' '), () => undefined)).toBe(code));
+});
+
+it.each(['', 'relative'])('ignores XDG_CONFIG_HOME="%s"', (value) => {
+  const { env } = process;
+  process.env = { ...env, XDG_CONFIG_HOME: value };
+  const { configHome } = createProcessContext();
+  process.env = env;
+  expect(configHome).toMatch(/^\/.*\.config$/);
+});

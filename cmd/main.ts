@@ -1,7 +1,7 @@
 // CLI entry point: dispatches the command and maps errors to messages and exit codes. `qed NAME` is
 // implemented in NAME.ts and NAME/; shared code is in cli/.
 import { type Argv } from 'yargs';
-import { QedError } from '../src/base/errors.ts';
+import { QedError, usage } from '../src/base/errors.ts';
 import { readCommands, type CommandInfo } from './cli/command-tree.ts';
 import { EXIT_FAILED, EXIT_USAGE } from './cli/exit-codes.ts';
 import { createParser } from './cli/parser.ts';
@@ -111,11 +111,22 @@ export async function run(args: readonly string[], printError = console.error): 
   // Suggesting a command needs all of them.
   await addModules(main, createProcessContext(), selected.length === 0 ? modules : selected);
   try {
-    await main.parseAsync();
-    return undefined;
+    const state = { hasRun: false };
+    const flags = await main.middleware(() => void (state.hasRun = true)).parseAsync();
+    if (state.hasRun || isHelpRequested(args, flags)) return undefined;
+    throw usage('the command was not run: an argument was taken for a request for help', {
+      hint: 'Write a value as --flag=VALUE, and a file as ./FILE. For help, use --help.',
+    });
   } catch (error) {
     return report(error, args, printError);
   }
+}
+
+/** yargs also prints the help for `--event --help` or a file named `help`. That is no success. */
+function isHelpRequested(args: readonly string[], flags: Readonly<Record<string, unknown>>): boolean {
+  const at = args.indexOf(flags['version'] === true ? '--version' : '--help');
+  const [, previous] = /^--?(?:no-)?([^=]+)$/.exec(args[at - 1] ?? '') ?? [];
+  return at >= 0 && (previous === undefined || typeof flags[previous] === 'boolean');
 }
 
 function report(

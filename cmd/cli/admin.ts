@@ -4,7 +4,7 @@ import { type z } from 'zod';
 import { QedError } from '../../src/base/errors.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
 import { urlOf } from '../../src/http/listen.ts';
-import { readCa, readSeconds, splitList, usage } from './flags.ts';
+import { readCa, readSeconds, splitList } from './flags.ts';
 import { type ProcessContext } from './process-context.ts';
 
 export const adminOptions = {

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { fstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { EXIT_INCOMPLETE } from './exit-codes.ts';
@@ -30,6 +30,8 @@ export interface ProcessContext {
 }
 
 export function createProcessContext(): ProcessContext {
+  // An empty or relative path would give each working directory its own pins.
+  const configHome = process.env['XDG_CONFIG_HOME'] ?? '';
   return {
     stdin: process.stdin,
     isStdinTerminal: process.stdin.isTTY,
@@ -46,7 +48,7 @@ export function createProcessContext(): ProcessContext {
     hideArguments(title) {
       process.title = title;
     },
-    configHome: process.env['XDG_CONFIG_HOME'] ?? join(homedir(), '.config'),
+    configHome: isAbsolute(configHome) ? configHome : join(homedir(), '.config'),
     now: Date.now,
     random: (length) => randomBytes(length),
   };

@@ -9,7 +9,7 @@ const TABLE = {
   verify: { type: 'boolean', default: true },
   'max-age': { type: 'number' },
   reason: { type: 'string', alias: 'r' },
-  label: { type: 'string', array: true },
+  label: { type: 'string', array: true, nargs: 1 },
   event: { type: 'string' },
 } as const;
 
@@ -65,8 +65,7 @@ describe('settings', () => {
   it.each([
     [['--reason', ''], {}, {}, '--reason'],
     [['--reason='], {}, {}, '--reason'],
-    [['-r', '--verify'], {}, {}, '--reason'],
-    [['--label'], {}, {}, '--label'],
+    [[], {}, { label: [] }, '--config: label'],
     [['--label', 'a', '--label', ' ,'], {}, {}, '--label'],
     [[], { QED_REASON: '' }, {}, 'QED_REASON'],
     [[], {}, { reason: '' }, '--reason'],
@@ -74,6 +73,23 @@ describe('settings', () => {
     [[], {}, { label: ['a', ''] }, '--label'],
   ])('rejects empty text: %j %j %j', async (args, env, config, source) => {
     await expect(parse(args, env, config)).rejects.toThrow(`${source} is empty`);
+  });
+
+  it.each([
+    [['--event="a"'], '"a"'],
+    [['--event', '-'], '-'],
+    [['--event=--help'], '--help'],
+    [['--event='], ''],
+  ])('takes text literally: %j', async (args, event) => {
+    expect(await parse(args)).toMatchObject({ event });
+  });
+
+  it.each(['--reason', '--label'])('rejects %s without a value', async (flag) => {
+    await expect(parse([flag, '--verify'])).rejects.toThrow(`${flag} needs a value`);
+  });
+
+  it('does not ignore the arguments after --', async () => {
+    await expect(parse(['--', 'file'])).rejects.toThrow('not supported');
   });
 
   it('accepts an empty event, and an empty variable that is not used', async () => {

@@ -12,12 +12,13 @@ export function withSettings<Table extends Record<string, Options>>(
   command: Argv,
   table: Table,
 ): Argv<InferredOptionTypes<Table>> {
+  const scalars = Object.fromEntries(Object.entries(table).filter(([, { array }]) => !array));
   // Declared first so that it appears first in the help.
   const options = command
     .group('help', 'Options:')
     .options(table)
-    // Otherwise `--max-age $UNSET` would skip its check.
-    .requiresArg(namesOfType(table, 'number'))
+    // Otherwise `--max-age $UNSET` would skip its check, and `--event='"a"'` lose its quotes.
+    .requiresArg([...namesOfType(table, 'number'), ...namesOfType(scalars, 'string')])
     .env(PREFIX)
     .config('config', 'JSON file with options', (path: string) => readSettings(path, '--config', table));
   // A variable may be meant for another command, so do not reject it as an unknown option.
@@ -36,6 +37,8 @@ export type TypedNames = Readonly<Record<'boolean' | 'number', readonly string[]
 
 /** Checks the text of flags and variables, which yargs discards when it converts them. */
 export function checkValues(args: readonly string[], names: TypedNames): void {
+  // yargs would ignore the rest, so `import -- FILE` would succeed without reading the file.
+  if (args.includes('--')) throw usage('-- is not supported', { hint: 'Write --flag=-value or ./-file.' });
   const numbers = new Set<string>();
   for (const [at, arg] of args.entries()) {
     const [, flag, name = '', inline] = /^(--?([\w-]+))(?:=(.*))?$/s.exec(arg) ?? [];
@@ -56,6 +59,7 @@ export function checkValues(args: readonly string[], names: TypedNames): void {
 /** yargs would read `--dry-run=1` as false, and `--version ""` as 0. */
 function checkValue(names: TypedNames, name: string, value: unknown, source: string): void {
   const dashed = name.replace(/(?<=[a-z])[A-Z]/g, (one) => `-${one.toLowerCase()}`).replaceAll('_', '-');
+  if (Array.isArray(value) && value.length === 0) throw usage(`${source} is empty`);
   if (names.boolean.includes(dashed) && typeof value !== 'boolean' && value !== 'true' && value !== 'false')
     throw usage(`${source}: expected true or false`);
   // It would otherwise be ignored like a variable of another command.
@@ -71,8 +75,7 @@ function checkValue(names: TypedNames, name: string, value: unknown, source: str
  */
 export function checkNotEmpty(flags: Readonly<Record<string, unknown>>, names: readonly string[]): void {
   for (const name of names) {
-    const values = [flags[name]].flat();
-    for (const value of values.length === 0 ? [null] : values) {
+    for (const value of [flags[name]].flat()) {
       if (value === false) throw usage(`--${name}: only a switch can be negated`);
       // An event can be any text, and has --allow-empty.
       const isBlank = typeof value === 'string' && /^[\s,]*$/.test(value) && name !== 'event';

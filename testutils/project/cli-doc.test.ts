@@ -15,7 +15,7 @@ const INTRODUCTION = `# Command-line reference
 \`qed COMMAND --help\` prints the same flags, with examples. Commands that take \`--config\` read each flag
 from the command line, then from the environment (\`--api-key\` as \`QED_API_KEY\`), then from that JSON
 file. Turn a switch off with \`--no-\`, as in \`--no-verify\`.
-Its only values are \`true\` and \`false\`.
+Its only values are \`true\` and \`false\`. An empty value is an error.
 
 Exit codes: 0 success, 1 rejected or failed, 2 incomplete (could not verify), 64 usage error.`;
 

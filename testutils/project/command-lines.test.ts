@@ -58,6 +58,7 @@ async function problemWith(args: readonly string[], isMention = false): Promise<
     await parser.parseAsync();
     return [];
   } catch (error) {
+    if (isPartial && reasonOf(error).endsWith(' is empty')) return [];
     return [`qed ${args.join(' ')}: ${reasonOf(error)}`];
   }
 }
