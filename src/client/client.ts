@@ -33,7 +33,6 @@ import {
   health,
   incremental,
   info,
-  membership,
   snapshot,
   type CheckpointFound,
   type Health,
@@ -47,6 +46,7 @@ import {
   type Memberships,
   type TenantReadOptions,
 } from './proof-requests.ts';
+import { membership } from './membership.ts';
 import { createCaller } from './request-retry.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { exportRange, type ExportOptions } from './export.ts';

@@ -15,7 +15,6 @@ import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
 import { type ApiRequest } from './request-retry.ts';
 import { conclude, consistencyCheck, membershipCheck, type Check, type Checked, passed } from './checks.ts';
-import { queryPages } from './query-pages.ts';
 import { fetchQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import {
   fetchIncremental,
@@ -39,13 +38,13 @@ import {
   type FoundEvent,
   type SignedMemberships,
 } from '../protocol/proofs/multiproof.ts';
-import { checkVersion, checkDigest } from '../protocol/arguments.ts';
+import { checkVersion } from '../protocol/arguments.ts';
 
 export type EventQuery =
   | { readonly event: Content }
   | {
       readonly eventDigest: Uint8Array;
-      /** Also matches the blinded digest that the log shows for a tenant's event. Default: false. */
+      /** Also matches the blinded digest shown for a tenant's event. Default: false. */
       readonly orBlinded?: boolean | undefined;
     };
 
@@ -106,34 +105,7 @@ export interface Health {
   readonly body: string;
 }
 
-export async function membership(
-  session: Session,
-  query: MembershipQuery,
-  { tenant }: TenantReadOptions = {},
-): Promise<Membership> {
-  const { hash } = session.primitives;
-  const target = typeof query === 'string' || ArrayBuffer.isView(query) ? { event: query } : query;
-  rejectUnknownOptions('membership', target, {
-    event: true,
-    eventDigest: true,
-    orBlinded: true,
-    version: true,
-  });
-  const eventDigest = 'eventDigest' in target ? target.eventDigest : hash.digest(bytesOf(target.event));
-  checkDigest(eventDigest);
-  const resolved = await session.resolveTenant(tenant);
-  const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, deadline(session));
-  const found = await lookUp(blind(hash, eventDigest, resolved));
-  if (found.exists || !resolved || !('orBlinded' in target) || target.orBlinded !== true) return found;
-  const logged = await lookUp(eventDigest);
-  if (logged.version === null) return found;
-  // The digest may instead be that of another tenant's event.
-  const at = { tenant, since: logged.version, until: logged.version, digestsOnly: true };
-  for await (const { events } of queryPages(session, [], at)) if (events.length > 0) return logged;
-  return found;
-}
-
-async function fetchMembership(
+export async function fetchMembership(
   session: Session,
   eventDigest: Uint8Array,
   version: number | undefined,

@@ -1,0 +1,39 @@
+// Looks up one event in the log of a tenant.
+import { rejectUnknownOptions } from '../base/options.ts';
+import { checkDigest } from '../protocol/arguments.ts';
+import { blind } from '../protocol/tenant.ts';
+import {
+  fetchMembership,
+  type Membership,
+  type MembershipQuery,
+  type TenantReadOptions,
+} from './proof-requests.ts';
+import { queryPages } from './query-pages.ts';
+import { bytesOf, deadline, type Session } from './session.ts';
+
+export async function membership(
+  session: Session,
+  query: MembershipQuery,
+  { tenant }: TenantReadOptions = {},
+): Promise<Membership> {
+  const { hash } = session.primitives;
+  const target = typeof query === 'string' || ArrayBuffer.isView(query) ? { event: query } : query;
+  rejectUnknownOptions('membership', target, {
+    event: true,
+    eventDigest: true,
+    orBlinded: true,
+    version: true,
+  });
+  const eventDigest = 'eventDigest' in target ? target.eventDigest : hash.digest(bytesOf(target.event));
+  checkDigest(eventDigest);
+  const resolved = await session.resolveTenant(tenant);
+  const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, deadline(session));
+  const found = await lookUp(blind(hash, eventDigest, resolved));
+  if (found.exists || !resolved || !('orBlinded' in target) || target.orBlinded !== true) return found;
+  const logged = await lookUp(eventDigest);
+  if (logged.version === null) return found;
+  // The digest may instead be that of another tenant's event.
+  const at = { tenant, since: logged.version, until: logged.version, digestsOnly: true };
+  for await (const { events } of queryPages(session, [], at)) if (events.length > 0) return logged;
+  return found;
+}
