@@ -66,7 +66,8 @@ async function run(flags: Flags, following: Flags | undefined): Promise<string |
     openFiles(location, flag, flags),
   );
   const next = following && { urls: readUrls(following.qedUrls, '--qedUrls'), policies: [] };
-  return runAgent(flags, { role: 'auditor', port: PORT, qedUrls, next }, async (agent) => {
+  const role = { role: 'auditor', port: PORT, qedUrls, next, provesRotations: flags.sample } as const;
+  return runAgent(flags, role, async (agent) => {
     const auditor = startAuditor(agent, {
       pubUrls,
       storeKey: flags['store-key'],

@@ -103,6 +103,8 @@ export interface RoleOptions {
   /** The successor log to switch to when this one is closed. */
   readonly next: ClosureOptions['next'];
   readonly policy?: Policy | undefined;
+  /** True for agents that audit the log without replaying it. */
+  readonly provesRotations?: boolean;
 }
 
 export interface Role {
@@ -173,7 +175,7 @@ export async function runAgent(
   options: RoleOptions,
   start: (agent: Agent) => Promise<Role>,
 ): Promise<string | undefined> {
-  const { role, port, qedUrls, next, policy } = options;
+  const { role, port, qedUrls, next, policy, provesRotations = false } = options;
   hardenProcess(`qed agent ${role}`);
   const name = flags.node ?? `${role}0`;
   const bind = readListenAddress('--bind', flags.bind, port, { allowPortFallback: true });
@@ -216,8 +218,11 @@ export async function runAgent(
     const running = await start(agent);
     stopped ??= waitForShutdown().then(() => stop.abort());
     const { waitForSuccessor } = await import('../../agents/runtime/log-closure.ts');
+    const { watchHead } = await import('../../agents/runtime/log/head-watcher.ts');
     const { head, isSettled } = running;
-    const vkey = await waitForSuccessor({ agent, head, isSettled, next, signal: stop.signal });
+    const stopWatch = watchHead({ agent, head, provesRotations });
+    const closure = { agent, head, isSettled, next, signal: stop.signal };
+    const vkey = await waitForSuccessor(closure).finally(stopWatch);
     await running.close();
     // Closing waits for the last responses, and the log can put a fork in them.
     if (vkey === undefined || (agent.health() === 'ready' && isSettled())) return vkey;

@@ -78,7 +78,15 @@ async function run(flags: Flags, following: Flags | undefined): Promise<string |
     urls: readUrls(following.endpoints, '--endpoints'),
     policies: [policy, readPolicy(following.policy, '--policy')].filter((one) => one !== undefined),
   };
-  return runAgent(flags, { role: 'monitor', port: PORT, qedUrls: endpoints, next, policy }, async (agent) => {
+  const role = {
+    role: 'monitor',
+    port: PORT,
+    qedUrls: endpoints,
+    next,
+    policy,
+    provesRotations: true,
+  } as const;
+  return runAgent(flags, role, async (agent) => {
     const monitor = await startMonitor(agent, {
       endpoints,
       stores,
