@@ -145,7 +145,7 @@ function openParts(
   const { now, jitter, timing, policy } = options;
   const { primitives, transport, logger, state, source, conditions, alert: raise } = agent;
   const log = known.verifier;
-  const watermarks = createSizeWatermarks(now);
+  const watermarks = createSizeWatermarks(now, Math.max(timing.maxAgeMs, timing.maxLagMs));
   const shared = {
     ...timing,
     log,

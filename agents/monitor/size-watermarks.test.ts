@@ -34,3 +34,10 @@ it('returns zero before the first watermark', () => {
   now = 1;
   expect(watermarks.sizeBefore(1)).toBe(10);
 });
+
+it('remembers the sizes of a busy log for the longest configured period', () => {
+  let now = 0;
+  const watermarks = createSizeWatermarks(() => now, 600_000);
+  for (let size = 1; size <= 1_000; size++, now += 1_000) watermarks.record(size);
+  expect([watermarks.sizeBefore(600_000), Math.round(watermarks.rate())]).toEqual([401, 1]);
+});

@@ -5,7 +5,7 @@ export interface SizeWatermarks {
   readonly record: (size: number) => void;
   /** The log size that was known `milliseconds` ago. */
   readonly sizeBefore: (milliseconds: number) => number;
-  /** Events per second in the last two minutes. */
+  /** Events per second in the retained period, at least two minutes. */
   readonly rate: () => number;
   /** Formats an event count with the equivalent duration at the current rate. */
   readonly describe: (events: number) => string;
@@ -14,7 +14,9 @@ export interface SizeWatermarks {
 const RETENTION_MS = 120_000;
 const STEP_MS = 250;
 
-export function createSizeWatermarks(now: () => number): SizeWatermarks {
+/** `periodMs` is the largest argument of `sizeBefore`. */
+export function createSizeWatermarks(now: () => number, periodMs = 0): SizeWatermarks {
+  const retentionMs = Math.max(RETENTION_MS, periodMs);
   /** Ordered by time and size, both rising. */
   const watermarks: { at: number; size: number }[] = [];
 
@@ -33,7 +35,7 @@ export function createSizeWatermarks(now: () => number): SizeWatermarks {
       const before = watermarks.at(-2);
       if (last !== undefined && before !== undefined && last.at - before.at < STEP_MS) watermarks.pop();
       watermarks.push({ at: now(), size });
-      while (watermarks.length > 2 && now() - watermarks[1]!.at > RETENTION_MS) watermarks.shift();
+      while (watermarks.length > 2 && now() - watermarks[1]!.at > retentionMs) watermarks.shift();
     },
     sizeBefore(milliseconds) {
       const until = now() - milliseconds;

@@ -284,6 +284,12 @@ describe('WebSocket', () => {
 
   const linesOf = (from: number, to: number): string[] => entries(from, to).map(({ line }) => line);
 
+  it('reports an address that is in use', async () => {
+    const { server, journal } = await serve();
+    const second = openWsServer({ host: '127.0.0.1', port: server.port, journal });
+    await expect(second).rejects.toMatchObject({ code: 'address-taken' });
+  });
+
   it('replays from a version on, and then follows', async () => {
     const { server, add } = await serve();
     await add(0, 10);

@@ -109,6 +109,8 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
     const query = new URLSearchParams(request.url?.split('?', 2)[1]);
     serve(socket, query, gone.signal).catch(() => socket.terminate());
   });
+  // It repeats the errors of the HTTP server, which would otherwise be thrown.
+  server.on('error', () => undefined);
   await listenHttp(http, host, port);
 
   return {

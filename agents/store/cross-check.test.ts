@@ -227,3 +227,18 @@ it('is settled only after reading the whole store again once the log is closed',
   await until('the last pass', watch.isSettled);
   expect(at.signed).toEqual([1, 2, 3, 4, 0]);
 });
+
+it.each([
+  ['the oldest', range(2, 6), []],
+  ['all', [], []],
+  ['some in the middle', [...range(0, 2), ...range(4, 6)], ['snapshot-mismatch']],
+  ['the oldest and a later one', [...range(1, 3), ...range(4, 6)], ['snapshot-mismatch']],
+  ['the newest', range(0, 5), ['snapshot-mismatch']],
+])('checks a store that deletes %s of the snapshots already read', async (_name, left, codes) => {
+  const { at } = start(range(0, 6));
+  await turnsOn(at);
+  at.holds = left;
+  const before = at.turns;
+  await until('a relisting', () => at.turns > before + 14);
+  expect(at.alerts.map(({ code }) => code)).toEqual(codes);
+});

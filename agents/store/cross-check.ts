@@ -2,8 +2,8 @@
 // for auditing. Unsigned or missing ones are attributed to the store or its publisher; late ones
 // count as lag.
 //
-// A store lists by version, not by arrival, so a fork can be inserted among the snapshots that were
-// read. The watch therefore lists those again in rotation, and compares their digest.
+// A store lists by version, not by arrival, so snapshots can be inserted among those that were
+// read, or deleted. The watch therefore lists those again in rotation, and compares their digest.
 import { repeat } from '../../src/base/sleep.ts';
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -61,6 +61,8 @@ const RELIST_POLLS = 5;
 /** The versions up to the next range, and the snapshots that were read in them. */
 interface Range {
   readonly from: number;
+  /** The lowest version that was read. */
+  first?: number;
   count: number;
   /** Covers their versions and roots. A count would miss a snapshot that replaces another. */
   digest: Uint8Array;
@@ -93,6 +95,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   let unknownKey: { readonly vkey: string; readonly since: number } | undefined;
 
   function extend(range: Range, { snapshot }: State): Range {
+    range.first ??= snapshot.version;
     range.count += 1;
     range.digest = primitives.hash.digest(
       concat(range.digest, encodeU64(snapshot.version), snapshot.historyDigest),
@@ -150,6 +153,19 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     return true;
   }
 
+  /** A store may prune its oldest snapshots, but no others. */
+  async function checkDeleted(range: Range, end: number, found: readonly State[]): Promise<void> {
+    const [oldest] = await store.published(0, 1, REQUEST_TIMEOUT_MS);
+    const kept = oldest?.snapshot.version ?? Infinity;
+    const from = Math.max(kept, range.from);
+    const listed = new Set(found.map(({ snapshot }) => snapshot.version));
+    const isDeleted =
+      (kept <= (range.first ?? -1) && found.length < range.count) ||
+      [...served.keys()].some((version) => version >= from && version < end && !listed.has(version));
+    const message = `${url} has deleted snapshots that it listed between versions ${from} and ${end - 1}`;
+    if (isDeleted) reportInconsistency('snapshot-mismatch', message);
+  }
+
   async function relistRange(): Promise<void> {
     const range = ranges[relisted]!;
     const end = ranges[relisted + 1]?.from ?? versionLast + 1;
@@ -162,6 +178,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
         const known = served.get(signed.snapshot.version);
         if ((known === undefined || contradict(known, signed)) && !take(signed)) return;
       }
+      if (found.length < PAGE) await checkDeleted(range, end, found);
     }
     ranges[relisted] = listed;
     // A full page may not have reached the end of the range.

@@ -3,7 +3,9 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { agentOptions, qedUrlsOption, runSeries, type AgentFlags } from './flags.ts';
+import { createLogSigner } from '../../src/crypto/signer.ts';
+import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
+import { agentOptions, qedUrlsOption, readKeep, readReceivers, runSeries, type AgentFlags } from './flags.ts';
 
 const table = { ...agentOptions(8100), ...qedUrlsOption } as const;
 type Flags = Parameters<Parameters<typeof runSeries<typeof table>>[2]>[0];
@@ -45,3 +47,27 @@ it('follows successor logs and restarts at the latest one', () =>
     const same = { ...first, 'successor-config': files[0] };
     await expect(runSeries(table, same, run)).rejects.toBeInstanceOf(QedError);
   }));
+
+it('follows only the successor whose vkey the file names', () =>
+  withTempDir(async (directory) => {
+    const [expected, other] = [1, 2].map((seed) => createLogSigner('example.org/2', keyOfSeed(seed)).vkey);
+    const config = join(directory, 'next.json');
+    writeFileSync(config, JSON.stringify({ vkey: expected }));
+    const first = { state: directory, 'successor-config': config } as unknown as Flags;
+    const follow = (vkey?: string) => runSeries(table, first, (_now, next) => Promise.resolve(next && vkey));
+    await expect(follow(other)).rejects.toMatchObject({ code: 'node-mismatch' });
+    await follow(expected);
+  }));
+
+it.each(['alertsUrls', 'qedUrls', 'join'])('rejects an empty --%s', async (name) => {
+  const flags = { [name]: ['http://log', ' '] } as unknown as Flags;
+  await expect(runSeries(table, flags, () => Promise.resolve(undefined))).rejects.toThrow('is empty');
+});
+
+it.each([0, -1, 1.5, NaN])('rejects --keep %d', (keep) => {
+  expect(() => readKeep({ keep } as Flags & { keep: number })).toThrow('--keep');
+});
+
+it('preserves the last slash of a webhook', () => {
+  expect(readReceivers(['hook/x/,store:8888'])).toEqual(['http://hook/x/', 'http://store:8888']);
+});

@@ -7,6 +7,7 @@ import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
 import type { ClosureOptions } from '../../agents/runtime/log-closure.ts';
 import { writeFileAtomic } from '../../src/base/atomic-file.ts';
 import { QedError } from '../../src/base/errors.ts';
+import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
@@ -85,7 +86,23 @@ export const keepOption = (describe: string) =>
   }) as const;
 
 export function readKeep({ keep, state }: AgentFlags & { readonly keep: number | undefined }): number {
-  return keep ?? (state === undefined ? KEEP_IN_MEMORY : KEEP_ON_DISK);
+  if (keep === undefined) return state === undefined ? KEEP_IN_MEMORY : KEEP_ON_DISK;
+  if (Number.isSafeInteger(keep) && keep > 0) return keep;
+  throw usage('--keep: expected a positive integer');
+}
+
+/** An unset shell variable must not remove a check or a receiver. */
+export function rejectEmptyLists(table: Record<string, Options>, flags: Record<string, unknown>): void {
+  const isEmpty = (text: unknown): boolean => typeof text === 'string' && splitList(text).length === 0;
+  for (const [name, { array }] of Object.entries(table))
+    if (array === true && [flags[name]].flat().some(isEmpty)) throw usage(`--${name} is empty`);
+}
+
+/** A slash at the end of a webhook's URL is significant. */
+export function readReceivers(given: AgentFlags['alertsUrls']): readonly string[] {
+  return splitList(given).flatMap((text) =>
+    readUrls(text, '--alertsUrls').map((url) => (text.endsWith('/') ? `${url}/` : url)),
+  );
 }
 
 export const qedUrlsOption = {
@@ -129,11 +146,17 @@ export async function runSeries<Table extends Record<string, Options>>(
   for (let now = flags; ;) {
     const config = now['successor-config'];
     const next = config === undefined ? undefined : await readFollowing(table, now, config);
+    for (const one of [now, next ?? {}]) rejectEmptyLists(table, one);
+    const expected = next?.vkey === undefined ? undefined : vkeysOf(readVkey(next.vkey));
     const vkey = (await readFollowed(now)) ?? (await run(now, next));
     if (vkey === undefined || !next) return;
+    if (expected && !expected.includes(vkey))
+      throw new QedError('node-mismatch', `the successor is ${vkey}, but ${config} names another vkey`, {
+        hint: 'Confirm the successor with the log operator. After a key rotation, name a file with the output of qed client vkey.',
+      });
     if (now.state !== undefined) await writeFileAtomic(join(now.state, FOLLOWED), `${vkey}\n`);
     if (stop.signal.aborted) return;
-    now = { ...next, vkey };
+    now = { ...next, vkey: next.vkey ?? vkey };
   }
 }
 
@@ -207,7 +230,7 @@ export async function runAgent(
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     vkey: flags.vkey === undefined ? undefined : readVkey(flags.vkey),
     policy,
-    alertsUrls: readUrls(flags.alertsUrls, '--alertsUrls'),
+    alertsUrls: readReceivers(flags.alertsUrls),
     statePath: state,
     identityPath: flags.identity ?? (state === undefined ? undefined : `${state}/agent_key.pem`),
     passphrase: readPassphrase(),

@@ -1,12 +1,13 @@
 // qed agent status: shows what agents have verified, and how far behind they are. The exit code is
 // that of the worst agent.
 import { type Argv } from 'yargs';
-import { itemsOf } from '../../src/base/json.ts';
+import { fieldOf, itemsOf } from '../../src/base/json.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
+import { rejectEmptyLists } from './flags.ts';
 
 /** Default metrics addresses of the auditor, monitor and publisher. */
 const DEFAULT_ENDPOINTS = ['127.0.0.1:18100', '127.0.0.1:18200', '127.0.0.1:18300'];
@@ -18,7 +19,7 @@ const options = {
     array: true,
     nargs: 1,
     describe: 'Metrics addresses of agents, comma-separated',
-    defaultDescription: `${DEFAULT_ENDPOINTS.join(', ')}, if reachable`,
+    defaultDescription: `${DEFAULT_ENDPOINTS.join(', ')}, if listening`,
   },
   json: { type: 'boolean', describe: 'Print the full status as JSON' },
 } as const;
@@ -36,6 +37,7 @@ function build(command: Argv) {
 
 export function addStatus(agent: Argv): Argv {
   return agent.command('status', 'Show the verification progress and lag of agents', build, async (flags) => {
+    rejectEmptyLists(options, flags);
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
     const { httpRequest } = await import('../../src/base/http-client.ts');
@@ -47,11 +49,11 @@ export function addStatus(agent: Argv): Argv {
         console.log(flags.json === true ? JSON.stringify(status, undefined, 2) : describe(url, status));
         found.push(textOf(entriesOf(status).get('health')));
       } catch (error) {
-        if (given.length === 0) continue;
+        const cause = error instanceof QedError ? (error.cause ?? error) : error;
+        // An agent that listens but does not respond may hold evidence.
+        if (given.length === 0 && fieldOf(cause, 'code') === 'ECONNREFUSED') continue;
         found.push('silent');
-        console.error(
-          `${url}: cannot reach an agent: ${reasonOf(error instanceof QedError ? (error.cause ?? error) : error)}`,
-        );
+        console.error(`${url}: cannot reach an agent: ${reasonOf(cause)}`);
       }
     }
     if (found.length === 0)
