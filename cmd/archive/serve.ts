@@ -1,6 +1,6 @@
 // qed archive serve: serves an archive over HTTP without a node.
 import { type InferredOptionTypes } from 'yargs';
-import { parseBoundCredential } from '../../src/client/bound-credential.ts';
+import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
 import { openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
@@ -63,9 +63,10 @@ function readEventKeys({
   'api-key': key,
 }: InferredOptionTypes<typeof options>): readonly ApiKey[] | undefined {
   if (!isWanted) return undefined;
-  // Gateways send a bound key without its tenant suffix.
-  if (key !== undefined) return [singleKey(key), singleKey(parseBoundCredential(key).secret)];
-  throw usage('--with-events requires an API key', {
-    hint: 'Set QED_API_KEY.',
-  });
+  if (key === undefined) throw usage('--with-events requires an API key', { hint: 'Set QED_API_KEY.' });
+  if (parseBoundCredential(key).tenant || Object.keys(tokenClaims(key)).length > 0)
+    throw usage('--with-events requires a key that is not bound to a tenant', {
+      hint: 'The key can read the events of all tenants. Set QED_API_KEY to an unbound key.',
+    });
+  return [singleKey(key)];
 }
