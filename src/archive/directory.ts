@@ -29,6 +29,7 @@ const TEMP_PREFIX = '.new-';
 const NAME_SEPARATOR = '+';
 /** New tiles and chunks become durable in batches, before the file that refers to them. */
 const BULK = new RegExp(`^(?:tile|${PRIVATE}/[^/]+)/`);
+const READ_ONLY = fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW;
 const LOCK = '.lock';
 const LOCK_TRIES = 200;
 const LOCK_PAUSE_MS = 50;
@@ -47,14 +48,15 @@ export function openDirectory(path: string): WritableFiles {
   const touched = new Set<string>();
   const made = new Set<string>();
 
+  const isPrivate = (target: string): boolean => relative(root, target).split(sep)[0] === PRIVATE;
+
   /**
    * Files inherit the read permissions of the top directory, because the umask of a node would hide
    * them from a web server. Private files are never world-readable.
    */
-  async function inheritMode(path: string, target: string, mask: number): Promise<void> {
-    const isPrivate = relative(root, target).split(sep)[0] === PRIVATE;
-    const mode = (await fs.stat(root)).mode & mask & (isPrivate ? ~0o007 : ~0);
-    await fs.chmod(path, mode).catch((error: unknown) => {
+  async function inheritMode(file: fs.FileHandle, target: string, mask: number): Promise<void> {
+    const mode = (await fs.stat(root)).mode & mask & (isPrivate(target) ? ~0o007 : ~0);
+    await file.chmod(mode).catch((error: unknown) => {
       // Some network file systems have fixed modes.
       if (codeOf(error) !== 'EPERM' && codeOf(error) !== 'ENOTSUP') throw error;
     });
@@ -69,22 +71,23 @@ export function openDirectory(path: string): WritableFiles {
   async function makeFolder(path: string): Promise<void> {
     if (made.has(path)) return;
     if (path !== root) await makeFolder(dirname(path));
-    await rejectLinks(path);
     const first = await makeDirectory(path, 0o777);
     for (let one = path; first !== undefined && one.length >= first.length; one = dirname(one))
       touched.add(dirname(one));
-    if (path !== root) await inheritMode(path, path, 0o2775);
+    if (path !== root) {
+      const folder = await fs.open(path, READ_ONLY);
+      await inheritMode(folder, path, 0o2775).finally(() => folder.close());
+    }
     made.add(path);
   }
 
   /** Writes and syncs a temporary file. */
   async function writeTemporary(target: string, bytes: Uint8Array): Promise<string> {
-    const name = relative(root, target).split(sep);
-    const suffix = name[0] === PRIVATE ? name : [];
+    const suffix = isPrivate(target) ? relative(root, target).split(sep) : [];
     const path = join(root, [`${TEMP_PREFIX}${encodeHex(randomBytes(8))}`, ...suffix].join(NAME_SEPARATOR));
     const file = await fs.open(path, 'wx', 0o600);
     try {
-      await inheritMode(path, target, 0o644);
+      await inheritMode(file, target, 0o644);
       await file.writeFile(bytes);
       await file.datasync();
     } catch (error) {
@@ -189,6 +192,7 @@ export function openDirectory(path: string): WritableFiles {
 
   async function put(path: string, bytes: Uint8Array, condition: Condition): Promise<boolean> {
     const target = join(root, path);
+    await rejectLinks(dirname(target));
     await makeFolder(dirname(target));
     if (condition !== 'new' || !BULK.test(path)) return commit(target, bytes, condition);
     const isWritten = await create(target, bytes);
@@ -208,7 +212,12 @@ export function openDirectory(path: string): WritableFiles {
     name: path,
     async get(path) {
       checkPath(path);
-      return run(`read ${path}`, () => read(join(root, path)));
+      const target = join(root, path);
+      return run(`read ${path}`, async () => {
+        // A mirror would otherwise serve the payloads of another archive.
+        if (isPrivate(target)) await rejectLinks(dirname(target));
+        return read(target);
+      });
     },
     async put(path, bytes, condition) {
       checkPath(path);
@@ -248,7 +257,7 @@ async function removeUnfinished(root: string, now: number): Promise<number> {
 
 async function read(path: string): Promise<File | undefined> {
   try {
-    const file = await fs.open(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW);
+    const file = await fs.open(path, READ_ONLY);
     try {
       const { size } = await file.stat();
       if (size > FILE_BYTES_MAX) throw new QedError('archive-damaged', `${path} has ${size} bytes`);

@@ -80,6 +80,7 @@ describe('a symbolic link in a directory', () => {
 
   it.each<[string, string, (files: WritableFiles) => Promise<unknown>]>([
     ['next', 'key', (files) => files.get('next')],
+    ['private', '', (files) => files.get('private/key')],
     ['backups', '', backup],
     ['backups', '', (files) => files.remove('backups/key')],
     ['tile', '', (files) => files.put('tile/0/000', bytes, 'new')],
@@ -97,6 +98,16 @@ describe('a symbolic link in a directory', () => {
       expect(await fs.readFile(join(outside, 'key'), 'utf8')).toBe('secret');
     }),
   );
+
+  it('is not followed if it replaces a directory that was written before', () =>
+    withTempDir(async (path) => {
+      const files = openDirectory(join(path, 'archive'));
+      await files.put('tile/0/000', bytes, 'new');
+      await fs.rename(join(path, 'archive/tile'), join(path, 'outside'));
+      await fs.symlink(join(path, 'outside'), join(path, 'archive/tile'));
+      await expect(files.put('tile/0/001', bytes, 'new')).rejects.toMatchObject({ code: 'store-failed' });
+      expect(await fs.readdir(join(path, 'outside/0'))).toEqual(['000']);
+    }));
 
   it('may name the archive itself', () =>
     withTempDir(async (path) => {
