@@ -172,7 +172,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       else if (last !== done) await requireOpen(source, tree);
     }
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
-    const skipped = await privateFiles.maintain(tree, payloads);
+    const skipped = await privateFiles.maintain(tree, result.size, payloads);
     return { ...result, payloads, shortfall: shortfall ?? skipped };
   }
 

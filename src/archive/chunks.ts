@@ -156,16 +156,19 @@ export interface ChunkUpdate<Item> {
   readonly createFrom?: number | undefined;
   /** Enables the replacement of malformed chunks, and receives each written path. */
   readonly onRepair?: ((path: string) => void) | undefined;
+  /** Throws if the malformed chunk for these versions must be kept. */
+  readonly checkReplaceable?: (from: number, to: number) => Promise<void>;
 }
 
 /** Appends or changes items, with conditional writes. Unchanged chunks are not written. */
 export async function updateChunks<Item>(
   files: WritableFiles,
   type: ChunkType<Item>,
-  { from, to, itemAt, createFrom = Infinity, onRepair }: ChunkUpdate<NoInfer<Item>>,
+  { from, to, itemAt, createFrom = Infinity, onRepair, checkReplaceable }: ChunkUpdate<NoInfer<Item>>,
 ): Promise<void> {
   // A chunk may have been lost, so a new one must end where a stored one starts.
-  const starts = onRepair || createFrom < to ? await listChunks(files, type, from) : [];
+  const paths = onRepair || createFrom < to ? await listFolder(files, type, from) : [];
+  const starts = paths.map((path) => parseChunkPath(type, path) ?? 0);
   for (let at = bundleStart(from); at < to;) {
     const first = at;
     const path = chunkPath(type, first);
@@ -174,6 +177,7 @@ export async function updateChunks<Item>(
     const stored = file && decodeChunk(type, file.bytes, end - first);
     if (file && !stored && !onRepair) throw corruptFile(files, path, 'malformed chunk');
     if (!stored && first < Math.max(from, createFrom)) throw missingFile(files, path);
+    if (file && !stored) await checkReplaceable?.(first, end);
     const items =
       stored?.map((item, i) => (first + i >= from && first + i < to ? itemAt(first + i, item) : item)) ??
       Array.from({ length: Math.min(to, end) - first }, (_, i) => itemAt(first + i, undefined));
@@ -186,13 +190,13 @@ export async function updateChunks<Item>(
   }
 }
 
-async function listChunks<Item>(
-  files: WritableFiles,
+/** The files in the folder of a version's chunk. Empty for an HTTP location, which has no lists. */
+export async function listFolder<Item>(
+  files: Files & Partial<Pick<WritableFiles, 'list'>>,
   type: ChunkType<Item>,
   version: number,
-): Promise<number[]> {
-  const starts: number[] = [];
-  for await (const path of files.list(chunkPath(type, version).replace(/\d+$/, '')))
-    starts.push(parseChunkPath(type, path) ?? 0);
-  return starts;
+): Promise<string[]> {
+  const paths: string[] = [];
+  for await (const path of files.list?.(chunkPath(type, version).replace(/\d+$/, '')) ?? []) paths.push(path);
+  return paths;
 }

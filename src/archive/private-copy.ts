@@ -1,6 +1,7 @@
 // Copies verified headers and payloads to an archive, and deletes erased and expired payloads.
 // Every operation is idempotent. A true tombstone is final, so a lagging archiver cannot undo it.
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
+import { QedError } from '../base/errors.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
@@ -13,7 +14,7 @@ import { emptyCounts, payloadProblem, type PayloadCounts } from '../replay/paylo
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
 import { deadlineOf } from '../storage/segments/payload-block.ts';
-import { HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
+import { chunkPath, HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import {
   asErasure,
@@ -91,8 +92,33 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     if (status === 'present') scheduleExpiry(state, event);
   }
 
-  async function writePage(events: readonly ReplayedEvent[], items: readonly PayloadItem[]): Promise<void> {
+  /** A malformed chunk may still hold the only copy of a payload. */
+  async function checkReplaceable(from: number, to: number): Promise<void> {
+    const offered = emptyCounts();
+    await createAccounting(source, { counts: offered, now })(await eventsIn(source, from, to), secret());
+    if (offered.withheld === 0 && (offered.expired === 0 || source.payloads !== NO_PAYLOADS)) return;
+    throw new QedError(
+      'payload-withheld',
+      `cannot replace the malformed ${chunkPath(PAYLOADS, from)} of ${files.name}: its payloads were not all fetched`,
+      {
+        hint: 'Use a source that has them, without --no-events. Or move the file out of the archive, and retry.',
+      },
+    );
+  }
+
+  /**
+   * A repair saves its deadlines last, so it leaves expired payloads to the retry that follows.
+   * Otherwise an interrupted repair could restore one that nothing deletes again.
+   */
+  function deferExpired({ version, header: { expiresAt } }: ReplayedEvent, item: PayloadItem): PayloadItem {
+    if (!item || 'erasedBy' in item || expiresAt === 0 || expiresAt > now()) return item;
+    state.withheld.add(groupOf(version));
+    return undefined;
+  }
+
+  async function writePage(events: readonly ReplayedEvent[], page: readonly PayloadItem[]): Promise<void> {
     const { from, to } = rangeOf(events);
+    const items = signedSize ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
     const merged: PayloadItem[] = [];
     const dropped = new Map<number, number>();
     function itemAt(version: number, stored: PayloadItem): PayloadItem {
@@ -100,7 +126,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       const i = version - from;
       return (merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]));
     }
-    const update = { from, to, createFrom, onRepair, itemAt };
+    const update = { from, to, createFrom, onRepair, checkReplaceable, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
     const judge = createTombstoneCheck(source, signedSize);

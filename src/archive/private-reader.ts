@@ -9,6 +9,7 @@ import {
   encodeChunk,
   findChunk,
   HEADERS,
+  listFolder,
   parseChunkPath,
   PAYLOADS,
   type ChunkType,
@@ -52,7 +53,10 @@ export function openPrivateReaders(files: Files, scan?: Scan): PrivateReaders {
         },
       );
     }),
-    payloads: readerOf(PAYLOADS, NO_PAYLOADS.items),
+    payloads: {
+      ...readerOf(PAYLOADS, NO_PAYLOADS.items),
+      filesNear: (version) => listFolder(files, PAYLOADS, version),
+    },
   };
 }
 

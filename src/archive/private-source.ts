@@ -10,7 +10,7 @@ import { type Tree } from '../replay/tile-reader.ts';
 import { readEntries, tileSource } from '../replay/tile-source.ts';
 import { ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
-import { bundleEnd, bundleStart } from './chunks.ts';
+import { bundleEnd, bundleStart, parseChunkPath, PAYLOADS } from './chunks.ts';
 import { type PrivateReaders } from './private-reader.ts';
 
 /** What a copy includes. Each scope includes the previous one. */
@@ -108,20 +108,31 @@ export async function* erasedBy(
   }
 }
 
-/** Throws if the source still has a payload that this event erases. */
+/** Throws if the source still has a payload that this event erases, or may have one. */
 export async function checkErased(source: PrivateSource, event: ReplayedEvent): Promise<void> {
-  for await (const versions of erasedBy(source, event))
-    // A scan and a direct read find different chunks if these overlap.
-    for (const from of new Set([bundleStart(versions[0]!), versions[0]!]))
-      for (let at = from, to = versions.at(-1)! + 1; at < to;)
-        for (const item of await source.payloads.items(at, to)) {
-          if (item && 'payload' in item && versions.includes(at))
-            throw await invalidItem(
-              source.payloads,
-              at,
-              'erasure-mismatch',
-              `the payload at version ${at} is still stored, although version ${event.version} erases it`,
-            );
-          at += 1;
-        }
+  const { payloads } = source;
+  for await (const versions of erasedBy(source, event)) {
+    const [first, to] = [versions[0]!, versions.at(-1)! + 1];
+    async function checkFrom(from: number): Promise<number> {
+      const items = await payloads.items(from, to);
+      const found = versions.find((version) => 'payload' in (items[version - from] ?? {}));
+      if (found === undefined) return from + items.length;
+      const reason = `the payload at version ${found} is still stored, although version ${event.version} erases it`;
+      throw await invalidItem(payloads, from, 'erasure-mismatch', reason);
+    }
+    const paths = (await payloads.filesNear?.(first)) ?? [];
+    const starts = new Set([first, ...paths.map((path) => parseChunkPath(PAYLOADS, path) ?? first)]);
+    for (let at = bundleStart(first); at < to; at = await checkFrom(at)) starts.delete(at);
+    // A scan misses chunks that overlap others. Without a list, only a direct read finds one.
+    for (const start of starts) if (start < to) await checkFrom(start);
+    const unknown = paths.find((path) => parseChunkPath(PAYLOADS, path) === undefined);
+    if (unknown !== undefined)
+      throw new QedError(
+        'busy',
+        `cannot confirm the erasure at version ${event.version}: ${unknown} is not a chunk`,
+        {
+          hint: 'It may be a copy of one. Delete it, then retry.',
+        },
+      );
+  }
 }

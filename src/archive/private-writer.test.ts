@@ -4,6 +4,7 @@ import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { erasureOf, readersOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
+import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { createArchiver, type ArchiverOptions } from './archiver.ts';
@@ -64,6 +65,84 @@ it('expires payloads of an idle log only after the skew, and with every committe
     await one.advance();
     expect(await storedIn(files)).toEqual(stored);
   }
+});
+
+it.each([
+  { edit: [/"size":\d+/, '"size":99'], published: 6, stored: [] },
+  { edit: [/"deadlines":\[\[.*?\]\]/, '"deadlines":[]'], published: 6, stored: [] },
+  { edit: [/"size":\d+/, '"size":5'], published: 4, stored: [2, 3] },
+] as const)('rebuilds a state that was changed to $edit.1', async ({ edit, published, stored }) => {
+  const files = memoryFiles();
+  await archiver(files, 3).advance();
+  files.content.set(
+    SYNC_STATE,
+    encodeUtf8(decodeUtf8(files.content.get(SYNC_STATE)!)!.replace(edit[0], edit[1])),
+  );
+  await archiver(files, published).advance();
+  expect(await storedIn(files)).toEqual(stored);
+});
+
+it('expires the payloads of an idle log after the state was lost', async () => {
+  const files = memoryFiles();
+  let now = START;
+  const one = archiver(files, 3, { now: () => now, committedSize: () => Promise.resolve(4) });
+  await one.advance();
+  files.content.delete(SYNC_STATE);
+  now = DUE;
+  await one.advance();
+  expect(await storedIn(files)).toEqual([]);
+});
+
+it('expires the payloads that an interrupted repair has copied again', async () => {
+  const files = memoryFiles();
+  await archiver(files, 6).advance();
+  const onPut = (path: string) => (path === SYNC_STATE ? 'lost' : undefined);
+  await archiver(memoryFiles({ content: files.content, onPut }), 6)
+    .repair()
+    .catch(() => undefined);
+  await archiver(files, 6).advance();
+  expect(await storedIn(files)).toEqual([]);
+});
+
+it('restores held payloads after a repair', async () => {
+  const files = memoryFiles();
+  await archiver(files, 4).advance();
+  files.content.set(chunkPath(PAYLOADS, 0), Uint8Array.of(0));
+  const one = archiver(files, 4);
+  await one.repair();
+  expect(await one.advance()).toMatchObject({ payloads: { withheld: 0 } });
+  expect(await storedIn(files)).toEqual([2, 3]);
+});
+
+it('finishes a repair although another archiver keeps advancing', async () => {
+  const growing = signedLog([secret, ...['a', 'b', 'c', 'd', 'e'].map((text) => payloadRequest([text]))]);
+  const files = memoryFiles();
+  let published = 2;
+  const advance = () => archiver(files, 0, { source: filesOfLog(growing, published) }).advance();
+  await advance();
+  const source = filesOfLog(growing, published);
+  async function get(path: string) {
+    const isDue = path.startsWith(published === 2 ? 'tile/entries/' : 'private/payloads/');
+    if (isDue && ++published <= 6) await advance();
+    return source.get(path);
+  }
+  await archiver(files, 0, { source: { ...source, get } }).repair();
+  expect(published).toBe(4);
+});
+
+it.each<Partial<ArchiverOptions>>([
+  { scope: 'headers' },
+  { source: filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS }), now: () => START },
+])('keeps a malformed chunk whose payloads a repair cannot fetch (%#)', async (more) => {
+  const files = memoryFiles();
+  await archiver(files, 3).advance();
+  const path = chunkPath(PAYLOADS, 0);
+  const truncated = files.content.get(path)!.slice(0, -1);
+  files.content.set(path, truncated);
+  expect(await codeOf(archiver(files, 3, more).repair())).toBe('payload-withheld');
+  expect(files.content.get(path)).toEqual(truncated);
+  files.content.delete(path);
+  expect(await archiver(files, 3, more).repair()).toEqual([path]);
 });
 
 it('advances past withheld payloads, reports them on every run, and fills them later', async () => {
@@ -176,6 +255,17 @@ it('detects an erased payload although an overlapping chunk has its tombstone', 
   files.content.set(chunkPath(PAYLOADS, 0), early);
   files.content.set(chunkPath(PAYLOADS, 2), encodeChunk(PAYLOADS, [{ erasedBy: 3 }]));
   await expect(verifyBackup(location(files), undefined, () => undefined)).rejects.toThrow(/still stored/);
+});
+
+it.each([
+  { name: '1', code: 'archive-damaged' },
+  { name: '0.orig', code: 'busy' },
+])('searches for an erased payload in the unreferenced file $name', async ({ name, code }) => {
+  const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
+  const [files, source] = [memoryFiles(), filesOfLog(signedLog(all.slice(0, 2)))];
+  await archiver(files, 0, { source: filesOfLog(signedLog(all)) }).advance();
+  files.content.set(`private/payloads/000/${name}`, (await source.get(chunkPath(PAYLOADS, 1)))!.bytes);
+  expect(await codeOf(verifyBackup(location(files), undefined, () => undefined))).toBe(code);
 });
 
 describe('a repair keeps a true tombstone', () => {

@@ -39,7 +39,7 @@ export interface PrivateWriter {
    * Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. Resolves
    * with the reason if withheld payloads could not be refetched.
    */
-  readonly maintain: (tree: Tree, counts: PayloadCounts) => Promise<string | undefined>;
+  readonly maintain: (tree: Tree, from: number, counts: PayloadCounts) => Promise<string | undefined>;
   /** Copies all again, but keeps true tombstones. Resolves with the written paths. */
   readonly repair: (tree: Tree) => Promise<readonly string[]>;
 }
@@ -56,12 +56,29 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   let known = emptyState();
   let pausedUntil = 0;
 
-  async function update(tree: Tree, work: (context: CopyContext) => Promise<void>): Promise<void> {
+  function contextOf(tree: Tree, state: SyncState): CopyContext {
     const newestTree = (version?: number) =>
       openNewestTree({ files: source, log: log(), hash }, tree, version);
-    known = await updateState(files, (state) =>
-      work({ files, state, now, source: { ...readers, hash, tree, newestTree } }),
-    );
+    return { files, state, now, source: { ...readers, hash, tree, newestTree } };
+  }
+
+  async function update(tree: Tree, work: (context: CopyContext) => Promise<void>): Promise<void> {
+    known = await updateState(files, (state) => work(contextOf(tree, state)));
+  }
+
+  async function copy(context: CopyContext, from: number): Promise<PayloadCounts> {
+    const [{ state }, { size }] = [context, context.source.tree];
+    // Such a source may have payloads that the archive's later entries erase.
+    if (size < from && state.size < from)
+      throw new QedError(
+        'busy',
+        `cannot complete the private files of ${from} entries: ${source.name} has only ${size}`,
+        { hint: 'Use a source that has the whole log.' },
+      );
+    const createFrom = Math.min(from, state.size);
+    const copied = await copyRange({ ...context, createFrom }, createFrom, size);
+    state.size = Math.max(state.size, size);
+    return copied;
   }
 
   const retriesOf = (state: SyncState): number[] => (scope === 'payloads' ? [...state.withheld] : []);
@@ -70,28 +87,19 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
     async write(tree, from, counts, repairs) {
       let copied = emptyCounts();
       await update(tree, async (context) => {
-        const { state } = context;
-        // Such a source may have payloads that the archive's later entries erase.
-        if (tree.size < from && state.size < from)
-          throw new QedError(
-            'busy',
-            `cannot complete the private files of ${from} entries: ${source.name} has only ${tree.size}`,
-            { hint: 'Use a source that has the whole log.' },
-          );
-        const createFrom = Math.min(from, state.size);
-        const onRepair = repairs ? () => undefined : undefined;
-        copied = await copyRange({ ...context, createFrom, onRepair }, createFrom, tree.size);
-        state.size = Math.max(state.size, tree.size);
+        copied = await copy({ ...context, onRepair: repairs ? () => undefined : undefined }, from);
       });
       for (const status of ['present', 'erased', 'expired', 'withheld'] as const)
         counts[status] += copied[status];
     },
-    async maintain(tree, counts) {
+    async maintain(tree, from, counts) {
       const started = performance.now();
       if (started < pausedUntil || retriesOf(known).length + dueGroups(known, now()).length === 0)
         return undefined;
       const isOver = () => isContinuous === true && performance.now() > started + MAINTENANCE_MS;
       await update(tree, async (context) => {
+        // The state was lost while the log was idle.
+        if (context.state.size < tree.size) await copy(context, from);
         // Another archiver is ahead, and this source may lack a hold.
         if (context.state.size !== tree.size) return;
         raiseWithheld(counts, await refetch(context, retriesOf(context.state), isOver));
@@ -105,15 +113,10 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
     async repair(tree) {
       const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
       const paths = new Set<string>();
-      await update(tree, async (context) => {
-        const state = Object.assign(context.state, emptyState());
-        await copyRange(
-          { ...context, createFrom: 0, signedSize, onRepair: (path) => void paths.add(path) },
-          0,
-          tree.size,
-        );
-        state.size = tree.size;
-      });
+      const rebuilt = emptyState();
+      await copy({ ...contextOf(tree, rebuilt), signedSize, onRepair: (path) => void paths.add(path) }, 0);
+      // Copied only once, because a running archiver replaces the state every few seconds.
+      await update(tree, ({ state }) => Promise.resolve(void Object.assign(state, rebuilt)));
       return [...paths];
     },
   };

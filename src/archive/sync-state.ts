@@ -1,7 +1,9 @@
-// `private/state`: the archiver's pending work. No verifier reads it. If it is missing or
-// malformed, the archiver rebuilds it by copying from version 0 again.
+// `private/state`: the archiver's pending work. No verifier reads it. If it is missing or fails
+// its checksum, the archiver rebuilds it by copying from version 0 again.
 import { z } from 'zod';
-import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { fieldsOf } from '../base/json.ts';
+import { decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { nativeDigest } from '../crypto/hash-node.ts';
 import { type File, type WritableFiles } from '../storage/archive-files.ts';
 import { PRIVATE } from './chunks.ts';
 
@@ -53,25 +55,32 @@ export async function updateState(
     const file = await files.get(SYNC_STATE);
     const state = file ? parseState(file) : emptyState();
     await change(state);
-    const { holds, withheld, deadlines, missingUntil, held } = state;
-    const bytes = encodeUtf8(
-      JSON.stringify({
-        ...state,
-        holds: [...holds],
-        withheld: [...withheld],
-        deadlines: [...deadlines],
-        missingUntil: [...missingUntil],
-        held: [...held],
-      }),
-    );
+    const bytes = encodeState(state);
     if (file && equalBytes(file.bytes, bytes)) return state;
     if (await files.put(SYNC_STATE, bytes, file ? { tag: file.tag } : 'new')) return state;
   }
 }
 
+function encodeState(state: SyncState): Uint8Array {
+  const { holds, withheld, deadlines, missingUntil, held } = state;
+  const fields = {
+    ...state,
+    holds: [...holds],
+    withheld: [...withheld],
+    deadlines: [...deadlines],
+    missingUntil: [...missingUntil],
+    held: [...held],
+  };
+  return encodeUtf8(JSON.stringify({ ...fields, checksum: checksumOf(fields) }));
+}
+
+/** One wrong digit could stop expiry, or hide a hold. */
+const checksumOf = (fields: object): string => encodeHex(nativeDigest(JSON.stringify(fields)));
+
 function parseState({ bytes }: File): SyncState {
   try {
-    return schema.parse(JSON.parse(decodeUtf8(bytes) ?? ''));
+    const { checksum, ...fields } = fieldsOf(JSON.parse(decodeUtf8(bytes) ?? ''));
+    return checksum === checksumOf(fields) ? schema.parse(fields) : emptyState();
   } catch {
     return emptyState();
   }
