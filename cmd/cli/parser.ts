@@ -22,6 +22,7 @@ export function createParser(args: readonly string[]): Argv {
         const { boolean, number, string } = options as TypedNames & { readonly string: readonly string[] };
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
         checkNotEmpty(flags, string);
+        checkFiles(args, flags);
         return true;
       })
       .exitProcess(false)
@@ -33,6 +34,13 @@ export function createParser(args: readonly string[]): Argv {
         throw new QedError('option-malformed', what, { hint: `${hint}See ${command.name} --help.` });
       })
   );
+}
+
+/** yargs drops `-` from a list of files, so standard input would be skipped silently. */
+function checkFiles(args: readonly string[], flags: Readonly<Record<string, unknown>>): void {
+  const isDropped = args.includes('-') && !Object.values(flags).flat().includes('-');
+  if (isDropped && Array.isArray(flags['files']) && flags['files'].length > 0)
+    throw new QedError('option-malformed', 'standard input (-) cannot be combined with files');
 }
 
 /**

@@ -43,6 +43,21 @@ it('imports a directory, and resumes after an invalid record without duplicates'
     );
   }));
 
+it.each([
+  ['an empty file name', ''],
+  ['standard input among files', 'FILE -'],
+])('rejects %s', (_, names) =>
+  withLog(async ({ url, vkey, directory }) => {
+    const file = join(directory, 'input');
+    writeFileSync(file, 'a\n');
+    const args = `client import -e ${url} -k ${API_KEY} --vkey ${vkey} ${names.replace('FILE', file)}`;
+    const before = process.cwd();
+    process.chdir(directory);
+    const { exitCode } = await runCommand(addClient, args.split(' ')).finally(() => process.chdir(before));
+    expect(exitCode).toBe(64);
+  }),
+);
+
 it('keeps requests below the body limit when escaping doubles their size', () =>
   withLog(async (log) => {
     const lines = Buffer.from(`${'"'.repeat(750_000)}\n`.repeat(3));
