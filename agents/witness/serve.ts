@@ -9,6 +9,7 @@ import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
+import { createClosingWait } from './closing-wait.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
@@ -41,7 +42,7 @@ export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'o
 export interface ServedWitness {
   /** The witness's part of the agent's status. */
   readonly status: () => Readonly<Record<string, unknown>>;
-  /** False while a cosigned checkpoint is not linked to the agent's head. */
+  /** False while a cosigned checkpoint is not linked to the head, or the closing is uncosigned. */
   readonly isSettled: () => boolean;
   readonly close: () => Promise<void>;
 }
@@ -78,9 +79,10 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
     ? undefined
     : createCosignedCheck({ ...parts, latest: witness.latest, client, conditions });
   const stopCheck = check && repeat(CHECK_MS, check.run);
+  const awaitsClosing = createClosingWait(options.now);
   return {
     status: () => ({ witness: { vkey: cosigner.vkey, address, size: witness.size() } }),
-    isSettled: () => check?.isSettled() ?? true,
+    isSettled: () => !awaitsClosing(options.head(), witness.size()) && (check?.isSettled() ?? true),
     async close() {
       await Promise.all([app.close(), stopCheck?.()]);
     },
