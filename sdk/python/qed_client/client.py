@@ -450,11 +450,12 @@ class Client:
             known, hashes = self.head.snapshot, []
             if end.size <= known.version:
                 raise rolled_back(f"a final size of {end.size}", known.version)
-            if end.size > known.version + 1 and not known.is_closed:
+            message = f"the successor note is not consistent with version {known.version}"
+            require(not known.is_closed, "consistency-mismatch", message)
+            if end.size > known.version + 1:
                 proof = self._session.get_incremental(known.version, end.size - 1, deadline)
                 hashes = read_list(read_object(proof, *INCREMENTAL)["hashes"], 64, read_digest)
             roots = consistency_roots(known.version + 1, known.history_digest, end.size, hashes)
-            message = f"the successor note is not consistent with version {known.version}"
             require(roots == (known.history_digest, end.root), "consistency-mismatch", message)
         needs_quorum = self._session.policy.quorum is not None
         require(not needs_quorum, "cosignatures-missing", "a successor note has no cosignatures")

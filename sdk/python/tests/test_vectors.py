@@ -11,6 +11,7 @@ from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from qed_client import (
     Client,
@@ -276,6 +277,19 @@ class VectorsTest(unittest.TestCase):
             self.assertEqual(end, expected)
 
         self.check(vectors["ends"], check)
+
+    def test_a_note_cannot_replace_a_closing(self) -> None:
+        vectors = load("ends")
+        closing = vectors["ends"][0]
+        _, head = read_response(closing["response"], LIST)
+        client = Client("http://a.example", vkey=vectors["vkey"], head=head)
+        note = End(closing["size"], unhex(closing["root"]), "another successor", False)
+        with (
+            patch("qed_client.client.NodePool.call", return_value={"note": ""}),
+            patch("qed_client.client.check_successor_note", return_value=note),
+            self.assertRaisesRegex(VerificationError, "successor note"),
+        ):
+            client.end()
 
     def test_rotations(self) -> None:
         vectors = load("rotations")
