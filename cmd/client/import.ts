@@ -33,8 +33,6 @@ export const importFiles: Command<typeof options> = {
   ],
   async run(flags, context) {
     const { files: names = [], format, endpoint, tenant } = flags;
-    // An unset variable would import the working directory, permanently.
-    if (names.includes('')) throw usage('a file name is empty');
     const paths = names.join() === '-' ? [] : names.map((name) => resolve(name));
     const isPipe = paths.length === 0;
     if (isPipe && context.isStdinTerminal) throw usage('no input: specify files or use standard input');
