@@ -373,6 +373,19 @@ describe('discovered nodes', () => {
     expect(await client.membership({ event: 'event' })).toMatchObject({ exists: true, verified: true });
   });
 
+  it('are fetched again soon after a failed attempt', async () => {
+    const cluster = stubCluster();
+    const clock = fakeClock();
+    cluster.fate = (_host, path) => (path === '/info/shards' ? fates.diedBefore : fates.well);
+    const client = await discoveredClient(cluster, { ...clock, endpoints: [A] });
+    cluster.fate = () => fates.well;
+    await clock.sleep(1_000);
+    await client.info();
+    await accepted();
+    cluster.fate = (host) => (host === HOSTS[0] ? fates.refused : fates.well);
+    expect(await client.add('event')).toMatchObject({ verified: true });
+  });
+
   it('are not fetched by one-shot clients or when discovery is disabled', async () => {
     const cluster = stubCluster();
     let maps = 0;

@@ -19,17 +19,22 @@ export function createDiscovery(nodes: NodePool, fetchJson: FetchJson, now: () =
   let requests = 0;
   let isInFlight = false;
   let lastRunAt = -Infinity;
+  /** Backs off until a node responds: a client without the list cannot survive its only node. */
+  let refreshMs = RETRY_INTERVAL_MS;
 
   async function probe(node: KnownNode): Promise<void> {
-    nodes.update(node, await fetchJson(node, SHARDS, TIMEOUT_MS));
+    const shards = await fetchJson(node, SHARDS, TIMEOUT_MS);
+    if (shards !== undefined) refreshMs = REFRESH_INTERVAL_MS;
+    nodes.update(node, shards);
   }
 
   return (when) => {
     if (when === 'when old') requests += 1;
-    const isDue = now() - lastRunAt >= (when === 'soon' ? RETRY_INTERVAL_MS : REFRESH_INTERVAL_MS);
+    const isDue = now() - lastRunAt >= (when === 'soon' ? RETRY_INTERVAL_MS : refreshMs);
     if (isInFlight || !isDue || (when === 'when old' && requests === 1)) return;
     isInFlight = true;
     lastRunAt = now();
+    refreshMs = Math.min(2 * refreshMs, REFRESH_INTERVAL_MS);
     // A URL with a path points to a proxy, which does its own routing.
     const candidates = nodes.round('write').filter(({ url }) => new URL(url).pathname === '/');
     const probes = candidates.slice(0, PROBES_MAX).map(probe);
