@@ -30,9 +30,14 @@ type head struct {
 	sem chan struct{}
 	// verified caches snapshots that need no further proof.
 	verified map[int64]SignedSnapshot
+	// saved is the snapshot in the file. It differs from newest after a failed save.
+	saved *SignedSnapshot
 }
 
-const verifiedMax = 1_024
+const (
+	verifiedMax = 1_024
+	linksMax    = 40
+)
 
 // fetchIncremental fetches the incremental proof between two versions.
 type fetchIncremental func(start, end int64) (any, error)
@@ -54,12 +59,16 @@ func newHead(log *verifierKey) *head {
 
 func openHead(log *verifierKey, config Config) (*head, error) {
 	h := newHead(log)
-	h.file = config.HeadFile
 	known := config.Head
-	if h.file != "" {
+	if config.HeadFile != "" {
 		if known != nil {
 			return nil, fail("bad-request", "set either Head or HeadFile")
 		}
+		file, err := resolvePath(config.HeadFile)
+		if err != nil {
+			return nil, &Error{Code: "store-failed", Message: "cannot locate the head file: " + err.Error(), Cause: err}
+		}
+		h.file = file
 		saved, err := readHead(h.file)
 		if err != nil {
 			return nil, err
@@ -77,7 +86,29 @@ func openHead(log *verifierKey, config Config) (*head, error) {
 		return nil, withHint(err, "The saved head is corrupt or belongs to another log. After a key rotation, use the VKey with which the head was saved.")
 	}
 	h.remember(*known)
+	h.saved = h.newest.Load()
 	return h, nil
+}
+
+// resolvePath returns an absolute path that is not a symbolic link, even if its target is missing.
+// The application may change its working directory, and a save would replace a link.
+func resolvePath(file string) (string, error) {
+	for range linksMax {
+		target, err := os.Readlink(file)
+		if err != nil {
+			break
+		}
+		if folder, _ := filepath.Split(file); !filepath.IsAbs(target) {
+			target = folder + target
+		}
+		file = target
+	}
+	// Abs removes ".." lexically, which is wrong after a linked directory.
+	folder, name := filepath.Split(file)
+	if resolved, err := filepath.EvalSymlinks(folder); err == nil {
+		folder = resolved
+	}
+	return filepath.Abs(filepath.Join(folder, name))
 }
 
 func readHead(file string) (saved savedHead, err error) {
@@ -200,7 +231,7 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 		}
 	}
 	h.remember(signed)
-	if h.file == "" || h.newest.Load() == newest {
+	if h.file == "" || h.newest.Load() == h.saved {
 		return nil
 	}
 	return h.save()
@@ -305,9 +336,6 @@ func (h *head) save() error {
 		return err
 	}
 	folder, name := filepath.Split(h.file)
-	if folder == "" {
-		folder = "."
-	}
 	draft, err := os.CreateTemp(folder, name+".*")
 	if err == nil {
 		_, err = draft.Write(append(data, '\n'))
@@ -322,6 +350,7 @@ func (h *head) save() error {
 	if err != nil {
 		return &Error{Code: "store-failed", Message: "cannot save the head: " + err.Error(), Cause: err}
 	}
+	h.saved = h.newest.Load()
 	return nil
 }
 

@@ -35,11 +35,17 @@ import (
 
 func liveConfig(t *testing.T) Config {
 	t.Helper()
+	config := serialConfig(t)
+	t.Parallel()
+	return config
+}
+
+func serialConfig(t *testing.T) Config {
+	t.Helper()
 	endpoints := os.Getenv("QED_ENDPOINTS")
 	if endpoints == "" {
 		t.Skip("QED_ENDPOINTS is not set")
 	}
-	t.Parallel()
 	return Config{
 		Endpoints: strings.Split(endpoints, ","),
 		VKey:      os.Getenv("QED_VKEY"),
@@ -266,6 +272,38 @@ func TestRejectsRollback(t *testing.T) {
 	headJSON, err := os.ReadFile(config.HeadFile)
 	must(t, err)
 	save(t, "head", headJSON)
+}
+
+func TestSucceedsOnlyAfterSavingHead(t *testing.T) {
+	config, ctx := liveConfig(t), context.Background()
+	config.HeadFile = filepath.Join(t.TempDir(), "missing", "head.json")
+	client := connect(t, config)
+	for range 2 {
+		_, err := client.SnapshotAt(ctx, 0)
+		wantCode(t, err, "store-failed")
+	}
+	must(t, os.Mkdir(filepath.Dir(config.HeadFile), 0o700))
+	_, err := client.SnapshotAt(ctx, 0)
+	must(t, err)
+	if connect(t, config).Head() == nil {
+		t.Error("the head was not saved")
+	}
+}
+
+func TestHeadFileStaysInItsDirectory(t *testing.T) {
+	config, first, second := serialConfig(t), t.TempDir(), t.TempDir()
+	start, err := os.Getwd()
+	must(t, err)
+	defer func() { must(t, os.Chdir(start)) }()
+	must(t, os.Chdir(first))
+	must(t, os.Symlink("head.json", "link"))
+	config.HeadFile = "link"
+	client := connect(t, config)
+	must(t, os.Chdir(second))
+	_, err = client.SnapshotAt(context.Background(), 0)
+	must(t, err)
+	_, err = os.Stat(filepath.Join(first, "head.json"))
+	must(t, err)
 }
 
 func TestFork(t *testing.T) {

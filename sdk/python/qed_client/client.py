@@ -105,8 +105,7 @@ class Client:
         self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None
-        if not isinstance(send_payloads, bool):
-            raise QedError("bad-request", "send_payloads must be True or False")
+        _check_switches(send_payloads=send_payloads)
         self._send_payloads = send_payloads
         self._writer, self._lifetime_ms = writer, round(min_lifetime * 1000)
         self._timeout = timeout
@@ -193,6 +192,7 @@ class Client:
         keep_proof: bool = False,
     ) -> list[Added]:
         """Appends up to 10,000 events atomically."""
+        _check_switches(keep_proof=keep_proof)
         batch, deadline = batch_of(events), self._deadline()
         # A retry with a caller-supplied key returns the original receipt, which may be old.
         since, created_at = (self._head.version, now_ms()) if key is None else (-1, None)
@@ -312,6 +312,7 @@ class Client:
 
         Raises `field-incomplete` if a rule derives a label, and events without it may match too.
         """
+        _check_switches(payloads=payloads, keep_proof=keep_proof)
         if keep_proof and not payloads and limit != 0:
             raise QedError("bad-request", "a saved proof requires payloads")
         clauses, deadline = clauses_of(labels), self._deadline()
@@ -460,3 +461,10 @@ class Client:
         needs_quorum = self._session.policy.quorum is not None
         require(not needs_quorum, "cosignatures-missing", "a successor note has no cosignatures")
         return end
+
+
+def _check_switches(**switches: object) -> None:
+    """A value such as the string "false" would otherwise select the opposite behaviour."""
+    for name, value in switches.items():
+        if not isinstance(value, bool):
+            raise QedError("bad-request", f"{name} must be True or False")

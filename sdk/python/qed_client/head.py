@@ -37,7 +37,8 @@ class Head:
     ) -> None:
         if file is not None and known is not None:
             raise QedError("bad-request", "pass either head or head_file")
-        self._file = None if file is None else Path(file)
+        # The application may change its working directory, and a save would replace a link.
+        self._file = None if file is None else Path(os.path.realpath(file))
         self.lock = RLock()
         """Guards head updates."""
         self.log = log
@@ -51,6 +52,7 @@ class Head:
         if known is not None:
             check_snapshot(known, self.log)
             self._remember(known)
+        self._saved = self.newest
 
     @property
     def version(self) -> int:
@@ -71,18 +73,17 @@ class Head:
                 check_snapshot(signed, self.log)
             if version < since:
                 raise rolled_back(f"version {version} as its latest", since)
-            before = self.newest
-            if before is not None:
-                self._check_consistency(known or before, signed, fetch, prefix)
+            if self.newest is not None:
+                self._check_consistency(known or self.newest, signed, fetch, prefix)
             self._remember(signed)
-            if self._file is not None and self.newest != before:
+            if self._file is not None and self.newest != self._saved:
                 self._save(self._file)
 
     def switch_key(self, other: Head) -> None:
         """Continues with the key of another head, which has verified the same history."""
         with self.lock:
             self.log, self.rotations, self.newest = other.log, other.rotations, other.newest
-            self._verified = dict(other._verified)
+            self._verified, self._saved = dict(other._verified), None
             if self._file is not None:
                 self._save(self._file)
 
@@ -159,6 +160,7 @@ class Head:
                 raise
         except OSError as cause:
             raise QedError("store-failed", f"cannot save the head: {cause}") from cause
+        self._saved = self.newest
 
 
 def rolled_back(received: str, since: int) -> VerificationError:

@@ -24,6 +24,7 @@ import time
 import unittest
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import chdir
 from datetime import timedelta
 from http.client import HTTPConnection
 from pathlib import Path
@@ -384,6 +385,32 @@ class LiveTest(unittest.TestCase):
             self.assert_code("head-rollback", later.snapshot)
             self.assertEqual(Verifier(vkey=VKEY).snapshot(json.loads(file.read_text())), later.head)
             save("head", json.loads(file.read_text()))
+
+    def test_succeeds_only_after_saving_the_head(self) -> None:
+        with TemporaryDirectory() as folder:
+            file = Path(folder) / "missing" / "head.json"
+            client = connect(head_file=file)
+            for _ in range(2):
+                self.assert_code("store-failed", lambda: client.snapshot(0))
+            file.parent.mkdir()
+            self.assertEqual(client.snapshot(0), connect(head_file=file).head)
+
+    def test_head_file_stays_in_its_directory(self) -> None:
+        with TemporaryDirectory() as first, TemporaryDirectory() as second:
+            with chdir(first):
+                os.symlink("head.json", "link")
+                client = connect(head_file="link")
+            with chdir(second):
+                client.snapshot(0)
+            self.assertTrue((Path(first) / "head.json").exists())
+
+    def test_rejects_switches_that_are_not_booleans(self) -> None:
+        client = connect()
+        values: list[Any] = ["false", "", 0, None]
+        for value in values:
+            self.assert_code("bad-request", lambda: client.find("a", payloads=value))
+            self.assert_code("bad-request", lambda: client.find("a", keep_proof=value))
+            self.assert_code("bad-request", lambda: client.add("a", keep_proof=value))
 
     @unittest.skipUnless(ROTATED, "QED_ROTATED is not set")
     def test_follows_rotation(self) -> None:
