@@ -114,6 +114,34 @@ function inBrowser(browserPath: string): void {
       expect(errors).toEqual([]);
     }));
 
+  it('shows a lookup result only with the input that produced it', () =>
+    withLog(async ({ page, url, client }) => {
+      await client.add('logged');
+      await page.goto(url);
+      await lookUp(page, 'Event', 'logged');
+      await waitForText(page, /^Logged at version 0 /);
+      await page.getByRole('textbox', { name: 'Event' }).fill('forged');
+      expect(await page.locator('.look-up .note').count()).toBe(0);
+
+      await page.getByRole('button', { name: 'Document' }).click();
+      const choose = (name: string) =>
+        page
+          .getByLabel('Document to look up')
+          .setInputFiles({ name, mimeType: '', buffer: Buffer.from(name) });
+      const held = new Promise<Route>(
+        (resolve) => void page.route('**/proofs/membership', resolve, { times: 1 }),
+      );
+      await choose('logged');
+      const slow = await held;
+      await choose('forged');
+      await waitForText(page, 'This event is not in the log');
+      await slow.continue();
+      await (await slow.request().response())!.finished();
+      // The page has verified the late response before it is idle.
+      await page.evaluate('new Promise(requestIdleCallback)');
+      expect(await page.locator('.look-up .note').innerText()).toMatch(/^This event is not in the log/);
+    }));
+
   it('finds an event of a named tenant by its version', () =>
     withLog(async ({ page, url, client }) => {
       const { version } = await client.add('one', { tenant: 'acme' });

@@ -1,5 +1,5 @@
 // Looks up an exact event, document, digest or version, and shows the result and its proof.
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { type Membership } from '../../client/proof-requests.ts';
 import { formatMembershipBundle } from '../../client/saved-proof.ts';
 import { type EventFound } from '../../client/list.ts';
@@ -29,6 +29,12 @@ type LookupResult =
   | { readonly kind: 'membership'; readonly found: Membership; readonly event?: LoggedEvent | undefined }
   | { readonly kind: 'event'; readonly event: EventFound };
 
+interface LookupState {
+  readonly result?: LookupResult;
+  readonly error?: QedError;
+  readonly isBusy?: boolean;
+}
+
 export function LookUp({
   log,
   tenant,
@@ -39,28 +45,29 @@ export function LookUp({
   const scope = tenant ?? log.client.tenant;
   const [kind, setKind] = useState<Kind>('event');
   const [text, setText] = useState('');
-  const [result, setResult] = useState<LookupResult>();
-  const [error, setError] = useState<QedError>();
-  const [isBusy, setBusy] = useState(false);
+  const [{ result, error, isBusy = false }, setState] = useState<LookupState>({});
+  const generation = useRef(0);
 
-  async function find(runQuery: () => Promise<LookupResult>): Promise<void> {
-    setBusy(true);
-    try {
-      setResult(await runQuery());
-      setError(undefined);
-    } catch (caught) {
-      setError(asQedError(caught));
-      setResult(undefined);
-    } finally {
-      setBusy(false);
-    }
+  /** A result does not name its input, so any change of the input discards it, even if pending. */
+  function reset(): number {
+    setState({});
+    return ++generation.current;
   }
 
-  function change(next: Kind): void {
-    setKind(next);
-    setText('');
-    setResult(undefined);
-    setError(undefined);
+  async function find(runQuery: () => Promise<LookupResult>): Promise<void> {
+    const own = reset();
+    setState({ isBusy: true });
+    const next = await runQuery().then(
+      (found) => ({ result: found }),
+      (caught: unknown) => ({ error: asQedError(caught) }),
+    );
+    if (own === generation.current) setState(next);
+  }
+
+  function edit(nextKind: Kind, nextText: string): void {
+    setKind(nextKind);
+    setText(nextText);
+    reset();
   }
 
   return (
@@ -83,7 +90,7 @@ export function LookUp({
               key={name}
               type="button"
               aria-pressed={name === kind}
-              onClick={() => change(name as Kind)}
+              onClick={() => edit(name as Kind, '')}
             >
               {title}
             </button>
@@ -97,6 +104,7 @@ export function LookUp({
               onChange={({ currentTarget: { files } }) => {
                 const file = files?.[0];
                 if (file) void find(async () => membershipOf(log, tenant, await digestOf(file)));
+                else reset();
               }}
             />
           ) : (
@@ -110,7 +118,7 @@ export function LookUp({
                 autoComplete="off"
                 spellcheck={false}
                 required={kind !== 'event'}
-                onInput={({ currentTarget }) => setText(currentTarget.value)}
+                onInput={({ currentTarget }) => edit(kind, currentTarget.value)}
               />
               <button type="submit" class="primary" disabled={isBusy}>
                 Look up
