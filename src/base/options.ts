@@ -1,29 +1,35 @@
 // JavaScript callers are not type-checked. An ignored option, such as a misplaced `policy`, would
-// skip a check that the caller relies on.
+// skip a check that the caller relies on, and the string "false" would enable a switch.
 import { QedError } from './errors.ts';
 
-/** The compiler keeps this equal to the keys of the type. */
-export type OptionNames<Options> = Readonly<Record<keyof Options, true>>;
+/** The accepted values of an option, or `true` if its user checks them. */
+type Accepted = true | readonly unknown[];
+
+export const SWITCH = [true, false] as const;
+
+/** The compiler keeps this equal to the keys of the type, and requires `SWITCH` for a boolean. */
+export type OptionNames<Options> = {
+  readonly [Name in keyof Options]-?: NonNullable<Options[Name]> extends boolean ? typeof SWITCH : Accepted;
+};
 
 /** Returns the options. `subject` names the function or object that takes them. */
 export function rejectUnknownOptions<Options extends object | undefined>(
   subject: string,
   options: Options,
-  names: Readonly<Record<string, true>>,
+  names: Readonly<Record<string, Accepted>>,
 ): Options {
-  const unknown = Object.keys(options ?? {}).find((name) => !Object.hasOwn(names, name));
-  if (unknown === undefined) return options;
-  throw new QedError('bad-request', `${subject}: unknown option ${JSON.stringify(unknown)}`, {
-    hint: `The options are ${Object.keys(names).join(', ') || 'none'}.`,
-  });
-}
-
-/** A value such as the string "false" would otherwise select the opposite behaviour. */
-export function rejectNonBooleans<Options extends object>(
-  subject: string,
-  options: Options,
-  names: readonly (keyof Options & string)[],
-): void {
-  const wrong = names.find((name) => options[name] !== undefined && typeof options[name] !== 'boolean');
-  if (wrong !== undefined) throw new QedError('bad-request', `${subject}: "${wrong}" must be true or false`);
+  if (options === undefined) return options;
+  const invalid = (reason: string): QedError =>
+    new QedError('bad-request', `${subject}: ${reason}`, {
+      hint: `The options are ${Object.keys(names).join(', ') || 'none'}.`,
+    });
+  // Null, a number or a date has no keys, so it would pass as empty options.
+  if (Object.prototype.toString.call(options) !== '[object Object]') throw invalid('expected an object');
+  for (const [name, value] of Object.entries(options)) {
+    const accepted = Object.hasOwn(names, name) ? names[name] : undefined;
+    if (!accepted) throw invalid(`unknown option ${JSON.stringify(name)}`);
+    if (accepted !== true && value !== undefined && !accepted.includes(value))
+      throw new QedError('bad-request', `${subject}: "${name}" must be ${accepted.join(' or ')}`);
+  }
+  return options;
 }

@@ -135,9 +135,11 @@ function itemsOf(
     throw new QedError('batch-too-large', `batch has ${count} events; the maximum is ${BATCH_EVENTS_MAX}`);
   if (labels && labels.length !== count)
     throw new QedError('bad-request', `got ${labels.length} label lists for ${count} events`);
+  // JavaScript callers are not type-checked. Each character of a string would select a tenant.
+  const isList: boolean = tenants === undefined || Array.isArray(tenants);
+  if (!isList) throw new QedError('bad-request', 'tenants must be an array with one tenant per event');
   if (tenants && tenants.length !== count)
     throw new QedError('bad-request', `got ${tenants.length} tenants for ${count} events`);
-  // JavaScript callers are not type-checked.
   if (labels?.some((one) => !Array.isArray(one)))
     throw new QedError('bad-request', 'labels must be an array of strings', {
       hint: "Write labels: ['user:alice'].",

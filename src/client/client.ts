@@ -16,7 +16,7 @@ import { portableHash } from '../crypto/hash.ts';
 import { createLogKey } from '../crypto/log-key.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import {
   add,
   addBulk,
@@ -68,7 +68,7 @@ import {
 import * as NAMES from './option-names.ts';
 import { type ReadFrom } from './node-pool.ts';
 import { linearizableSession, tenantName, type Content, type Session, type TenantOption } from './session.ts';
-import { fetchLogEnd } from './successor.ts';
+import { fetchLogEnd, type EndOptions } from './successor.ts';
 import {
   suggestLabels,
   suggestTenants,
@@ -162,7 +162,7 @@ export interface Client {
   readonly snapshot: (version?: number, options?: ReadOptions) => Promise<SnapshotFound>;
   readonly event: (version: number, options?: ReadOptions & Selection) => Promise<EventFound>;
   /** The log's final state and successor. Undefined while the log is open. */
-  readonly end: () => Promise<LogEnd | undefined>;
+  readonly end: (options?: EndOptions) => Promise<LogEnd | undefined>;
   /** Derives a tenant's key from the proven tenant secret, for use with a bound credential. */
   readonly tenantKey: (name: string) => Promise<TenantKey>;
   /** The name of the client's tenant, from the options or a bound credential. */
@@ -188,7 +188,7 @@ export interface Client {
 /** Also accepted by `openSeries`. */
 export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
   endpoints: true,
-  discover: true,
+  discover: SWITCH,
   readFrom: true,
   apiKey: true,
   trust: true,
@@ -197,11 +197,11 @@ export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
   maxAgeMs: true,
   deadlineMs: true,
   attemptMs: true,
-  sendEvents: true,
+  sendEvents: SWITCH,
   tenant: true,
   writer: true,
   payloadsAsOf: true,
-  coalesce: true,
+  coalesce: SWITCH,
   defer: true,
   primitives: true,
   transport: true,
@@ -212,7 +212,6 @@ export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
 
 export function createClient(options: ClientOptions): Client {
   const known = rejectUnknownOptions;
-  rejectNonBooleans('createClient', options, ['sendEvents', 'discover', 'coalesce']);
   const session = openSession(known('createClient', options, { ...SHARED_OPTIONS, headStore: true }));
   const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
     linearizable ? linearizableSession(session) : session;
@@ -244,7 +243,7 @@ export function createClient(options: ClientOptions): Client {
         version,
         known('event', given, NAMES.EVENT),
       ),
-    end: () => fetchLogEnd(session),
+    end: async (given) => fetchLogEnd(session, known('end', given, NAMES.END)),
     tenantKey: async (name) => ({ name, key: (await session.resolveTenant(name))!.key }),
     tenant: tenantName(session.tenant),
     suggestLabels: async (text, given) =>

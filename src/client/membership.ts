@@ -1,5 +1,6 @@
 // Looks up one event in the log of a tenant.
-import { rejectUnknownOptions } from '../base/options.ts';
+import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 import { blind } from '../protocol/tenant.ts';
 import {
@@ -21,9 +22,11 @@ export async function membership(
   rejectUnknownOptions('membership', target, {
     event: true,
     eventDigest: true,
-    orBlinded: true,
+    orBlinded: SWITCH,
     version: true,
   });
+  if ('event' in target && 'eventDigest' in target)
+    throw new QedError('bad-request', 'membership: specify an event or its digest, not both');
   const eventDigest = 'eventDigest' in target ? target.eventDigest : hash.digest(bytesOf(target.event));
   checkDigest(eventDigest);
   const resolved = await session.resolveTenant(tenant);

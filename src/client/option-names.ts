@@ -1,12 +1,17 @@
 // The options that the client's methods accept.
-import { type OptionNames } from '../base/options.ts';
+import { SWITCH, type OptionNames } from '../base/options.ts';
+import { LIST_DETAILS } from '../protocol/proofs/list-proof.ts';
 import { type AddOptions, type BulkOptions } from './append.ts';
 import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
 import { type FollowOptions, type ListOptions, type Selection } from './list.ts';
 import { type ReadOptions, type TenantReadOptions } from './proof-requests.ts';
+import { type EndOptions } from './successor.ts';
 import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 import { type ViewerTokenOptions } from './viewer-token.ts';
+
+const ORDERS = ['asc', 'desc'];
+const FORMATS = ['ndjson', 'csv'];
 
 export const ADD: OptionNames<AddOptions> = {
   idempotencyKey: true,
@@ -15,30 +20,42 @@ export const ADD: OptionNames<AddOptions> = {
   keyCreatedAt: true,
 };
 export const BULK: OptionNames<BulkOptions> = { ...ADD, tenants: true };
-export const READ: OptionNames<ReadOptions> = { linearizable: true };
+export const READ: OptionNames<ReadOptions> = { linearizable: SWITCH };
 export const TENANT_READ: OptionNames<TenantReadOptions> = { ...READ, tenant: true };
 export const EVENT: OptionNames<ReadOptions & Selection> = { ...TENANT_READ, label: true };
 export const FIND: OptionNames<FindOptions> = {
   ...TENANT_READ,
   since: true,
   until: true,
-  order: true,
+  order: ORDERS,
   limit: true,
-  digestsOnly: true,
-  byField: true,
-  keepProof: true,
+  digestsOnly: SWITCH,
+  byField: SWITCH,
+  keepProof: SWITCH,
   maxPages: true,
 };
 const STREAM = {
   tenant: true,
   label: true,
-  byField: true,
+  byField: SWITCH,
   onVerdict: true,
   from: true,
 } as const;
-export const LIST: OptionNames<ListOptions> = { ...READ, ...STREAM, to: true, detail: true };
-export const EXPORT: OptionNames<ExportOptions> = { ...READ, ...STREAM, to: true, format: true, order: true };
-export const FOLLOW: OptionNames<FollowOptions> = { ...STREAM, detail: true, signal: true, onError: true };
+export const LIST: OptionNames<ListOptions> = { ...READ, ...STREAM, to: true, detail: LIST_DETAILS };
+export const EXPORT: OptionNames<ExportOptions> = {
+  ...READ,
+  ...STREAM,
+  to: true,
+  format: FORMATS,
+  order: ORDERS,
+};
+export const FOLLOW: OptionNames<FollowOptions> = {
+  ...STREAM,
+  detail: LIST_DETAILS,
+  signal: true,
+  onError: true,
+};
+export const END: OptionNames<EndOptions> = { acceptLoss: SWITCH };
 export const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
 export const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };
 export const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {

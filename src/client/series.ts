@@ -17,7 +17,7 @@ import { type Trust } from '../protocol/proofs/verify.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { type EventQuery, type Membership } from './proof-requests.ts';
 import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
@@ -105,17 +105,19 @@ export interface Series {
 
 /** Stops an attacker from serving an endless chain of successors. */
 const LOGS_MAX = 100;
+/** `confirm` applies `acceptLoss`, after it has compared the notes of all endpoints. */
+const ANY_END = { acceptLoss: true };
 const OPTIONS: OptionNames<SeriesOptions> = {
   ...SHARED_OPTIONS,
   policies: true,
-  acceptLoss: true,
-  findByName: true,
+  acceptLoss: SWITCH,
+  findByName: SWITCH,
   headStoreOf: true,
 };
 const FIND_OPTIONS: OptionNames<SeriesFindOptions> = {
   limit: true,
-  digestsOnly: true,
-  byField: true,
+  digestsOnly: SWITCH,
+  byField: SWITCH,
   onVerdict: true,
 };
 
@@ -129,7 +131,6 @@ export function openSeries(options: SeriesOptions): Series {
     findByName = false,
     ...shared
   } = rejectUnknownOptions('openSeries', options, OPTIONS);
-  rejectNonBooleans('openSeries', options, ['acceptLoss', 'findByName']);
   const transport = options.transport ?? fetchTransport();
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
   const known: SeriesLog[] = [];
@@ -157,7 +158,7 @@ export function openSeries(options: SeriesOptions): Series {
     if (known.length === 0) known.push(await open(parseVkey(trust)));
     for (;;) {
       const last = known.at(-1)!;
-      const end = last.end ?? (await last.client.end());
+      const end = last.end ?? (await last.client.end(ANY_END));
       if (!end) return undefined;
       if (!last.end) await confirm(last, end, resolved.get(last.origin) ?? []);
       known.splice(-1, 1, { ...last, end });
@@ -191,7 +192,7 @@ export function openSeries(options: SeriesOptions): Series {
     const isCosigned = end.note === undefined && needsQuorum(policyFor(policies, origin));
     const others = isCosigned || resolved.length < 2 ? [] : resolved;
     const responses = await Promise.allSettled(
-      others.map((endpoint) => clientOf(log, { endpoints: [endpoint], discover: false }).end()),
+      others.map((endpoint) => clientOf(log, { endpoints: [endpoint], discover: false }).end(ANY_END)),
     );
     const ends = responses.flatMap((one) => (one.status === 'fulfilled' && one.value ? [one.value] : []));
     for (const other of ends) checkSameSuccessor(log, end, other);

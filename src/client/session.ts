@@ -291,7 +291,8 @@ function keyHeader(key: IdempotencyKey): string {
 }
 
 export function bytesOf(event: Content): Uint8Array {
-  if (event instanceof Uint8Array || ArrayBuffer.isView(event)) return event as Uint8Array;
+  if (event instanceof Uint8Array) return event;
+  if (ArrayBuffer.isView(event)) return new Uint8Array(event.buffer, event.byteOffset, event.byteLength);
   if (typeof event !== 'string') return encodeUtf8(canonicalJson(toJsonValue(event)));
   if (isUnicode(event)) return encodeUtf8(event);
   throw new QedError('bad-request', 'the event is not valid Unicode: it contains a lone surrogate', {

@@ -16,8 +16,8 @@ import { openTileSource } from '../node/archive/tile-source.ts';
 import { buildMirror } from '../archive/mirror-server.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { parsePolicy } from '../crypto/policy.ts';
-import { createLogSigner, signSuccession } from '../crypto/signer.ts';
+import { parsePolicy, thresholdPolicy } from '../crypto/policy.ts';
+import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type HeadStore } from './verified-head.ts';
@@ -144,6 +144,42 @@ it.each([
   const client = clientOf({ transport });
   await client.snapshot(kind === 'a closing' ? undefined : version);
   expect(await codeOfPromise(client.end())).toBe(code);
+});
+
+describe('a successor note for a genuine state', () => {
+  /** Any node can sign it. */
+  async function withNote(version: number | undefined, hasPolicy: boolean): Promise<Client> {
+    const api = await attackerLog('one', 'two');
+    const { snapshot, checkpoint } = await clientOf({ transport: api.transport }).snapshot(version);
+    const last = { origin: 'example.org/1', size: snapshot.version + 1, root: snapshot.historyDigest };
+    const other = createLogSigner('example.org/other', keyOfSeed(8)).verifier;
+    const note = signSuccession(keyOfSeed(101), { successor: other, last });
+    const witness = createCosigner('example.org/witness', keyOfSeed(7));
+    const bodies = new Map([
+      ['/successor', JSON.stringify({ note })],
+      ['/checkpoint', checkpoint + witness.cosign(last, 1)],
+    ]);
+    const transport: Transport = async (method, url, ...rest) => {
+      const body = bodies.get(new URL(url).pathname);
+      return body === undefined
+        ? api.transport(method, url, ...rest)
+        : { status: 200, headers: {}, bytes: Buffer.from(body) };
+    };
+    const policy = hasPolicy ? thresholdPolicy([witness.verifier], 1) : undefined;
+    return clientOf({ transport, trust: { log: parseVkey(log.vkey), policy } });
+  }
+
+  it('cannot replace the successor of a verified closing', async () => {
+    const client = await withNote(undefined, false);
+    await client.snapshot();
+    expect(await codeOfPromise(client.end())).toBe('consistency-mismatch');
+  });
+
+  it('does not satisfy a policy, unless the caller accepts a loss', async () => {
+    const client = await withNote(1, true);
+    expect(await codeOfPromise(client.end())).toBe('cosignatures-missing');
+    expect(await client.end({ acceptLoss: true })).toMatchObject({ size: 2, closedAt: null });
+  });
 });
 
 it('stores the final state as its head', async () => {

@@ -19,16 +19,28 @@ import { checkPolicy } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
+import { needsQuorum } from './checks.ts';
 import { latest } from './proof-requests.ts';
 import { createVerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { fetchIncremental, deadline, linearizableSession, get, type Session } from './session.ts';
+
+export interface EndOptions {
+  /**
+   * With a witness policy, also returns a successor that the log named after it lost events. Only
+   * the log key authenticates it, so any node could forge it. Default: false.
+   */
+  readonly acceptLoss?: boolean | undefined;
+}
 
 /**
  * Works with nodes and archives. Returns undefined while the log is open. The final snapshot must
  * be consistent with the verified head and, with a policy, cosigned by the quorum. It then becomes
  * the head.
  */
-export async function fetchLogEnd(session: Session): Promise<LogEnd | undefined> {
+export async function fetchLogEnd(
+  session: Session,
+  { acceptLoss = false }: EndOptions = {},
+): Promise<LogEnd | undefined> {
   const { trust, head, primitives, caller } = session;
   if (!trust || !head)
     throw new QedError('vkey-unknown', 'cannot verify the final state of a log without its key', {
@@ -49,6 +61,10 @@ export async function fetchLogEnd(session: Session): Promise<LogEnd | undefined>
   const last = end.closedAt === null ? undefined : parseList(json).signedSnapshot;
   if (known && last) await checkExtendsHead(session, log, known, last, until);
   else if (known) await checkNote(session, parseSignedSnapshot(known).snapshot, end, until);
+  if (!last && needsQuorum(trust.policy) && !acceptLoss)
+    throw new QedError('cosignatures-missing', `the successor note of ${log.name} has no cosignatures`, {
+      hint: 'Confirm with the log operator that it has lost events, then set acceptLoss.',
+    });
   if (trust.policy) {
     // The last published checkpoint, with all cosignatures collected so far.
     const { bytes } = await caller.call(get('/checkpoint'), until);

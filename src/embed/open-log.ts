@@ -40,6 +40,7 @@ const OPEN_TIMEOUT_MS = 60_000;
 /** Resolves when every event that was acknowledged before, even before a crash, is readable. */
 export async function openLog(options: LogOptions): Promise<Log> {
   rejectUnknownOptions('openLog', options, OPTIONS);
+  if (!options.path) throw new QedError('bad-request', 'openLog requires the path of a data directory');
   // The application may change its working directory.
   const path = resolve(options.path);
   const privateKey = options.privateKey && resolve(options.privateKey);

@@ -18,7 +18,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
-import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { keyOf } from '../server/append-routes.ts';
 import { readAll } from '../server/append-bodies.ts';
@@ -75,19 +75,18 @@ const OPTIONS: OptionNames<GatewayOptions> = {
   range: true,
   apiKey: true,
   tenant: true,
-  sendEvents: true,
-  abandonRange: true,
+  sendEvents: SWITCH,
+  abandonRange: SWITCH,
   trust: true,
-  follow: true,
-  acceptLoss: true,
-  forgetRotations: true,
+  follow: SWITCH,
+  acceptLoss: SWITCH,
+  forgetRotations: SWITCH,
   policies: true,
   bytesMax: true,
   ca: true,
   transport: true,
   onEvent: true,
 };
-const SWITCHES = ['sendEvents', 'abandonRange', 'follow', 'acceptLoss', 'forgetRotations'] as const;
 
 export type GatewayEvent =
   | DeliveryEvent
@@ -167,7 +166,6 @@ const PURGE_PAUSE_MS = 5_000;
 
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   rejectUnknownOptions('createGateway', options, OPTIONS);
-  rejectNonBooleans('createGateway', options, SWITCHES);
   if (typeof options.trust === 'object') checkTrust(options.trust);
   // The application may change its working directory.
   const directory = resolvePath(options.spool);

@@ -16,7 +16,7 @@ import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { fieldOf, itemsOf } from '../base/json.ts';
 import { waitAtMost } from '../base/clock.ts';
-import { rejectNonBooleans, rejectUnknownOptions, type OptionNames } from '../base/options.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { sleep } from '../base/sleep.ts';
 import { backoffMs } from '../base/retry.ts';
 import { checkGivenLabels, LABELS_MAX } from '../protocol/labels.ts';
@@ -54,7 +54,7 @@ const OPTIONS: OptionNames<PinoTransportOptions> = {
   tenant: true,
   directory: true,
   limitBytes: true,
-  sendEvents: true,
+  sendEvents: SWITCH,
   closeMs: true,
 };
 /** pino adds these to the options of a transport. */
@@ -72,7 +72,6 @@ const BACKOFF = { initialMs: 250, maxMs: 15_000 };
 
 export default function transport(options: PinoTransportOptions): Writable {
   rejectUnknownOptions('qed/pino', options, { ...OPTIONS, ...PINO_OPTIONS });
-  rejectNonBooleans('qed/pino', options, ['sendEvents']);
   checkTenantOption(options.tenant);
   const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS, sendEvents = true } = options;
   const append = createAppend(options);

@@ -16,6 +16,8 @@ const wrong = { ...trust, ...extra };
 /** No directory can be created here. */
 const path = '/dev/null/unused';
 
+const untyped = (value: unknown): never => value as never;
+
 beforeAll(() => client.add('event'));
 
 it.each<[string, () => unknown]>([
@@ -77,8 +79,33 @@ describe.each(['false', '', 0, null])('the switch value %j', (value) => {
     ['createClient', () => qed.createClient({ ...options, ...send })],
     ['openSeries', () => qed.openSeries({ ...options, ...accept })],
     ['createGateway', () => createGateway({ to: endpoints, spool: path, ...send })],
+    ['membership', () => client.membership('event', untyped({ linearizable: value }))],
+    ['find', () => client.find('label', untyped({ digestsOnly: value }))],
+    ['list', () => client.list(untyped({ byField: value }))],
+    ['find in a series', () => series.find('label', untyped({ byField: value })).next()],
     ['the pino transport', () => pinoTransport({ ...options, directory: path, ...send })],
   ])('is rejected by %s', async (_, call) => {
     await expect(Promise.resolve().then(call)).rejects.toThrow('must be true or false');
   });
+});
+
+it.each<[string, () => unknown]>([
+  ['a null trust', () => qed.createClient({ ...options, trust: untyped(null) })],
+  ['a false trust', () => qed.createClient({ ...options, trust: untyped(false) })],
+  ['a version in place of options', () => client.membership('event', untyped(0))],
+  ['a date in place of options', () => client.find('label', untyped(new Date()))],
+  ['an event together with a digest', () => client.membership({ event: 'event', eventDigest })],
+  ['one string as the tenants of a batch', () => client.addBulk(['a', 'b'], { tenants: untyped('hr') })],
+  ['an unknown format', () => client.export({ format: untyped('CSV') })],
+  ['an unknown order', () => client.export({ order: untyped('DESC') })],
+  ['an unknown detail', () => client.list({ label: 'label', detail: untyped('payload') })],
+  ['an empty path', () => openLog({ path: '', origin: '' })],
+])('rejects %s', async (_, call) => {
+  await expect(Promise.resolve().then(call)).rejects.toMatchObject({ code: 'bad-request' });
+});
+
+it('logs the bytes of any buffer view', async () => {
+  const bytes = Uint8Array.of(1, 2, 3, 4);
+  const { eventDigest: logged } = await client.add(new Uint16Array(bytes.buffer, 2));
+  expect(logged).toEqual(qed.portableHash.digest(bytes.subarray(2)));
 });

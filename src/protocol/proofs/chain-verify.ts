@@ -5,7 +5,7 @@
 //
 // The first page pins the snapshot and the head. Only `next` ends a query, never a short page.
 import { QedError } from '../../base/errors.ts';
-import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../base/options.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { checkPruned, keysQuery, leavesOf } from '../../trees/hyper/multiproof.ts';
@@ -65,7 +65,7 @@ const QUERY_OPTIONS: OptionNames<ChainQuery> = {
   among: true,
   order: true,
   limit: true,
-  payloads: true,
+  payloads: SWITCH,
   match: true,
   from: true,
   to: true,
