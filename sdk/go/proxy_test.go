@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"io"
 	"net/http"
 	"os"
@@ -137,4 +138,37 @@ func TestHeadOfOldKey(t *testing.T) {
 		equal(t, client.VKey() == first, isForged)
 	}
 	equal(t, connect(t, config).VKey(), client.VKey())
+}
+
+func TestReadsPastWitnessOutage(t *testing.T) {
+	config, ctx := liveConfig(t), context.Background()
+	policy, err := os.ReadFile(os.Getenv("QED_POLICY"))
+	if err != nil {
+		t.Skip("QED_POLICY is not set")
+	}
+	plain := connect(t, config)
+	uncosigned := func(signed SignedSnapshot) string {
+		signed.Checkpoint = strings.Join(strings.SplitAfter(signed.Checkpoint, "\n")[:5], "")
+		data, err := json.Marshal(signed)
+		must(t, err)
+		return string(data)
+	}
+	first, err := plain.SnapshotAt(ctx, 0)
+	must(t, err)
+	added, err := plain.Add(ctx, []byte("after the outage"))
+	must(t, err)
+	later := uncosigned(added.SignedSnapshot)
+	bodies := map[string]string{
+		"/snapshots/0":              uncosigned(*first),
+		"/snapshots?from=0&limit=8": `{"snapshots":[` + strings.Repeat(later+",", publishedMax-1) + later + "]}",
+	}
+	config.Policy = string(policy)
+	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
+		if body, has := bodies[request.URL.RequestURI()]; has {
+			return &http.Response{StatusCode: 200, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil
+		}
+		return http.DefaultTransport.RoundTrip(request)
+	})
+	_, err = connect(t, config).SnapshotAt(ctx, 0)
+	must(t, err)
 }

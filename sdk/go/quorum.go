@@ -102,6 +102,7 @@ func (c *Client) awaitQuorum(ctx context.Context, signed SignedSnapshot) (int64,
 	if missing == nil {
 		c.cosigned.add(cosigned{signed, signedAt})
 	}
+	from := signed.Snapshot.Version
 	for polls := 0; ; polls++ {
 		earlier, later := c.cosigned.around(signed.Snapshot.Version)
 		// An idle log is cosigned again periodically, so a stale cached time is refreshed once.
@@ -112,15 +113,16 @@ func (c *Client) awaitQuorum(ctx context.Context, signed SignedSnapshot) (int64,
 		if polls > 0 && (time.Until(deadline) < quorumMargin || !sleep(ctx, quorumPoll)) {
 			return 0, missing
 		}
-		if err := c.fetchCosigned(ctx, signed.Snapshot.Version); err != nil {
+		if err := c.fetchCosigned(ctx, signed.Snapshot.Version, &from); err != nil {
 			return 0, err
 		}
 	}
 }
 
 // fetchCosigned verifies and caches the first published snapshot with a quorum from this version on.
-func (c *Client) fetchCosigned(ctx context.Context, version int64) error {
-	response, err := c.caller.call(ctx, get("/snapshots?from="+decimal(version)+"&limit="+decimal(publishedMax)))
+// It advances `from` past a full page, because snapshots from a witness outage never get a quorum.
+func (c *Client) fetchCosigned(ctx context.Context, version int64, from *int64) error {
+	response, err := c.caller.call(ctx, get("/snapshots?from="+decimal(*from)+"&limit="+decimal(publishedMax)))
 	if err != nil {
 		return err
 	}
@@ -132,6 +134,8 @@ func (c *Client) fetchCosigned(ctx context.Context, version int64) error {
 	}
 	if len(published) == 0 {
 		c.caller.nextNode()
+	} else if len(published) == publishedMax {
+		*from = published[publishedMax-1].Snapshot.Version
 	}
 	for _, signed := range published {
 		if signed.Snapshot.Version < version {

@@ -12,7 +12,7 @@ import { type ApiRequest, type Caller } from './request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from './checks.ts';
 import { toJsonValue } from './json-value.ts';
 import { rolledBack, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
-import { type Quorum, type QuorumTracker } from './witness-quorum.ts';
+import { PUBLISHED_MAX, type Quorum, type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../protocol/tenant.ts';
 import { type PayloadClock } from '../protocol/proofs/payloads.ts';
 
@@ -201,8 +201,6 @@ export function payloadClock({ now, payloadsAsOf }: Session): PayloadClock {
   return { now: now(), asOf: payloadsAsOf?.getTime() };
 }
 
-/** Published snapshots to fetch per request. The first usually has a quorum. */
-const PUBLISHED_MAX = 8;
 /**
  * Stop waiting for a quorum this long before the deadline, so that the error reports missing
  * cosignatures rather than a timeout.

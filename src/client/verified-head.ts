@@ -13,6 +13,7 @@ import {
   type Snapshot,
 } from '../protocol/proofs/proof.ts';
 import {
+  checkNotClosed,
   checkSignedSnapshot,
   verifyIncremental,
   type Primitives,
@@ -301,11 +302,7 @@ async function checkConsistent(
     );
   }
   const [start, end] = received.version > known.version ? [known, received] : [received, known];
-  if (isClosed(start))
-    throw new QedError(
-      'consistency-mismatch',
-      `the log grew after it was closed at version ${start.version}`,
-    );
+  checkNotClosed(start, end);
   verifyIncremental(await fetchProof(start.version, end.version), { start, end }, primitives);
 }
 

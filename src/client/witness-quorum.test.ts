@@ -6,7 +6,7 @@ import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/pro
 import { addSignatures } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { QedError } from '../base/errors.ts';
-import { createQuorumTracker, type QuorumSource } from './witness-quorum.ts';
+import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from './witness-quorum.ts';
 
 const log = logOf(10);
 const [one, two, three] = [witness(51), witness(52), witness(53)] as const;
@@ -57,7 +57,7 @@ function open() {
   const queries: QuorumSource = {
     published(from) {
       at.requested += 1;
-      const list = at.published.filter(({ version }) => version >= from);
+      const list = at.published.filter(({ version }) => version >= from).slice(0, PUBLISHED_MAX);
       return Promise.resolve(
         list.map(({ version, by, of }) => ({
           ...(of ?? log).signedSnapshot(version),
@@ -119,6 +119,12 @@ it('skips published snapshots without a quorum', async () => {
     { version: 6, by: both(2) },
   ];
   expect(await approve(signed(4))).toEqual({ version: 6, time: undefined });
+});
+
+it('reads past a full page of snapshots without a quorum', async () => {
+  const { at, approve } = open();
+  at.published = log.snapshots.map(({ version }) => ({ version, by: version === 9 ? both(2) : [] }));
+  expect(await approve(signed(0))).toEqual({ version: 9, time: undefined });
 });
 
 it('times out without a quorum', async () => {

@@ -43,6 +43,8 @@ export interface QuorumTracker {
   readonly waitForQuorum: (signed: SignedSnapshot, source: QuorumSource) => Promise<Quorum | null>;
 }
 
+/** Published snapshots to fetch per request. The first usually has a quorum. */
+export const PUBLISHED_MAX = 8;
 const WAIT_MS = 50;
 /** Concurrent responses arrive out of order, so the newest quorum time alone is not enough. */
 const TIMES_MAX = 64;
@@ -81,14 +83,16 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
   async function pollQuorum(version: number, source: QuorumSource): Promise<Quorum | null> {
     const until = now() + source.waitMs;
     // Also counts iterations, so that the loop ends even with a frozen clock.
-    for (let left = source.waitMs; ; left -= WAIT_MS) {
-      const list = (await source.published(version)).map(parseSignedSnapshot);
+    for (let [left, from] = [source.waitMs, version]; ; left -= WAIT_MS) {
+      const list = (await source.published(from)).map(parseSignedSnapshot);
       for (const signed of list.filter(({ snapshot }) => snapshot.version >= version)) {
         const time = quorumTimeOf(signed);
         if (time === undefined) continue;
         await source.accept(signed);
         return time === null ? null : quorumFor(version, record(signed, time));
       }
+      // Snapshots from a witness outage never get a quorum.
+      if (list.length === PUBLISHED_MAX) from = list.at(-1)!.snapshot.version;
       if (Math.min(left, until - now()) < WAIT_MS) {
         throw new QedError(
           'cosignatures-missing',
