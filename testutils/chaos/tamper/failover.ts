@@ -91,6 +91,7 @@ async function runScenario(phaseMs: number, processes: Processes, directory: str
     await running.get(leader)!.kill('SIGKILL');
     await wait(phaseMs);
     startNode(node);
+    await waitForResponse(`http://${node.http}/healthcheck`);
     await wait(phaseMs);
     stop.abort();
     const events = await loading;
