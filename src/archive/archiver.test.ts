@@ -8,6 +8,7 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { addSignatures } from '../crypto/note.ts';
 import { QedError } from '../base/errors.ts';
 import { createArchiver, type Archiver } from './archiver.ts';
+import { chunkPath, decodeChunk, encodeChunk, PAYLOADS } from './chunks.ts';
 import { verifyTiles } from '../replay/verify-tiles.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { openTree } from '../replay/tile-reader.ts';
@@ -297,8 +298,22 @@ describe(`an archiver, seed ${seed}`, () => {
       corrupted[random.below(corrupted.length)]! ^= 1 << random.below(8);
       files.content.set(path, corrupted);
       expect(await one.repair()).toEqual([path]);
+      expect(await eventsIn(files)).toEqual(await eventsIn(memoryFiles({ content: before })));
+      // A flip can also add items beyond the end of the log, which the next test covers.
+      const itemsOf = (content: typeof before) => decodeChunk(PAYLOADS, content.get(path)!)?.length;
+      if (itemsOf(files.content) !== itemsOf(before)) files.content.set(path, before.get(path)!);
       expect(digestsOf(files.content)).toEqual(digestsOf(before));
     }
+  });
+
+  it('overwrites items beyond the end of the log when the log grows', async () => {
+    const files = memoryFiles();
+    const options = { files, log: keeping.trust.log, hash };
+    await createArchiver({ ...options, source: serving(events, 2) }).advance();
+    const forged = [...events.slice(0, 253), undefined, itemOf('forged'), { erasedBy: 7 }];
+    files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, forged));
+    await createArchiver({ ...options, source: serving(events, 7) }).advance();
+    expect(await eventsIn(files)).toEqual(events);
   });
 
   it('rejects a payload that does not match its entry', async () => {
