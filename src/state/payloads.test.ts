@@ -90,6 +90,28 @@ it('keeps held payloads past their expiry, until the hold is lifted', async () =
   expect(await storedVersions(log)).toEqual([]);
 });
 
+it('applies a hold that is logged while expiry is in progress', async () => {
+  const log = await openState();
+  await append(log, retentionRequest({ lifetimeMs: HOUR }));
+  await append(log, payloadRequest(['a']));
+  const expiring = log.payloads.expire(START + 2 * HOUR);
+  await append(log, retentionRequest({ hold: true }));
+  expect(await expiring).toBe(0);
+  expect(await storedVersions(log)).toEqual([1]);
+  await append(log, retentionRequest({}));
+  expect(await log.payloads.expire(START + 2 * HOUR)).toBe(1);
+});
+
+it('deletes only one file after the signal has aborted', async () => {
+  const log = await openState();
+  for (const hours of [1, 2, 3]) {
+    await append(log, retentionRequest({ lifetimeMs: hours * HOUR }));
+    await append(log, payloadRequest([`${hours}`]));
+  }
+  expect(await log.payloads.expire(START + 4 * HOUR, AbortSignal.abort())).toBe(1);
+  expect(await log.payloads.expire(START + 4 * HOUR)).toBe(2);
+});
+
 it('never expires an erasure, so a new node can still import the log', async () => {
   const log = await openState();
   await append(log, retentionRequest({ lifetimeMs: HOUR }));

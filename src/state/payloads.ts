@@ -34,8 +34,11 @@ export interface PayloadStore extends Readonly<
     bytesMax: number,
   ) => Promise<{ readonly rows: readonly StoredPayload[]; readonly next: number }>;
   readonly isExpiryDue: (before: number) => boolean;
-  /** Deletes payloads that expired by `before` and are not held. Returns their number. */
-  readonly expire: (before: number) => Promise<number>;
+  /**
+   * Deletes payloads that expired by `before` and are not held, until the signal aborts. Returns
+   * their number.
+   */
+  readonly expire: (before: number, signal?: AbortSignal) => Promise<number>;
   /** True if the segments or the replicated log still need purging. */
   readonly needsPurge: boolean;
   /** Purges erased payloads from all segments. */
@@ -92,15 +95,18 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     return events?.some((event, i) => event && isGone(firstOf(i))) ?? false;
   }
 
-  function holds(): Holds | undefined {
-    const policies = [...view().policies.values()];
-    if (!policies.some(({ hold }) => hold)) return undefined;
+  /** `isHeld` reads the current view, because a hold may be logged during a long expiry. */
+  function holds(): Holds {
+    const initial = view().policies;
+    const policies = [...initial.values()];
+    const hasHold = policies.some(({ hold }) => hold);
     return {
       revision: policies.reduce((latest, { version }) => Math.max(latest, version), 0),
       // During an import, a payload can precede its header.
       isHeld: (version) =>
-        version >= entries.size ||
-        effectivePolicy(view(), tenantIdIn(entries.header(version)))?.hold === true,
+        (hasHold || view().policies !== initial) &&
+        (version >= entries.size ||
+          effectivePolicy(view(), tenantIdIn(entries.header(version)))?.hold === true),
     };
   }
 
@@ -129,12 +135,12 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       return { rows: found.filter((row) => row !== undefined), next: from + found.length };
     },
     isExpiryDue: (before) => payloads.isExpiryDue(before, holds()),
-    expire(before) {
+    expire(before, signal) {
       const held = holds();
       if (!payloads.isExpiryDue(before, held)) return Promise.resolve(0);
       // First, so that the request survives a crash after the deletion.
       requestPurge();
-      return payloads.expire(before, held);
+      return payloads.expire(before, held, signal);
     },
     get needsPurge() {
       return payloads.needsPurge || purgeGeneration !== undefined;

@@ -9,6 +9,8 @@ import { createPurgeLease } from '../../node/recovery/purge-lease.ts';
 const POLL_MS = 250;
 const RETRY_MS = 10_000;
 const LINEARIZE_MS = 5_000;
+/** How long a node deletes before it confirms again that it has missed no hold. */
+const EXPIRE_MS = 1_000;
 
 export function purgeService({ reader }: Node, context: NodeContext): Service {
   const { state, pipeline, now, health, checkClock, metrics, onEvent } = context;
@@ -33,7 +35,7 @@ export function purgeService({ reader }: Node, context: NodeContext): Service {
     await checkClock();
     // A lagging node may not have applied a hold yet. The state of a closed log is final.
     if (!reader.isClosed) await withTimeout(LINEARIZE_MS, signal, reader.linearize);
-    await payloads.expire(before);
+    await payloads.expire(before, AbortSignal.timeout(EXPIRE_MS));
     return true;
   }
 

@@ -151,7 +151,7 @@ export class Payloads implements PayloadSegments {
     return [...this.#pending.values(), ...this.#flushing.values()].some((row) => hasExpired(row, before));
   }
 
-  async expire(before: number, holds?: Holds): Promise<number> {
+  async expire(before: number, holds?: Holds, signal?: AbortSignal): Promise<number> {
     if (!this.isExpiryDue(before, holds)) return 0;
     const revision = holds?.revision;
     // A flush may have extended the file since it was selected.
@@ -162,6 +162,7 @@ export class Payloads implements PayloadSegments {
         const { count, rest } = await this.#remove(id, drops);
         if (rest && revision !== undefined && hasExpired(rest, before)) this.#held.set(rest, revision);
         deleted += count;
+        if (signal?.aborted) break;
       }
       return deleted;
     });

@@ -89,9 +89,10 @@ export interface PayloadSegments {
   /**
    * Deletes the files whose payloads all have `expiresAt` <= `before`, preserving held payloads.
    * A file spans at most 1/16 of the lifetime (at least a second, at most a day). Omit `holds` if
-   * there are none. Returns the number of payloads deleted.
+   * there are none. Stops after the current file once the signal aborts. Returns the number of
+   * payloads deleted.
    */
-  expire(before: number, holds?: Holds): Promise<number>;
+  expire(before: number, holds?: Holds, signal?: AbortSignal): Promise<number>;
 
   /** Records payloads that are owed but missing. `add` and `erase` clear the record. */
   markWithheld(versions: readonly number[]): void;
