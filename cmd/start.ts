@@ -1,5 +1,6 @@
 // qed start and qed rebuild: run a node until it is stopped.
 import { setFlagsFromString } from 'node:v8';
+import { type Logger } from 'pino';
 import { type Argv } from 'yargs';
 import { createLogger, hardenProcess, waitForShutdown } from './cli/daemon.ts';
 import { withSettings } from './cli/settings.ts';
@@ -146,6 +147,10 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
   let access = readAccess(flags, logger);
   const listeners = readListeners(flags, access);
   const tls = readTls(flags);
+  // Without a listener, SIGHUP would terminate a node that is still starting.
+  let earlyReloads = 0;
+  let reload = (): void => void (earlyReloads += 1);
+  process.on('SIGHUP', () => reload());
   enableEagerCompilation();
   reduceGcFrequency();
   // Imported lazily so that usage errors are reported quickly.
@@ -190,18 +195,31 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
   });
   if (!server) return;
   console.log(formatBanner(server, flags, { isTls: tls !== undefined, hasConsole: pages !== undefined }));
-  process.on('SIGHUP', () => {
-    try {
-      access = readAccess(flags, logger);
-      const renewed = readTls(flags);
-      if (renewed) server.renewTls(renewed);
-      server.node.identity.signer.reload();
-      logger.info('reloaded keys and certificates');
-    } catch (error) {
-      logger.error({ err: error }, 'cannot reload keys and certificates; keeping the previous ones');
-    }
-  });
+  reload = () =>
+    reloadEach(logger, {
+      'API keys': () => (access = readAccess(flags, logger)),
+      certificates() {
+        const renewed = readTls(flags);
+        if (renewed) server.renewTls(renewed);
+      },
+      'log keys': () => server.node.identity.signer.reload(),
+    });
+  if (earlyReloads > 0) reload();
   await stopped;
   logger.info('stopping: draining in-flight requests');
   await server.close();
+}
+
+/** A failed step does not prevent the others. */
+function reloadEach(logger: Logger, steps: Readonly<Record<string, () => unknown>>): void {
+  let hasFailed = false;
+  for (const [name, step] of Object.entries(steps)) {
+    try {
+      step();
+    } catch (error) {
+      hasFailed = true;
+      logger.error({ err: error }, `cannot reload the ${name}; keeping the previous ones`);
+    }
+  }
+  if (!hasFailed) logger.info('reloaded keys and certificates');
 }

@@ -7,7 +7,14 @@ import { readRotations } from '../../src/archive/rotations.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
-import { isGuessable, readApiKeys, readDeniedKeys, singleKey, type Access } from '../../src/http/auth.ts';
+import {
+  hasKeys,
+  isGuessable,
+  readApiKeys,
+  readDeniedKeys,
+  singleKey,
+  type Access,
+} from '../../src/http/auth.ts';
 import type { Tls } from '../../src/http/create-server.ts';
 import { formatAddress, parseAddress, urlOf } from '../../src/http/listen.ts';
 import type { ServerOptions } from '../../src/server/server.ts';
@@ -328,7 +335,10 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
   const { 'denied-keys-file': denied, 'key-grace': grace } = flags;
   const deniedKeys = denied === undefined ? undefined : readDeniedKeys(denied);
   const keyGraceMs = grace === undefined ? undefined : readSeconds(grace, '--key-grace', 0, 365 * 86_400);
-  if (keys.length > 0 || !readsNeedKey) return { keys, readsNeedKey, publicPayloads, deniedKeys, keyGraceMs };
+  const hasKeyFile = file !== undefined;
+  if (hasKeyFile && keys.length === 0) logger.warn(`${file} has no keys: only logged keys are accepted`);
+  const access = { keys, hasKeyFile, readsNeedKey, publicPayloads, deniedKeys, keyGraceMs };
+  if (hasKeys(access) || !readsNeedKey) return access;
   throw usage('--read-key-required: there is no API key', {
     hint: 'Set one with --api-key.',
   });
@@ -336,9 +346,9 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
 
 export function readListeners(
   flags: StartFlags,
-  { keys }: Access,
+  access: Access,
 ): Pick<ServerOptions, 'http' | 'management' | 'metrics' | 'raft'> {
-  const isGuarded = keys.length > 0 || flags['allow-unauthenticated'] === true;
+  const isGuarded = hasKeys(access) || flags['allow-unauthenticated'] === true;
   const allowPortFallback = true;
   return {
     http: readListenAddress('--http-addr', flags['http-addr'], 8800, { isGuarded }),

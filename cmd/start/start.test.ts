@@ -174,6 +174,24 @@ it('prefers flags to variables to the file, and reloads keys on SIGHUP', async (
   child.kill('SIGHUP');
   while (!errors().includes('reloaded keys and certificates')) await once(child.stderr!, 'data');
   expect([await status('first'), await status('second')]).toEqual([401, 201]);
+
+  // Removing the last key revokes it, and does not open the node.
+  writeFileSync(keys, '');
+  child.kill('SIGHUP');
+  while (errors().split('keys and certificates').length < 3) await once(child.stderr!, 'data');
+  expect(await status('second')).toBe(401);
+  const anonymous = await fetch(`${banner.get('api')!}/add`, { method: 'POST', body: 'x' });
+  expect(anonymous.status).toBe(401);
+});
+
+it('survives SIGHUP while it waits for its cluster', async () => {
+  const ports = ['http', 'mgmt', 'metrics', 'raft'].map((name) => `--${name}-addr=127.0.0.1:0`);
+  const args = ['start', '-p', join(directory, 'data'), ...ports, '--join-addr=127.0.0.1:1'];
+  const { child, errors, exit } = launch(args);
+  while (!errors().includes('join')) await once(child.stderr!, 'data');
+  child.kill('SIGHUP');
+  child.kill('SIGTERM');
+  expect(await exit).toBe(0);
 });
 
 it('ignores unrelated QED_ variables', async () => {

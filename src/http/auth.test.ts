@@ -155,8 +155,6 @@ describe('API key file', () => {
 
   const digest = sha256('x');
   const bad = [
-    '',
-    '# nothing',
     'name',
     `a@gateway:1 append ${digest}`,
     `default append ${digest}`,

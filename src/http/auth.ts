@@ -56,6 +56,8 @@ export interface ApiKey extends Credential {
 
 export interface Access {
   readonly keys: readonly ApiKey[];
+  /** True with a key file, even an empty one: removing the last key must not open the node. */
+  readonly hasKeyFile?: boolean;
   /** True if reads also require a key. */
   readonly readsNeedKey: boolean;
   /** True if headers, payloads and index proofs need no key. Default: they need the read scope. */
@@ -118,7 +120,6 @@ export function readApiKeys(path: string): readonly ApiKey[] {
   const keys = readLines(path).map(({ words, where }) => parseKeyLine(words, where));
   const names = new Set(keys.map(({ name }) => name));
   if (names.size < keys.length) throw badLine(path, 'two keys have the same name');
-  if (keys.length === 0) throw badLine(path, 'no keys found');
   return keys;
 }
 
@@ -180,8 +181,8 @@ export function credentialOf(
   return findKey(keys, presented) ?? resolve?.(presented.split('~', 1)[0]!, isLinearizable) ?? INVALID;
 }
 
-export function hasKeys({ keys, hasLoggedKeys = false }: Access): boolean {
-  return keys.length > 0 || hasLoggedKeys;
+export function hasKeys({ keys, hasKeyFile = false, hasLoggedKeys = false }: Access): boolean {
+  return keys.length > 0 || hasKeyFile || hasLoggedKeys;
 }
 
 export function isBound({ tenant, isToken = false }: Credential): boolean {
