@@ -6,9 +6,11 @@ import { type InferredOptionTypes } from 'yargs';
 import type { Audit } from '../agents/auditor/one-shot/audit.ts';
 import type { ExternalSource } from '../agents/auditor/one-shot/external-checkpoints.ts';
 import type { Files } from '../src/storage/archive-files.ts';
+import { shellQuote } from '../src/crypto/private-key.ts';
 import { reasonOf } from '../src/base/errors.ts';
 import { isUrl, openFiles, locationOptions } from './archive/locations.ts';
 import { openProgressBar } from './cli/progress-bar.ts';
+import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { commandAdder, formatJson, type Command } from './cli/command.ts';
 import { readPolicy, readSeconds, readVkey, splitList, usage } from './cli/flags.ts';
 import { type ProcessContext } from './cli/process-context.ts';
@@ -140,12 +142,12 @@ type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: stri
 /** The command that repeats this audit with the same scope. */
 function commandLine(vkey: string, flags: ReportFlags): string {
   return [
-    `qed audit ${flags.target} --vkey '${vkey}'`,
-    ...splitList(flags.compare).map((location) => `--compare ${location}`),
-    ...(flags.policy === undefined ? [] : [`--policy ${flags.policy}`]),
+    `qed audit ${shellQuote(flags.target)} --vkey '${vkey}'`,
+    ...splitList(flags.compare).map((location) => `--compare ${shellQuote(location)}`),
+    ...(flags.policy === undefined ? [] : [`--policy ${shellQuote(flags.policy)}`]),
     ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
     ...(flags['public-only'] ? ['--public-only'] : []),
-    ...(flags.predecessor === undefined ? [] : [`--predecessor ${flags.predecessor}`]),
+    ...(flags.predecessor === undefined ? [] : [`--predecessor ${shellQuote(flags.predecessor)}`]),
     ...(flags.foreign ? ['--foreign'] : []),
     ...(flags['history-only'] ? ['--history-only'] : []),
   ].join(' ');
@@ -155,16 +157,28 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   const { formatReport, summary, verdictOf } = await import('../agents/auditor/one-shot/html-report.ts');
   const evidence = audit.checks.flatMap((check) => check.evidence ?? []);
   const evidencePaths: string[] = [];
+  /** A file that cannot be written must not hide the verdict. */
+  async function write(path: string, text: string, flag: string): Promise<boolean> {
+    try {
+      await writeFile(path, `${text.trimEnd()}\n`);
+      return true;
+    } catch (cause) {
+      context.err(`qed: error: ${flag}: ${path} cannot be written: ${reasonOf(cause)}`);
+      return false;
+    }
+  }
+
   for (const [at, one] of evidence.entries()) {
     const path = at === 0 ? flags.evidence : flags.evidence.replace(/(\.json)?$/, `-${at + 1}.json`);
-    await write(path, formatJson(one), '--evidence');
-    evidencePaths.push(path);
+    if (await write(path, formatJson(one), '--evidence')) evidencePaths.push(path);
+    // The log may never serve it again.
+    else context.err(formatJson(one));
   }
   const command = commandLine(audit.vkey, flags);
-  if (flags.report !== undefined) {
-    const by = `${userInfo().username} on ${hostname()}`;
-    await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report');
-  }
+  const by = `${userName()} on ${hostname()}`;
+  const isReported =
+    flags.report !== undefined &&
+    (await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report'));
   const { note: checkpoint, status, checks, notChecked, ...details } = audit;
   printVerdict(
     context,
@@ -181,14 +195,16 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
       ],
     },
   );
-  if (flags.report !== undefined) context.err(`The report is in ${flags.report}.`);
+  if (isReported) context.err(`The report is in ${flags.report}.`);
+  else if (flags.report !== undefined && status === 'verified') context.exit(EXIT_INCOMPLETE);
 }
 
-async function write(path: string, text: string, flag: string): Promise<void> {
+/** A container may run with a user id that has no name. */
+function userName(): string {
   try {
-    await writeFile(path, `${text.trimEnd()}\n`);
-  } catch (cause) {
-    throw usage(`${flag}: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
+    return userInfo().username;
+  } catch {
+    return `user ${process.getuid?.()}`;
   }
 }
 

@@ -80,7 +80,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
   /** Retried first after a restart, so that an invalid segment yields the same evidence. */
   let unfinished = head === undefined ? reached : undefined;
   /** An earlier run may have replayed this far without checking the take-over. */
-  let unconfirmed = options.predecessor && head;
+  let isUnconfirmed = options.predecessor !== undefined && replica.size > 0;
 
   /** Detects local corruption by checking the replica against the stored head. */
   function checkOwnCopy(): void {
@@ -102,7 +102,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
   async function checkTakeOver(target: SignedSnapshot): Promise<Step | undefined> {
     const skipped = await privateData.checkTakeOver(headOf(target));
     if (skipped) return report(skipped);
-    unconfirmed = undefined;
+    isUnconfirmed = false;
     return undefined;
   }
 
@@ -112,7 +112,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     // The audit proof has already tied the entry with the hyper digest to that root.
     if (equalBytes(root, historyDigest)) {
       // An idle log is polled, but never replayed.
-      if (unconfirmed && !stopped) await checkTakeOver(unconfirmed);
+      if (isUnconfirmed && !stopped && version + 1 === replica.size) await checkTakeOver(signed);
       return true;
     }
     const known = head ?? reached;
@@ -160,7 +160,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
       archived: options.archived,
       // Otherwise a log could hide false derived labels by withholding their payloads.
       requiresPayloads: true,
-      isHeld: async (header) => isHeldIn(await privateData.policiesAt(headOf(target), replica), header),
+      isHeld: async (header) =>
+        isHeldIn(await privateData.policiesAt(headOf(target), replica), header, Date.now()),
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {
@@ -279,7 +280,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       return reached;
     },
     isFull: true,
-    rootAt: (size) => (size <= replica.size && !unconfirmed ? replica.rootAt(size) : undefined),
+    rootAt: (size) => (size <= replica.size && !isUnconfirmed ? replica.rootAt(size) : undefined),
     restMs: 0,
     compare,
     observe({ size, root, note }) {

@@ -299,6 +299,18 @@ describe('the take-over by a successor', () => {
     expect(coverage.rootAt(forged.size) !== undefined).toBe(isTakenOver);
   });
 
+  it('is checked after a restart within a segment', async () => {
+    const forged = build({ batches: [first, event, event], payload: [2, null] });
+    const replica = await openReplica({ hash, onEvent: () => undefined });
+    const saved = { replica, state: openMemoryStore() };
+    await expect((await openAgent(forged, {}, saved)).coverage.advance(forged.signed)).rejects.toThrow(
+      'withheld',
+    );
+    const { coverage } = await openAgent(forged, { predecessor }, saved);
+    expect([coverage.size, coverage.rootAt(2)]).toEqual([2, undefined]);
+    expect([await coverage.advance(forged.signed), coverage.rootAt(2)]).toEqual(['stopped', undefined]);
+  });
+
   it('is reported as not checked without the predecessor', async () => {
     expect((await auditOf(build({ batches: [first, event] }))).notChecked.join()).toContain('--predecessor');
   });
@@ -373,7 +385,7 @@ it('accepts payloads that are erased or expire during the audit', async () => {
   });
   expect(result).toMatchObject({
     status: 'verified',
-    size: 3,
+    size: 4,
     payloads: { erased: 1, expired: 1, withheld: 0 },
   });
 });
@@ -397,4 +409,6 @@ it.each(['audit', 'agent'] as const)('the %s requires an expired payload under a
   expect(await judge(free, event, held)).toMatch(/^payload-withheld/);
   expect(await judge(held, event, free)).toBe('accepted');
   expect(await judge(retention({ lifetimeMs: 1 }), event, held)).toBe('accepted');
+  const postdated = { ...held, time: Date.now() + 3_600_000 };
+  expect(await judge(free, event, postdated)).toMatch(/^payload-withheld/);
 });

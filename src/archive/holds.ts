@@ -1,6 +1,7 @@
 // A payload under a hold is owed beyond its expiry. That is known only once all policies are read.
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type Header } from '../protocol/header.ts';
+import { SKEW_MS } from '../protocol/limits.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import {
   effectivePolicy,
@@ -20,9 +21,10 @@ export function withPolicy(view: LogView, { version, time, kind, header, payload
   return typeof after === 'string' ? view : after;
 }
 
-/** True if a hold in `view` began before the payload's expiry. */
-export function isHeldIn(view: LogView, { expiresAt, tenantId }: Header): boolean {
-  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)));
+/** True if a hold in `view` began before the payload's expiry. A future date proves no start. */
+export function isHeldIn(view: LogView, { expiresAt, tenantId }: Header, now: number): boolean {
+  const since = heldSince(effectivePolicy(view, tenantId));
+  return outlivesExpiry(expiresAt, since !== null && since > now + SKEW_MS ? 0 : since);
 }
 
 interface HeldOptions {
@@ -42,7 +44,8 @@ export async function recountHeld(
   if (counts.expired === 0 || !view.policies.values().some(({ hold }) => hold)) return;
   const again = emptyCounts();
   const account = createAccounting(source, { counts: again, now: () => time });
-  const isHeld = ({ header }: ReplayedEvent): boolean => header.expiresAt <= time && isHeldIn(view, header);
+  const isHeld = ({ header }: ReplayedEvent): boolean =>
+    header.expiresAt <= time && isHeldIn(view, header, time);
   let held = 0;
   for await (const bundle of bundlesIn(source, from))
     await account(bundle, view.tenantSecret, (events, items) => {

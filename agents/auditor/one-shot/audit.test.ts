@@ -4,7 +4,13 @@ import { withTime, forgedLog } from '../../../testutils/adversarial/forgeries/fo
 import { filesOfLog, memoryFiles } from '../../../testutils/fakes/memory-files.ts';
 import { rotatedLog, retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
-import { keyOfSeed, NATIVE, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
+import {
+  keyOfSeed,
+  NATIVE,
+  signedLog,
+  witness,
+  type SignedLog,
+} from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { referenceHistory, referenceLeaf } from '../../../testutils/reference/history.ts';
 import { createArchiver } from '../../../src/archive/archiver.ts';
@@ -15,11 +21,12 @@ import { sign } from '../../../src/crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { createLogSigner, signSuccession } from '../../../src/crypto/signer.ts';
 import { openCheckpoint } from '../../../src/crypto/checkpoint.ts';
-import { formatNote } from '../../../src/crypto/note.ts';
+import { parsePolicy } from '../../../src/crypto/policy.ts';
+import { addSignatures, formatNote } from '../../../src/crypto/note.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { audit, type Audit, type AuditOptions } from './audit.ts';
 import { formatReport } from './html-report.ts';
-import { closing, erasureOf } from '../../../testutils/fixtures/replay-inputs.ts';
+import { closing, erasureOf, retention } from '../../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 
 const random = seededRandom(7);
@@ -110,6 +117,40 @@ describe('an audit', () => {
     expect(await auditFiles(late, { isArchive })).toMatchObject({ status: 'verified' });
     const get = (path: string) => (path.startsWith('private/payloads/') ? early : late).get(path);
     expect(await auditFiles({ ...late, get }, { isArchive })).toMatchObject({ status });
+  });
+
+  describe('of a payload that is erased after the checkpoint', () => {
+    const held = [payloadRequest(['private']), retention({ hold: true })];
+    const later = signedLog([...held, retention(), erasureOf(0)]);
+    /** Serves these checkpoints in turn, and then repeats the last. */
+    function serving(...notes: string[]): Files {
+      const files = filesOfLog(later);
+      const next = () => ({ bytes: encodeUtf8(notes.length > 1 ? notes.shift()! : notes[0]!), tag: '' });
+      return { ...files, get: (path) => (path === 'checkpoint' ? Promise.resolve(next()) : files.get(path)) };
+    }
+    const [before, after] = [later.signedSnapshot(1).checkpoint, later.signedSnapshot(3).checkpoint];
+
+    it('saves the later checkpoint, so that the log cannot discard the erasure', () =>
+      withTempDir(async (statePath) => {
+        const audited = await auditFiles(serving(before, after), { statePath });
+        expect(audited).toMatchObject({ status: 'verified', size: 4, note: after, payloads: { erased: 1 } });
+        expect((await auditLog(signedLog(held), { statePath })).status).toBe('failed');
+      }));
+
+    it('is incomplete if the later checkpoint is withdrawn', async () => {
+      expect(complaints(await auditFiles(serving(before, after, before)))).toEqual([
+        expect.stringContaining('erasure after the audited checkpoint'),
+      ]);
+    });
+
+    it('requires the quorum on the later checkpoint', async () => {
+      const cosigner = witness(5);
+      const policy = parsePolicy(`witness w ${cosigner.vkey}\nquorum w\n`);
+      const cosigned = addSignatures(before, cosigner.cosign(openCheckpoint(before, trust.log), 1));
+      const audited = await auditFiles(serving(cosigned, after), { policy });
+      expect(complaints(audited)[0]).toContain('cosignatures-missing');
+      expect(audited.size).toBe(4);
+    });
   });
 
   it('names a file that was changed, and one that is missing', async () => {

@@ -7,7 +7,8 @@ import { setTimeout } from 'node:timers/promises';
 import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts';
 import { type Policy } from '../../../src/crypto/policy.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
-import { openTree } from '../../../src/replay/tile-reader.ts';
+import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
+import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
 import { keyAfter, vkeysOf } from '../../../src/crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../../../src/crypto/vkey.ts';
@@ -21,7 +22,6 @@ import {
   observe,
   type ComparedCheckpoint,
   type CompareOptions,
-  type Observation,
   type ExternalSource,
 } from './external-checkpoints.ts';
 import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
@@ -196,8 +196,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   const rotations = foreign ? [] : await readRotations(files);
   const log = (found.log = keyAfter(options.log, rotations));
   const observations = await observe(options.others, { log, foreign });
-  const target = (found.target = await awaitTarget({ ...options, log }, observations));
-  checks.push(signed(target, log));
+  const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
 
   /** Runs a check whose failure does not prevent the others. */
   async function attempt(name: CheckName, run: () => readonly Check[] | Promise<readonly Check[]>) {
@@ -208,41 +207,65 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     }
   }
 
-  if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
-  if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
-  const context = {
-    log,
-    foreign,
-    policy: options.policy,
-    hash,
-    target,
-    tree: await openTree({ files, hash, checkpoint: target }),
-  };
-  const compared = await compareCheckpoints(observations, context);
-  found.heads = compared.heads;
-  checks.push(...compared.checks);
+  /** Makes this the audited checkpoint, and replaces the checks of any earlier one. */
+  async function adopt(target: Target): Promise<CompareOptions> {
+    found.target = target;
+    const kept = checks.splice(0).filter(({ name }) => name === 'since');
+    checks.push(signed(target, log));
+    if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
+    if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
+    const tree = await openTree({ files, hash, checkpoint: target });
+    const adopted = { log, foreign, policy, hash, target, tree };
+    const compared = await compareCheckpoints(observations, adopted);
+    found.heads = compared.heads;
+    checks.push(...compared.checks, ...kept);
+    return adopted;
+  }
+
+  /** The stored replica must follow neither a fork nor a checkpoint that lacks its quorum. */
+  const isBlocked = (): boolean =>
+    checks.some(
+      ({ name, status, evidence }) =>
+        evidence ?? (['since', 'policy'].includes(name) && status !== 'verified'),
+    );
+
+  async function extend(trees: readonly Tree[]): Promise<CompareOptions | undefined> {
+    const target = await awaitTarget(
+      { ...options, log },
+      trees.map(({ size }) => size),
+    );
+    if (trees.some(({ size }) => size > target.size)) return undefined;
+    const tree = await openTree({ files, hash, checkpoint: target });
+    for (const { size, root } of trees) if (!equalBytes(await tree.rootAt(size), root)) return undefined;
+    const adopted = await adopt(target);
+    if (isBlocked()) return undefined;
+    Object.assign(replayed, adopted);
+    return adopted;
+  }
+
+  const context = await adopt(await awaitTarget({ ...options, log }, sizes));
   if (statePath !== undefined) {
     found.before = readSavedAudit(statePath, vkeysOf(log));
     found.timeline = growTimeline(found.before?.timeline);
     checks.push(await checkSince(found.before, context));
   }
-  // The stored replica must follow neither a fork nor a checkpoint that lacks its quorum.
-  if (
-    checks.some(
-      ({ name, status, evidence }) =>
-        evidence ?? (['since', 'policy'].includes(name) && status !== 'verified'),
-    )
-  )
-    return;
-  const replayed = { ...options, ...context, rotations, checksMap: required.includes('map') };
+  if (isBlocked()) return;
+  const replayed: ReplayContext = {
+    ...options,
+    ...context,
+    rotations,
+    extend,
+    checksMap: required.includes('map'),
+  };
   const isReplayed = required.includes('headers') && (await replayPrivate(replayed, found));
   if (!isReplayed) await replayWith({}, replayed, found);
-  if (!foreign) await attempt('end', () => checkEnd(files, log, context.tree));
+  if (!foreign) await attempt('end', () => checkEnd(files, log, replayed.tree));
 }
 
+/** `extend` replaces its `target` and `tree`. */
 type ReplayContext = AuditOptions &
   CompareOptions &
-  Pick<ReplayLogOptions, 'rotations' | 'checksMap' | 'target'>;
+  Pick<ReplayLogOptions, 'rotations' | 'checksMap' | 'target' | 'extend'>;
 
 /** False if the private data is unavailable. The public checks can still find a failure then. */
 async function replayPrivate(context: ReplayContext, found: Findings): Promise<boolean> {
@@ -304,11 +327,8 @@ async function replayWith(
 }
 
 /** A follower or an archive may lag behind the compared sources for a few seconds. */
-async function awaitTarget(options: AuditOptions, observations: readonly Observation[]): Promise<Target> {
-  const size = observations.reduce(
-    (max, one) => Math.max(max, 'checkpoint' in one ? one.checkpoint.size : 0),
-    0,
-  );
+async function awaitTarget(options: AuditOptions, sizes: readonly number[]): Promise<Target> {
+  const size = sizes.reduce((max, one) => Math.max(max, one), 0);
   const { files, waitMs = 0, sleep = setTimeout } = options;
   for (let waited = 0; ; waited += POLL_MS) {
     const target = await readTarget(files, options);

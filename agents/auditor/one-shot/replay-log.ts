@@ -64,14 +64,27 @@ export interface ReplayLogOptions {
   readonly replica: AuditReplica;
   readonly timeline: GrowingTimeline;
   readonly firstTime: number | undefined;
+  /** Moves the audit to a checkpoint that extends all these trees. Undefined if there is none. */
+  readonly extend: (trees: readonly Tree[]) => Promise<Pick<ReplayLogOptions, 'tree' | 'target'> | undefined>;
 }
 
-export async function replayLog(options: ReplayLogOptions): Promise<ReplayResult> {
-  const { log, tree, first, checksMap, replica, timeline, onProgress, now } = options;
-  if (!(await continues(replica, tree))) return { checks: [prefixMismatch(replica.size)] };
+/** Bounds the audit of a log that keeps erasing payloads. */
+const EXTENSIONS_MAX = 5;
+
+export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult> {
+  let options = initial;
+  const { log, first, checksMap, replica, timeline, onProgress, now } = options;
+  if (!(await continues(replica, options.tree))) return { checks: [prefixMismatch(replica.size)] };
   let { firstTime } = options;
   const counts = emptyCounts();
-  const source = sourceOf(options);
+  // A later erasure counts only once it is audited: it could break a rule, or be on a private fork.
+  const unaudited: Tree[] = [];
+  async function newestTree(version?: number): Promise<Tree> {
+    const newest = await openNewestTree(options, options.tree, version);
+    if (newest !== options.tree) unaudited.push(newest);
+    return newest;
+  }
+  let source = sourceOf(options, newestTree);
   const payloads = source.payloads && counts;
   const charted = timeline.shown().counts.reduce((sum, events) => sum + events, 0);
   const erasures: number[] = [];
@@ -85,23 +98,30 @@ export async function replayLog(options: ReplayLogOptions): Promise<ReplayResult
   const invalid = await rereadFiles(options, source, counts, record);
   if (invalid) return { checks: [violationCheck(invalid)], payloads, firstTime };
   const settings = { counts, now, segmentEntries: AUDIT_ENTRIES, evidence: { log } };
-  for await (const event of checksMap ? replay(source, replica, settings) : []) {
-    if (event.kind === 'violation') return { checks: [violationCheck(event)], payloads, firstTime };
-    for (const batch of event.batches) record(batch);
-    onProgress(event.size, tree.size);
+  for (let extensions = 0; ; extensions++) {
+    const { hash, tree } = options;
+    for await (const event of checksMap ? replay(source, replica, settings) : []) {
+      if (event.kind === 'violation') return { checks: [violationCheck(event)], payloads, firstTime };
+      for (const batch of event.batches) record(batch);
+      onProgress(event.size, tree.size);
+    }
+    if (source.headers && source.payloads)
+      await recountHeld(
+        { headers: source.headers, payloads: source.payloads, hash, tree, newestTree },
+        { view: replica.config, counts, from: first, time: now() },
+      );
+    if (unaudited.length === 0) break;
+    const later = extensions < EXTENSIONS_MAX ? await options.extend(unaudited) : undefined;
+    if (!later) break;
+    unaudited.length = 0;
+    options = { ...options, ...later };
+    source = sourceOf(options, newestTree);
   }
-  const checks: Check[] = [entriesCheck(first, tree.size)];
+  const checks: Check[] = [entriesCheck(first, options.tree.size)];
   if (!checksMap) return { checks, firstTime };
   checks.push({ name: 'map', status: 'verified', message: MAP_VERIFIED });
   if (source.headers) checks.push({ name: 'headers', status: 'verified', message: HEADERS_VERIFIED });
-  if (source.headers && source.payloads) {
-    const readers = { headers: source.headers, payloads: source.payloads };
-    const newestTree = (version?: number) => openNewestTree(options, tree, version);
-    await recountHeld(
-      { ...readers, hash: options.hash, tree, newestTree },
-      { view: replica.config, counts, from: first, time: now() },
-    );
-  }
+  if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
   if (payloads) checks.push((await findUnerased(options, erasures)) ?? payloadsCheck(payloads));
   if (options.rotations.length > 0) checks.push(await rotationsCheck(options));
   return { checks, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
@@ -110,15 +130,16 @@ export async function replayLog(options: ReplayLogOptions): Promise<ReplayResult
 const MAP_VERIFIED = 'The map behind membership proofs matches the entries after every batch.';
 const HEADERS_VERIFIED =
   'Every label chain is complete, and all expiry times and erasures follow the logged policies.';
+const ERASED_LATER = 'A tombstone names an erasure after the audited checkpoint: repeat the audit.';
 
 type Run = Pick<ReplayBatch, 'versionFirst' | 'entries'>;
 
-function sourceOf(options: ReplayLogOptions): LogSource {
+function sourceOf(options: ReplayLogOptions, newestTree: (version: number) => Promise<Tree>): LogSource {
   const { tree, target, privateSource } = options;
   const source = tileSource(tree, target.note, {
     ...privateSource,
     rotations: () => Promise.resolve(payloadsByVersion(options.rotations)),
-    newestTree: (version) => openNewestTree(options, tree, version),
+    newestTree,
   });
   // An audit also verifies the hash tiles, which a replay does not need.
   const allTiles: Tree = { ...tree, bundles: (from, to) => verifyTiles(tree, from, to) };
