@@ -102,6 +102,7 @@ function plainMap(pairs: readonly Message<'KeyValue'>[]): Json {
 }
 
 function plainValue(value: Message<'AnyValue'>): unknown {
+  if (Object.keys(value).length > 1) throw new QedError('bad-request', 'a value has more than one type');
   if (value.arrayValue) return (value.arrayValue.values ?? []).map(plainValue);
   if (value.kvlistValue) return plainMap(value.kvlistValue.values ?? []);
   const { stringValue, boolValue, intValue, doubleValue, bytesValue } = value;

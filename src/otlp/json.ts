@@ -2,7 +2,15 @@
 // strings or numbers, `null` means absent, and a field may have its original name in snake case.
 import { isObject } from '../base/json.ts';
 import { QedError } from '../base/errors.ts';
-import { exactNumber, isMessage, MESSAGES, type Fields, type Message, type MessageName } from './messages.ts';
+import {
+  exactNumber,
+  isMessage,
+  MESSAGES,
+  missingContent,
+  type Fields,
+  type Message,
+  type MessageName,
+} from './messages.ts';
 
 const DOUBLE_WORDS = ['NaN', 'Infinity', '-Infinity'];
 /** Ignoring these as unknown fields would acknowledge records without logging them. */
@@ -11,12 +19,6 @@ const ORIGINAL_NAMES = new Map(
     .flatMap((fields) => Object.keys(fields))
     .map((name) => [name, name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)]),
 );
-/** The field of each message that leads to the log records. */
-const RECORD_LISTS: Partial<Record<MessageName, string>> = {
-  Request: 'resourceLogs',
-  ResourceLogs: 'scopeLogs',
-  ScopeLogs: 'logRecords',
-};
 const KNOWN_NAMES = new Map(
   Object.entries<Fields>(MESSAGES).map(([message, fields]) => [
     message,
@@ -40,10 +42,9 @@ function readFields(message: MessageName, input: unknown, where: string): Readon
       read[name] = value.map((item, at) => readValue(kind[0], item, `${path}[${at}]`));
     else throw typeError(path, 'a list');
   }
-  // An unknown field in place of the list has the records under an obsolete or misspelled name.
-  const list = RECORD_LISTS[message];
-  if (list && !read[list] && Object.keys(input).some((name) => !KNOWN_NAMES.get(message)!.has(name)))
-    throw typeError(where, `the field ${list}`);
+  const missing = missingContent(message, read);
+  if (missing !== undefined && Object.keys(input).some((name) => !KNOWN_NAMES.get(message)!.has(name)))
+    throw typeError(where, missing);
   return read;
 }
 

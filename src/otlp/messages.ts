@@ -2,7 +2,7 @@
 // return identical results.
 //
 // Field names follow OTLP/JSON. Unknown fields are ignored for forward compatibility, as OTLP
-// requires.
+// requires, unless they take the place of the content.
 
 /** Scalar field kinds and their decoded types. */
 interface Scalars {
@@ -99,6 +99,27 @@ export type ReadMessage = <Name extends MessageName>(name: Name, input: unknown)
 
 export function isMessage(kind: string): kind is MessageName {
   return kind in MESSAGES;
+}
+
+/** The fields that hold or lead to the content of log records. */
+const CONTENT_FIELDS: Partial<Record<MessageName, readonly string[]>> = {
+  Request: ['resourceLogs'],
+  ResourceLogs: ['scopeLogs'],
+  ScopeLogs: ['logRecords'],
+  LogRecord: ['body', 'attributes', 'eventName'],
+  KeyValue: ['value'],
+  AnyValue: Object.keys(MESSAGES.AnyValue),
+  ArrayValue: ['values'],
+  KeyValueList: ['values'],
+};
+
+/**
+ * Names the expected fields if a message has none of them. Its unknown fields then have the content
+ * under an obsolete or misspelled name, and ignoring them would acknowledge data that is not logged.
+ */
+export function missingContent(message: MessageName, read: object): string | undefined {
+  const names = CONTENT_FIELDS[message];
+  return !names || names.some((name) => name in read) ? undefined : `the field ${names.join(' or ')}`;
 }
 
 /** Returns a number, or a string if a JSON number cannot represent the value exactly. */

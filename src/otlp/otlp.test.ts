@@ -130,6 +130,19 @@ describe('a log record', () => {
     expect(() => eventsOf(readJson, request)).toThrow(`expected the field ${field}`);
   });
 
+  it('are not silently dropped from protobuf with the obsolete field 1000', () => {
+    const request = writeProtobuf({
+      1: writeProtobuf({ 1000: encode('ScopeLogs', { logRecords: [paid] }) }),
+    });
+    expect(() => eventsOf(readProtobuf, request)).toThrow('expected the field scopeLogs');
+  });
+
+  it('is rejected if its protobuf body has an unknown type', () => {
+    const record = writeProtobuf({ 5: writeProtobuf({ 99: 'paid' }) });
+    const request = writeProtobuf({ 1: writeProtobuf({ 2: writeProtobuf({ 2: record }) }) });
+    expect(eventsOf(readProtobuf, request)).toEqual([expect.stringContaining('expected the field')]);
+  });
+
   it('may be absent, and their lists may be next to unknown fields', () => {
     const resourceLogs = [
       { resource: {}, scope_logs: null },
@@ -155,6 +168,11 @@ describe('a log record', () => {
       /cannot represent all digits/,
     ],
     ['a number for a text', { severityText: 5 }, /LogRecord.severityText: expected a string/],
+    ['only unknown content', { severityNumber: 9, message: 'paid' }, /expected the field body/],
+    ['an unknown value type', { body: { text: 'paid' } }, /body: expected the field stringValue/],
+    ['a misspelled attribute', { attributes: [{ key: 'a', val: 'b' }] }, /expected the field value/],
+    ['a plain map', { body: { kvlistValue: { user: 'alice' } } }, /expected the field values/],
+    ['a value of two types', { body: { stringValue: '', intValue: 3 } }, /more than one type/],
     ['a lone surrogate', { severityText: '\ud800' }, /lone surrogate/],
   ])('is rejected with %s, without affecting other records', (_what, wrong, message) => {
     const scopeLogs = [{ logRecords: [paid, wrong, paid] }];

@@ -2,7 +2,15 @@
 // and invalid UTF-8.
 import { concat, concatAll, decodeUtf8, encodeBase64, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { exactNumber, isMessage, MESSAGES, type Fields, type Message, type MessageName } from './messages.ts';
+import {
+  exactNumber,
+  isMessage,
+  MESSAGES,
+  missingContent,
+  type Fields,
+  type Message,
+  type MessageName,
+} from './messages.ts';
 import { viewOf } from '../base/bytes.ts';
 
 /** Maximum message nesting. Each array or map value uses up to three levels. */
@@ -31,12 +39,17 @@ export function readProtobuf<Name extends MessageName>(name: Name, input: unknow
   return readFields(name, input, 0) as Message<Name>;
 }
 
-function readFields(message: string, bytes: Uint8Array, depth: number): Readonly<Record<string, unknown>> {
+function readFields(
+  message: MessageName,
+  bytes: Uint8Array,
+  depth: number,
+): Readonly<Record<string, unknown>> {
   if (depth > DEPTH_MAX) throw malformed(`it is nested more than ${DEPTH_MAX} levels deep`);
   const fields = byNumber.get(message)!;
   const view = viewOf(bytes);
   const read: Record<string, unknown> = {};
   let at = 0;
+  let hasUnknownFields = false;
 
   function varint(): bigint {
     let value = 0n;
@@ -83,11 +96,13 @@ function readFields(message: string, bytes: Uint8Array, depth: number): Readonly
     const tag = Number(varint());
     const field = fields.get(Math.floor(tag / 8));
     const value = valueOf(field?.kind, tag % 8);
-    if (!field || value === undefined) continue;
-    if (!field.isRepeated) read[field.name] = value;
+    if (!field || value === undefined) hasUnknownFields = true;
+    else if (!field.isRepeated) read[field.name] = value;
     else if (Array.isArray(read[field.name])) (read[field.name] as unknown[]).push(value);
     else read[field.name] = [value];
   }
+  const missing = hasUnknownFields ? missingContent(message, read) : undefined;
+  if (missing !== undefined) throw malformed(`${message}: expected ${missing}`);
   return read;
 }
 
