@@ -76,6 +76,13 @@ it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given label
       expect((await client(log, 'import --tenant globex', gzipSync(text))).err).toContain(
         'of the tenant acme',
       );
+      // As plain records, the tenant's payloads and key would be logged in the default tenant.
+      const reformatted =
+        format === 'csv'
+          ? [text.replaceAll('\r', ''), text.replaceAll(',', ';')]
+          : [text.replaceAll('":', '": '), text.replaceAll(/^\{/gm, '{\n')];
+      for (const other of reformatted)
+        expect((await client(log, 'import', Buffer.from(other))).err).toContain('a reformatted export');
       const { err, exitCode } = await client(log, 'import', gzipSync(text));
       expect(err).toContain('2 system, 1 missing');
       expect(exitCode).toBe(2);

@@ -134,6 +134,12 @@ export function startsExport(firstLine: string): boolean {
   return /^\{"version":\d+,"time":\d+,"kind":\d+,/.test(firstLine) && firstLine.includes('"hyperDigest":');
 }
 
+/** Also true for a header or row whose separators, spacing or field order were changed. */
+export function resemblesExport(row: string): boolean {
+  const hasColumns = ['hyperDigest', 'indexDigest', 'headerDigest'].every((name) => row.includes(name));
+  return hasColumns || row.includes(`"${EXPORT_FORMAT}"`);
+}
+
 /** Yields the rows, skipping the CSV header. */
 async function* readRows(parts: AsyncIterable<string> | Iterable<string>): AsyncGenerator<Row, void> {
   let format: ExportFormat | undefined;

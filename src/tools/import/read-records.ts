@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { gunzip } from '../../base/gunzip.ts';
-import { startsExport } from '../../client/export-rows.ts';
+import { resemblesExport, startsExport } from '../../client/export-rows.ts';
 import { checkNotBinary, startsJson, type RecordFormat } from '../../ingest/split.ts';
 import { INTERRUPTION, type InputEvent } from '../bulk-append/stream-input.ts';
 import { readExport, type SkipReason } from './read-export.ts';
@@ -43,7 +43,12 @@ export async function* readEvents(
     const line = firstLine(head);
     if (format === 'auto' && startsExport(line)) return yield* readExport(parts, onSkip);
     const detected = line.trim() === '[' || startsJson(Buffer.from(line), 0) ? 'json' : 'text';
-    for await (const payload of splitStream(parts, format === 'auto' ? detected : format)) yield { payload };
+    let isFirst = true;
+    for await (const payload of splitStream(parts, format === 'auto' ? detected : format)) {
+      if (isFirst && format === 'auto') checkNotExport(payload);
+      isFirst = false;
+      yield { payload };
+    }
   } catch (cause) {
     if (cause === INTERRUPTION) throw cause;
     const { code, hint } =
@@ -53,6 +58,14 @@ export async function* readEvents(
       ...(hint !== undefined && { hint }),
     });
   }
+}
+
+/** As plain records, the payloads and keys of all its tenants would be logged in one tenant. */
+function checkNotExport(record: Uint8Array): void {
+  if (resemblesExport(Buffer.from(record).toString()))
+    throw new QedError('media-unsupported', 'the input looks like a reformatted export', {
+      hint: 'Import the original file, or specify --format to log its records as they are, in one tenant.',
+    });
 }
 
 async function* decompress(parts: Parts): Parts {
