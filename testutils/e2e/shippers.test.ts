@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { Agent, request } from 'undici';
 import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { singleKey } from '../../src/http/auth.ts';
+import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
 import { startServer } from '../../src/server/server.ts';
 import { anyPort, serverOptions } from '../fixtures/servers.ts';
 import { freePort } from '../fixtures/temp.ts';
@@ -76,17 +77,23 @@ testShipper(
     return {
       recordOf,
       async produce(phase) {
-        for (let i = 1; i <= 20; i++)
+        for (let i = 1; i <= 20; i++) {
           expect(await call('/api/v1/namespaces', { metadata: { name: `${phase}-${i}` } })).toBe(201);
+          // Escaping makes this record too large. It must not take the rest of its batch with it.
+          if (i === 10) await call(`/version?${'&'.repeat(EVENT_BYTES_MAX / 5)}`);
+        }
         await until('the last request is audited', () => linesOf(auditFile).join().includes(`"${phase}-20"`));
-        return linesOf(auditFile).map(recordOf);
+        return linesOf(auditFile)
+          .map(recordOf)
+          .filter(({ length }) => length <= EVENT_BYTES_MAX);
       },
     };
   },
 );
 
 testShipper('syslog-ng', ['syslog-ng'], ({ processes, directory, blocks, write }) => {
-  const input = write('input.log', '');
+  // Escaped, these lines exceed the size limit of a request.
+  const input = write('input.log', `${'\x01'.repeat(60_000)}\n`.repeat(50));
   const source = `source s_src { file("${input}" flags(no-parse) follow-freq(0.1)); };`;
   const destination = blocks[0]!.replace('/var/lib/syslog-ng', directory);
   const config = write('syslog-ng.conf', `@version: 3.38\n${source}\n${destination}`);
