@@ -149,6 +149,7 @@ async function readOldLog(
   const { openPrivateReaders } = await import('../src/archive/private-reader.ts');
   const { nativeHash: hash } = await import('../src/crypto/hash-node.ts');
   const { readFinalConfig } = await import('../src/features/closing/final-config.ts');
+  const { checkEnd } = await import('../src/archive/successor-file.ts');
   const { openTree } = await import('../src/replay/tile-reader.ts');
   let failure: unknown;
   let config: FinalConfig | undefined;
@@ -162,7 +163,10 @@ async function readOldLog(
         isNextCorrupt ||= pending.isCorrupt === true;
       }
       config ??= await openTree({ files, hash, checkpoint: end })
-        .then((tree) => readFinalConfig(tree, openPrivateReaders(files).headers))
+        .then(async (tree) => {
+          await checkEnd(files, end, tree);
+          return readFinalConfig(tree, openPrivateReaders(files).headers);
+        })
         .catch((error: unknown) => void (failure ??= error));
     } finally {
       await files.close();

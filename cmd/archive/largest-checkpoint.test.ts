@@ -5,12 +5,13 @@ import { createArchiver } from '../../src/archive/archiver.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { buildMirror } from '../../src/archive/mirror-server.ts';
 import { recordSuccessorAfterLoss } from '../../src/features/closing/create-successor.ts';
+import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { formatPrivateKey } from '../../src/crypto/keys.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
+import { createLogSigner, signSuccession } from '../../src/crypto/signer.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { erasureOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
+import { closing, erasureOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { keyOfSeed, signedLog, type BatchInput } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
@@ -421,4 +422,33 @@ describe('evidence', () => {
       const copied = await exitCodes(qed, ['archive sync --from ~/a --to ~/copy', 'audit ~/copy']);
       expect(copied).toEqual([1, 2]);
     }));
+
+  it.each([
+    'archive sync --from ~/a --to ~/copy',
+    'archive sync --from ~/intact --to ~/a',
+    'archive backup verify --from ~/a',
+    'archive backup verify old --from ~/a',
+    'archive restore --from ~/a -p ~/data',
+    'archive restore --from ~/a --backup old -p ~/data',
+    'successor --from ~/a -y ~/new.pem -p ~/new',
+  ])('of a note that replaces the closing fails %s', (line) =>
+    withArchives(async ({ at, archive, qed }) => {
+      const closed = [...BATCHES, closing];
+      // This source has no successor file.
+      await expect(archive('a', 5, closed)).rejects.toThrow('the log is closed');
+      await cp(at('a'), at('intact'), { recursive: true });
+      await mkdir(at('a/backups'));
+      await writeFile(at('a/backups/old'), noteOf(BATCHES));
+      await writeKeys(at);
+      const note = signSuccession(keyOfSeed(1), {
+        successor: createLogSigner('example.org/new', keyOfSeed(2)).verifier,
+        last: openCheckpoint(noteOf(closed), trust.log),
+      });
+      await writeFile(at('a/successor'), JSON.stringify({ note }));
+      expect(await qed(line)).toMatchObject({
+        ...FAILED,
+        error: { message: expect.stringContaining('the last entry closes the log') as string },
+      });
+    }),
+  );
 });

@@ -14,12 +14,14 @@ import { edgeTile, levelsAt, TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath } from '../trees/history/tlog-tiles.ts';
 import { type LogEnd } from '../protocol/proofs/succession.ts';
 import {
-  checkEndRoot,
+  checkEnd,
   checkWithinEnd,
   copyClosure,
   copyExceededEnd,
+  headIn,
   readClosure,
   requireOpen,
+  type Head,
 } from './successor-file.ts';
 import { type File, type Files } from '../storage/archive-files.ts';
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
@@ -149,7 +151,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       const verified = [stored, offered].filter(({ checkpoint }) => checkpoint);
       const largest = largestOf([{ ...target, checkpoint: target }, ...verified]);
       // Precedes the entries, so that an interrupted copy never verifies better than its source.
-      const copyRecords = async (head: Checkpoint): Promise<void> => {
+      const copyRecords = async (head: Head): Promise<void> => {
         await recordLargest(largest, tree);
         await copyUnverified(files, log, offered, head.size);
         // Otherwise the end would be unverifiable, and the unknown key of `next` shows the gap.
@@ -164,7 +166,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     }
     const { tree, result } = last;
     if (!ownEnd || last !== done) {
-      const head = parseCheckpoint(parseNote(result.note).text);
+      const head = headIn(files, parseCheckpoint(parseNote(result.note).text));
       const end = await copyClosure(source, files, log, head, isLeader);
       if (end?.size === result.size) ownEnd = end;
       const known = end ?? ownEnd;
@@ -177,13 +179,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   }
 
   /** The last entry of a closed log shows its end. No entry shows any other end. */
-  async function copyEnd(head: Checkpoint): Promise<void> {
+  async function copyEnd(head: Head): Promise<void> {
     const end = isLeader ? undefined : await readClosure(source, log);
     if (end && (end.size > head.size || (end.size === head.size && end.closedAt === null)))
       await copyClosure(source, files, log, head, false);
   }
 
-  async function saveRotations(rotations: RotationCopy, head: Checkpoint): Promise<boolean> {
+  async function saveRotations(rotations: RotationCopy, head: Head): Promise<boolean> {
     if (!rotations.isSaved()) await copyEnd(head);
     return rotations.save();
   }
@@ -211,7 +213,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   /** Archives in steps until the target is covered. */
   async function syncTo(
     target: Signed,
-    copyRecords: (head: Checkpoint) => Promise<void>,
+    copyRecords: (head: Head) => Promise<void>,
     tree: Tree,
     rotations: RotationCopy,
     counts: PayloadCounts,
@@ -221,7 +223,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       // At every step: `qed successor --lost-key` can end the archive while this archiver runs.
       ownEnd ??= await readClosure(files, log);
       const current = await readCurrent();
-      if (ownEnd) checkWithinEnd(files, ownEnd, current);
+      if (ownEnd) await checkWithinEnd(files, ownEnd, current);
       from ??= current.size;
       if (current.size >= target.size) {
         // The archive's checkpoint may have a retired key only if it is a prefix of the target.
@@ -240,9 +242,9 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         throw new QedError('archive-foreign', `cannot append to ${files.name}: ${log.name} has a successor`, {
           hint: 'See the "successor" file in the archive.',
         });
-      if (ownEnd) checkEndRoot(files, ownEnd, target);
+      if (ownEnd) await checkEnd(files, ownEnd, tree);
       if (!equalBytes(await tree.rootAt(current.size), current.root) && current.size > 0) throw forkError();
-      await copyRecords(target);
+      await copyRecords(tree);
       const next = await nextStop(current.size, target, tree);
       const part =
         next === target
@@ -252,7 +254,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       // Erased payloads must be removed before the checkpoint covers the erasure.
       await privateFiles.write(part, current.size, counts, isRepairing);
       // Readers need the rotations to open the new checkpoint, but they retire the old one.
-      await saveRotations(rotations, target);
+      await saveRotations(rotations, tree);
       if (next === target && !isLeader) await copyExceededEnd(source, files, log, target);
       if (!(await replace(current.file, next.note))) continue;
       sizeSeen = next.size;
@@ -320,7 +322,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       });
     sizeSeen = size;
     lastRead.time = now();
-    return { file, note: note ?? '', origin, size, root };
+    return { ...headIn(files, { size, root }), file, note: note ?? '', origin };
   }
 
   /** Binds the archive to this log and checks that the store enforces conditional writes. */

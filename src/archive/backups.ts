@@ -11,7 +11,7 @@ import { openArchivedCheckpoint } from './retired-key.ts';
 import { verifyTiles } from '../replay/verify-tiles.ts';
 import { missingFile, type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { openTree, widthAt } from '../replay/tile-reader.ts';
-import { excessOf, verifyClosure } from './successor-file.ts';
+import { checkEnd, excessOf, verifyClosure } from './successor-file.ts';
 import { createRotationCheck, resolveCurrentKey, readRotations } from './rotations.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { checkPendingEntries } from './pending-checkpoint.ts';
@@ -209,6 +209,7 @@ async function verifyCopy(
     onEvent(event);
     await checkErased(newest, event);
   }
+  if (end?.size === laterSize && laterSize > tree.size) await checkEnd(files, end, await newestTree());
   // Nothing can follow a closing entry, so a corrupt `next` then hides nothing.
   if (!end || end.closedAt === null || pending.size > laterSize)
     await checkPendingEntries(pending, { files, log, source, from: laterSize, kinds, onEvent });

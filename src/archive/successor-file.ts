@@ -10,7 +10,7 @@ import { QedError, reasonOf } from '../base/errors.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { corruptFile, type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from './rotations.ts';
-import { type Tree } from '../replay/tile-reader.ts';
+import { openTree, type Tree } from '../replay/tile-reader.ts';
 import { decodeEntry } from '../trees/history/entry.ts';
 
 export const SUCCESSOR = 'successor';
@@ -77,7 +77,15 @@ function isVerificationFailure(response: PromiseSettledResult<unknown>): respons
   );
 }
 
-async function endsWithClosing(tree: Tree): Promise<boolean> {
+export type Head = Pick<Tree, 'size' | 'root' | 'bundle'>;
+
+/** The tree under a verified checkpoint. Its tiles are read only if an end needs them. */
+export function headIn(files: Files, checkpoint: Pick<Tree, 'size' | 'root'>): Head {
+  const { size, root } = checkpoint;
+  return { size, root, bundle: async (index) => (await openTree({ files, hash, checkpoint })).bundle(index) };
+}
+
+async function endsWithClosing(tree: Head): Promise<boolean> {
   if (tree.size === 0) return false;
   const { entries } = await tree.bundle(Math.floor((tree.size - 1) / TILE_WIDTH));
   return isClosed(decodeEntry(entries.at(-1)!));
@@ -98,18 +106,17 @@ export async function requireOpen(source: Files, tree: Tree): Promise<void> {
 /** Reads the end of a log, and checks it, or its absence, against a verified tree. */
 export async function verifyClosure(files: Files, log: Verifier, tree: Tree): Promise<LogEnd | undefined> {
   const end = await readClosure(files, log);
-  if (end) checkEndRoot(files, end, tree, await endsWithClosing(tree));
+  if (end) await checkEnd(files, end, tree);
   else await requireOpen(files, tree);
   return end;
 }
 
-type Head = Pick<Tree, 'size' | 'root'>;
-
-/** `hasClosing`: the last entry closes the log, so a note would name a second successor. */
-export function checkEndRoot(files: Files, end: LogEnd, { size, root }: Head, hasClosing = false): void {
-  if (end.size !== size) return;
-  if (!equalBytes(end.root, root)) throw corruptFile(files, SUCCESSOR, 'it closes a different history');
-  if (hasClosing && end.closedAt === null)
+/** Throws if the end that `files` records contradicts a verified tree of the same size. */
+export async function checkEnd(files: Files, end: LogEnd, head: Head): Promise<void> {
+  if (end.size !== head.size) return;
+  if (!equalBytes(end.root, head.root)) throw corruptFile(files, SUCCESSOR, 'it closes a different history');
+  // A note would name a second successor.
+  if (end.closedAt === null && (await endsWithClosing(head)))
     throw corruptFile(files, SUCCESSOR, 'it declares a loss, but the last entry closes the log');
 }
 
@@ -120,13 +127,18 @@ export function excessOf({ name }: Files, end: LogEnd | undefined, archived: num
 }
 
 /** Throws if an archive with this checkpoint would contradict the end that `files` records. */
-export function checkWithinEnd(files: Files, end: LogEnd, archived: Head, archive = files): void {
+export async function checkWithinEnd(
+  files: Files,
+  end: LogEnd,
+  archived: Head,
+  archive = files,
+): Promise<void> {
   const excess = excessOf(archive, end, archived.size);
   if (excess !== undefined)
     throw new QedError('archive-foreign', `${excess}, according to ${SUCCESSOR} of ${files.name}`, {
       hint: 'Keep this archive: it has events that readers of the successor never see.',
     });
-  checkEndRoot(files, end, archived);
+  await checkEnd(files, end, archived);
 }
 
 /** A copy of a source with entries beyond its end must not verify better than that source. */
@@ -134,7 +146,7 @@ export async function copyExceededEnd(
   source: Files,
   files: WritableFiles,
   log: Verifier,
-  { size }: Head,
+  { size }: Pick<Head, 'size'>,
 ): Promise<void> {
   const file = await readEndFile(source, log);
   if (file && file.end.size < size) await files.put(SUCCESSOR, file.bytes, 'new');
@@ -156,7 +168,7 @@ export async function copyClosure(
   const { end, bytes } = file;
   // After a rotation during this run, the archive could not verify the file yet.
   if (end.size > archived.size && (waits || (await resolveCurrentKey(source, log)).id !== log.id)) return end;
-  checkWithinEnd(source, end, archived, files);
+  await checkWithinEnd(source, end, archived, files);
   if (await files.put(SUCCESSOR, bytes, 'new')) return end;
   const known = await readClosure(files, log);
   if (known && isSameEnd(known, end)) return end;

@@ -30,7 +30,7 @@ import { openStateMachine } from '../../state/open-state-machine.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import { type Progress } from '../../archive/archiver.ts';
-import { checkEndRoot, excessOf, readEndFile } from '../../archive/successor-file.ts';
+import { checkEnd, excessOf, readEndFile } from '../../archive/successor-file.ts';
 import { missingFile, type Files } from '../../storage/archive-files.ts';
 import { openArchivedCheckpoint } from '../../archive/retired-key.ts';
 import { readRotations } from '../../archive/rotations.ts';
@@ -126,6 +126,9 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     pendingSize: omitsPending ? pending.size : 0,
     openNewer: (older) => openNewestTree({ files, log, hash }, older),
   });
+  // The node of a restored backup serves the end too.
+  if (endFile?.end.size === target.laterSize && target.laterSize > target.size && later.problems.length === 0)
+    await checkEnd(files, endFile.end, await newestTree());
   const source = {
     ...archived,
     payloads: given.skipsPayloads ? NO_PAYLOADS : withoutErased(archived.payloads, later),
@@ -168,7 +171,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     if (newer) await importTree(newer, pending.note, state, options);
     const { size, note } = newer ? pending : target;
     const last = endFile?.end;
-    if (last) checkEndRoot(files, last, state.balloon.view.history, isClosed(state.balloon.snapshot));
+    if (last) await checkEnd(files, last, newer ?? tree);
     const end = last?.size === state.balloon.size ? last : undefined;
     await state.finishImport(state.balloon.appliedIndex, []);
     raiseWithheld(options.counts, await countOwed(state, later, options.now()));
