@@ -1,4 +1,8 @@
 import { join } from 'node:path';
+import { createClient } from '../../src/client/client.ts';
+import { concat, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { blind, eventDigestOf } from '../../src/protocol/tenant.ts';
 import { runClient } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 
@@ -20,8 +24,36 @@ it("finds the displayed digest of a tenant's event, but only in that tenant", ()
         expect(await run(command, '--digest', digest, '--tenant', tenant)).toMatchObject({ exists });
 
     const [file, query] = [join(directory, 'proof.json'), ['--digest', blinded, '--tenant', 'acme']];
-    await run('membership', ...query, '--save', file);
-    await run('verify', file, '--digest', blinded);
+    const tlog = join(directory, 'proof.tlog');
+    await run('membership', ...query, '--save', file, '--save-tlog-proof', tlog);
     const key = ['--tenant-key', '0'.repeat(32), '--vkey', vkey];
-    expect((await runClient(['verify', file, ...query, ...key])).exitCode).toBe(2);
+    for (const path of [file, tlog]) {
+      await run('verify', path, '--digest', blinded);
+      expect((await runClient(['verify', path, ...query, ...key])).exitCode).toBe(2);
+    }
+    const other = ['--digest', plain, '--tenant', 'acme', ...key];
+    expect((await runClient(['verify', tlog, ...other])).exitCode).toBe(1);
+  }));
+
+it('does not report a displayed digest as absent', () =>
+  withTestServer(async ({ url, vkey, directory }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    const run = async (...args: string[]): Promise<unknown> =>
+      JSON.parse((await runClient([...args, '--json', '-e', url, '--vkey', vkey, '-k', API_KEY])).out);
+    await client.add('first', { tenant: 'acme' });
+    const tenant = await client.tenantKey('acme');
+    // The operator logs the same digest in the default tenant first.
+    await client.add(
+      concat(encodeUtf8('qed blinding v2\0'), tenant.key, nativeHash.digest(encodeUtf8('paid'))),
+    );
+    await client.add('paid', { tenant: 'acme' });
+    const blinded = eventDigestOf(nativeHash, encodeUtf8('paid'), tenant);
+    const query = ['--digest', encodeHex(blinded), '--tenant', 'acme'];
+    expect(await run('membership', ...query)).toMatchObject({ exists: true });
+
+    const file = join(directory, 'absence.json');
+    await run('membership', '--digest', encodeHex(blind(nativeHash, blinded, tenant)), '--save', file);
+    expect(await run('verify', file, ...query, '--tenant-key', encodeHex(tenant.key))).toMatchObject({
+      verdict: { notChecked: expect.arrayContaining([expect.stringContaining('blinded')]) as unknown },
+    });
   }));

@@ -100,6 +100,10 @@ export const verify: Command<typeof options> = {
       context.network,
     );
     const notChecked = [...own.notChecked, ...(await compareWithHeads(file, content, signer, pins))];
+    // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
+    const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
+    if (isTenantDigest && content.kind === 'membership' && !content.exists)
+      notChecked.push('that the digest is a SHA-256, not the blinded digest of a logged event');
     const verdict = { ...own, notChecked };
     context.exit(VERDICT_EXIT_CODES[verdict.status]);
     // The content of a file that does not cover the request could be mistaken for the result.

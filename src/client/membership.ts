@@ -1,6 +1,7 @@
 // Looks up one event in the log of a tenant.
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
+import { equalBytes } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 import { blind } from '../protocol/tenant.ts';
 import {
@@ -35,8 +36,9 @@ export async function membership(
   if (found.exists || !resolved || !('orBlinded' in target) || target.orBlinded !== true) return found;
   const logged = await lookUp(eventDigest);
   if (logged.version === null) return found;
-  // The digest may instead be that of another tenant's event.
-  const at = { tenant, since: logged.version, until: logged.version, digestsOnly: true };
-  for await (const { events } of queryPages(session, [], at)) if (events.length > 0) return logged;
+  // The proof shows only the first occurrence, which may be in another tenant.
+  const range = { tenant, since: logged.version, order: 'asc', digestsOnly: true } as const;
+  for await (const { events } of queryPages(session, [], range))
+    if (events.some((event) => equalBytes(event.eventDigest, eventDigest))) return logged;
   return found;
 }

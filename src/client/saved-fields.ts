@@ -58,3 +58,9 @@ export function expectedDigest(hash: Hash, { eventDigest, tenant }: BundleQuery)
     "cannot verify the membership of a tenant's event without the tenant key",
   );
 }
+
+export function alreadyBlinded(): QedError {
+  return new QedError('bad-request', 'cannot verify the tenant: the proof is for the digest as given', {
+    hint: 'Specify the payload or its SHA-256, or verify a blinded digest without a tenant.',
+  });
+}

@@ -25,7 +25,7 @@ import { requirePassed } from './checks.ts';
 import { formatQuorum, verifyQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import { verifySavedLabel } from './saved-label.ts';
 import { fileChecks, type VerifiedBundle } from './file-checks.ts';
-import { expectedDigest, PROOF_FORMAT, type BundleQuery } from './saved-fields.ts';
+import { alreadyBlinded, expectedDigest, PROOF_FORMAT, type BundleQuery } from './saved-fields.ts';
 import { verifySavedReceipt } from './saved-receipt.ts';
 
 export { type BundleQuery, type VerifiedBundle };
@@ -151,9 +151,7 @@ function verifySavedMembership(
     expected.eventDigest &&
     query['eventDigest'] === encodeHex(expected.eventDigest)
   )
-    throw new QedError('bad-request', 'cannot verify the tenant: the proof is for the digest as given', {
-      hint: 'Specify the payload or its SHA-256, or verify a blinded digest without a tenant.',
-    });
+    throw alreadyBlinded();
   const eventDigest =
     expectedDigest(primitives.hash, expected) ?? readDigest(query['eventDigest'], 'request.eventDigest');
   const queryVersion = expected.version ?? query['version'];

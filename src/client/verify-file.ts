@@ -7,7 +7,7 @@ import { conclude, needsQuorum, QUORUM_CHECK, signatureCheck, type Checked } fro
 import { openExport } from './export.ts';
 import { verifyTlogProof } from './tlog-proof.ts';
 import { fileChecks, requestedChecks, type FileContent } from './file-checks.ts';
-import { expectedDigest } from './saved-fields.ts';
+import { alreadyBlinded, expectedDigest } from './saved-fields.ts';
 
 export type ProofFile =
   | { readonly kind: 'export'; readonly parts: AsyncIterable<string> | Iterable<string> }
@@ -47,11 +47,18 @@ async function openFile(
   if (file.kind === 'export')
     return { kind: 'export', ...(await openExport(file.parts, trust, primitives, subject)) };
   const eventDigest = expectedDigest(primitives.hash, subject);
-  if (eventDigest)
+  if (!eventDigest)
+    throw new QedError('bad-request', 'cannot verify a tlog-proof without its event', {
+      hint: 'Specify the event, as text or as a file.',
+    });
+  try {
     return { kind: 'tlog-proof', eventDigest, ...verifyTlogProof(file.text, eventDigest, trust, primitives) };
-  throw new QedError('bad-request', 'cannot verify a tlog-proof without its event', {
-    hint: 'Specify the event, as text or as a file.',
-  });
+  } catch (error) {
+    if (subject.tenant === undefined) throw error;
+    // Fails in the same way, unless the given digest was already blinded.
+    verifyTlogProof(file.text, subject.eventDigest!, trust, primitives);
+    throw alreadyBlinded();
+  }
 }
 
 function sizeOf(content: FileContent): number {
