@@ -140,6 +140,7 @@ it('resumes with another API key without duplicates, but not for another tenant'
     const moved = await addBulk(log, log.url, { more: ['--resume', '--tenant', 'acme'] });
     expect(moved.err).toContain('another tenant');
     expect((await addBulk(log, log.url, RESUMED)).out).toContain('Added 23 events: versions 1 to 23');
+    expect((await addBulk(log, log.url, RESUMED)).err).toContain('no interrupted run');
   }));
 
 it.each<[string, (log: TestServer) => Promise<unknown>]>([

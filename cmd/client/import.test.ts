@@ -38,6 +38,11 @@ it('imports a directory, and resumes after an invalid record without duplicates'
     expect((await client(log, `import ${input}`)).exitCode).toBe(64);
     expect(await client(log, `import ${input} --resume`)).toMatchObject({ exitCode: 0 });
     expect((await client(log, `import ${input} --resume`)).exitCode).toBe(64);
+    const invalid = join(log.directory, 'invalid.json');
+    writeFileSync(invalid, '[{');
+    const early = await client(log, `import ${invalid} --format json`);
+    expect(early.err).toContain(invalid);
+    expect(early.err).not.toContain('--resume');
     expect(await eventsOf(log)).toMatchObject(
       ['{"n": 1}', '{"n":2}', '{"n":3}', 'same', 'same', '{}'].map((event) => ({ event })),
     );

@@ -4,7 +4,6 @@ import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
-import { hasProgress } from '../../src/tools/bulk-append/progress-file.ts';
 import { listFiles } from '../../src/tools/import/list-files.ts';
 import { type SkipReason } from '../../src/tools/import/read-export.ts';
 import { readEvents } from '../../src/tools/import/read-records.ts';
@@ -39,11 +38,6 @@ export const importFiles: Command<typeof options> = {
     const progressPath =
       flags['progress-file'] ??
       (isPipe ? undefined : defaultProgress(context.configHome, [paths, endpoint, tenant]));
-    // The run may have completed, or have had other arguments. Starting again would duplicate it.
-    if (flags.resume && progressPath !== undefined && !hasProgress(progressPath))
-      throw usage('--resume: there is no interrupted import with these files, endpoint and tenant', {
-        hint: 'To resume at another endpoint, pass its file in ~/.config/qed/imports as --progress-file.',
-      });
     const files = listFiles(paths).filter(({ path }) => path !== resolve(progressPath ?? ''));
     const skipped = { system: 0, erased: 0, expired: 0, missing: 0, labels: 0 };
     const onSkip = (reason: SkipReason): void => void (skipped[reason] += 1);

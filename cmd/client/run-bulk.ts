@@ -147,7 +147,12 @@ function openProgress(path: string | undefined, isResumed: boolean): Progress | 
   const exists = path !== undefined && hasProgress(path);
   if (isResumed && path === undefined)
     throw usage('--resume requires --progress-file when reading standard input');
-  if (isResumed) return exists ? readProgress(path) : undefined;
+  if (isResumed && exists) return readProgress(path);
+  // The run may have completed, or have had other arguments. Starting again would duplicate it.
+  if (isResumed)
+    throw usage(`--resume: there is no interrupted run in ${path}`, {
+      hint: 'If the run had other files, endpoints or tenant, pass its --progress-file.',
+    });
   if (!exists) return undefined;
   throw usage(`an earlier run was interrupted: its progress is in ${path}`, {
     hint: 'Continue with --resume, or remove that file to add everything again.',
@@ -197,7 +202,7 @@ function withAdvice(error: unknown, progressPath: string | undefined, logged: nu
   const advice =
     progressPath === undefined
       ? 'Without a progress file nothing can be resumed: see --progress-file.'
-      : 'Fix the cause, then continue with --resume.';
+      : hasProgress(progressPath) && 'Fix the cause, then continue with --resume.';
   const done = logged > 0 && `The first ${logged} events of the input are logged.`;
   return new QedError(error.code, error.message, {
     cause: error,
