@@ -142,9 +142,9 @@ function inBrowser(browserPath: string): void {
       expect(await page.locator('.look-up .note').innerText()).toMatch(/^This event is not in the log/);
     }));
 
-  it('finds an event of a named tenant by its version', () =>
+  it('finds an event of a named tenant by its version or displayed digest', () =>
     withLog(async ({ page, url, client }) => {
-      const { version } = await client.add('one', { tenant: 'acme' });
+      const { version, eventDigest } = await client.add('one', { tenant: 'acme' });
       await page.goto(`${url}/#/sign-in`);
       await signIn(page, API_KEY);
       await waitForVerdict(page, 'verified', /^0 events/);
@@ -155,6 +155,9 @@ function inBrowser(browserPath: string): void {
       const result = await page.locator('.look-up .note').innerText();
       expect(result).toMatch(new RegExp(`Logged at version ${version} `));
       expect(result).not.toMatch(/not in the log/i);
+      await lookUp(page, 'Digest', Buffer.from(eventDigest).toString('hex'));
+      await page.locator('.look-up .note').getByText('Show the proof').waitFor();
+      expect(await page.locator('.look-up .note').innerText()).not.toMatch(/not in the log/i);
     }));
 
   it('marks erased events, and lists erasures as administrative events', () =>

@@ -1,6 +1,6 @@
 // Looks up an exact event, document, digest or version, and shows the result and its proof.
 import { useRef, useState } from 'preact/hooks';
-import { type Membership } from '../../client/proof-requests.ts';
+import { type Membership, type MembershipQuery } from '../../client/proof-requests.ts';
 import { formatMembershipBundle } from '../../client/saved-proof.ts';
 import { type EventFound } from '../../client/list.ts';
 import { type LoggedEvent } from '../../client/logged-event.ts';
@@ -103,7 +103,8 @@ export function LookUp({
               aria-label="Document to look up"
               onChange={({ currentTarget: { files } }) => {
                 const file = files?.[0];
-                if (file) void find(async () => membershipOf(log, tenant, await digestOf(file)));
+                if (file)
+                  void find(async () => membershipOf(log, tenant, { eventDigest: await digestOf(file) }));
                 else reset();
               }}
             />
@@ -127,12 +128,6 @@ export function LookUp({
           )}
         </div>
       </form>
-      {kind === 'digest' && scope !== undefined && (
-        <p class="quiet">
-          The digests that Events shows for a tenant are blinded, and are not found here. Look up those events
-          by version.
-        </p>
-      )}
       <div aria-live="polite">
         {error && <ErrorNotice error={error} />}
         {result?.kind === 'membership' && <MembershipResult {...result} vkey={formatVkey(log.trust.log)} />}
@@ -151,18 +146,18 @@ async function digestOf(file: Blob): Promise<Uint8Array> {
 
 async function lookUp(log: LogConnection, tenant: Tenant, kind: Kind, text: string): Promise<LookupResult> {
   if (kind === 'version') return atVersion(log, tenant, text.trim());
-  if (kind !== 'digest') return { kind: 'membership', found: await log.client.membership(text, { tenant }) };
+  if (kind !== 'digest') return membershipOf(log, tenant, text);
   const digest = decodeHex(text.trim().toLowerCase(), DIGEST_BYTES);
-  if (digest) return membershipOf(log, tenant, digest);
+  if (digest) return membershipOf(log, tenant, { eventDigest: digest, orBlinded: true });
   throw new QedError('digest-malformed', 'a digest must be 64 hex digits');
 }
 
 async function membershipOf(
   { client }: LogConnection,
   tenant: Tenant,
-  eventDigest: Uint8Array,
+  query: MembershipQuery,
 ): Promise<LookupResult> {
-  return { kind: 'membership', found: await client.membership({ eventDigest }, { tenant }) };
+  return { kind: 'membership', found: await client.membership(query, { tenant }) };
 }
 
 async function atVersion({ client }: LogConnection, tenant: Tenant, text: string): Promise<LookupResult> {
