@@ -30,9 +30,9 @@ type Config struct {
 	// VKey is the log's public key, printed by `qed start`. Get it from the operator. The client
 	// follows key rotations.
 	VKey string
-	// Policy is an optional C2SP tlog-policy, as text. Every snapshot then requires its witness
-	// quorum.
-	Policy string
+	// Policy is the content of a C2SP tlog-policy file. Every snapshot then requires its witness
+	// quorum. Only nil means no policy: an empty file is an error.
+	Policy []byte
 	// APIKey is an API key or viewer token. A bound credential also sets Tenant.
 	APIKey string
 	// HeadFile persists the latest verified snapshot to detect rollbacks across restarts. Running
@@ -47,7 +47,8 @@ type Config struct {
 	// Writer is the credential name that receipts must show. By default any is accepted.
 	Writer string
 	// MaxAge rejects a latest snapshot that is older: by the quorum's time with a policy, otherwise
-	// by the time of its last event. 0 disables the check.
+	// by the time of its last event. A request about the past requires a recent snapshot that extends
+	// the result. 0 disables the check.
 	MaxAge time.Duration
 	// PayloadsAsOf requires the payloads that had not expired at this past time.
 	PayloadsAsOf time.Time
@@ -345,6 +346,25 @@ func (c *Client) Snapshot(ctx context.Context) (*SignedSnapshot, error) {
 func (c *Client) SnapshotAt(ctx context.Context, version int64) (*SignedSnapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	signed, err := c.snapshotAt(ctx, version)
+	if err == nil {
+		err = c.checkFreshness(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return signed, nil
+}
+
+// checkFreshness applies the maximum age to a request about the past.
+func (c *Client) checkFreshness(ctx context.Context) (err error) {
+	if c.maxAge != 0 {
+		_, err = c.Snapshot(ctx)
+	}
+	return err
+}
+
+func (c *Client) snapshotAt(ctx context.Context, version int64) (*SignedSnapshot, error) {
 	signed, err := c.fetchSnapshot(ctx, get("/snapshots/"+decimal(version)), -1)
 	if err == nil && signed.Snapshot.Version < version {
 		return nil, fail("query-mismatch", "the snapshot ends before version %d", version)
@@ -383,7 +403,7 @@ func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incrementa
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	first, err := c.SnapshotAt(ctx, start)
+	first, err := c.snapshotAt(ctx, start)
 	if err != nil {
 		return nil, err
 	}

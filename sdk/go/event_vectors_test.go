@@ -271,7 +271,7 @@ func TestLaterCosignatureDoesNotDateProof(t *testing.T) {
 	} {
 		_, err := Verifier{
 			VKey:   e.log.String(),
-			Policy: "witness w " + e.witness.String() + "\nquorum w\n",
+			Policy: []byte("witness w " + e.witness.String() + "\nquorum w\n"),
 			MaxAge: c.maxAge,
 			Now:    func() time.Time { return time.Unix(1_700_000_010, 0) },
 		}.Snapshot([]byte(c.proof + "}"))

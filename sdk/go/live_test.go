@@ -85,7 +85,7 @@ func TestManyEvents(t *testing.T) {
 	config := liveConfig(t)
 	config.Timeout = 2 * time.Minute
 	if policy, err := os.ReadFile(os.Getenv("QED_POLICY")); err == nil {
-		config.Policy = string(policy)
+		config.Policy = policy
 	}
 	client := connect(t, config)
 	ctx := context.Background()
@@ -354,7 +354,7 @@ func TestPolicy(t *testing.T) {
 	if err != nil {
 		t.Skip("QED_POLICY is not set")
 	}
-	config.Policy = string(policy)
+	config.Policy = policy
 	ctx := context.Background()
 	client := connect(t, config)
 	_, err = client.Add(ctx, []byte("cosigned"))
@@ -370,11 +370,17 @@ func TestPolicy(t *testing.T) {
 	save(t, "policy-incremental", grown.Proof)
 	// This witness is that of docs/reference/spec.md, which has never seen the log.
 	outsider := readExample(t).blocks["witness"]
-	config.Policy = "witness outsider " + outsider + "\nquorum outsider\n"
+	config.Policy = []byte("witness outsider " + outsider + "\nquorum outsider\n")
 	config.Timeout = time.Second
 	if _, err := connect(t, config).Snapshot(ctx); CodeOf(err) != "cosignatures-missing" {
 		t.Errorf("accepted without cosignatures: %v", err)
 	}
+	config.Policy, err = os.ReadFile(os.DevNull)
+	must(t, err)
+	_, err = New(config)
+	wantCode(t, err, "option-malformed")
+	_, err = Verifier{VKey: config.VKey, Policy: config.Policy}.Incremental(grown.Proof)
+	wantCode(t, err, "option-malformed")
 }
 
 func TestRejectsForgedResponses(t *testing.T) {

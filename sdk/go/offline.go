@@ -12,7 +12,7 @@ import (
 type Verifier struct {
 	// VKey must have signed the proof. Rotations are not followed.
 	VKey   string
-	Policy string
+	Policy []byte
 	// Tenant needs its Key if it has a Name.
 	Tenant       Tenant
 	MaxAge       time.Duration

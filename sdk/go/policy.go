@@ -43,7 +43,7 @@ func (q *quorum) time(signatures []signature) int64 {
 }
 
 // parseTrust parses a log's vkey and an optional policy.
-func parseTrust(vkey, policyText string) (*verifierKey, *policy, error) {
+func parseTrust(vkey string, policyText []byte) (*verifierKey, *policy, error) {
 	log, err := parseVkey(vkey)
 	if err != nil {
 		return nil, nil, err
@@ -51,10 +51,10 @@ func parseTrust(vkey, policyText string) (*verifierKey, *policy, error) {
 	if log.kind != logKey {
 		return nil, nil, fail("key-malformed", "%s is the vkey of a cosigner, not of a log", log.name)
 	}
-	if policyText == "" {
+	if policyText == nil {
 		return log, &policy{}, nil
 	}
-	parsed, err := parsePolicy(policyText)
+	parsed, err := parsePolicy(string(policyText))
 	return log, parsed, err
 }
 

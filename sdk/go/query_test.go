@@ -101,7 +101,7 @@ func TestSavedProofs(t *testing.T) {
 	if err != nil {
 		t.Skip("QED_POLICY is not set")
 	}
-	for prefix, policy := range map[string]string{"": "", "policy-": string(policy)} {
+	for prefix, policy := range map[string][]byte{"": nil, "policy-": policy} {
 		config.Policy, config.MaxAge = policy, time.Hour
 		client, v := connect(t, config), Verifier{VKey: config.VKey, Policy: policy, MaxAge: time.Hour}
 		label := randomKey()
@@ -137,7 +137,7 @@ func TestSavedProofs(t *testing.T) {
 
 		found, err := client.Find(ctx, label, FindOptions{KeepProof: true})
 		must(t, err)
-		if policy != "" {
+		if policy != nil {
 			save(t, "policy-label", found.Proof)
 		}
 		_, err = v.Find(found.Proof, label, FindOptions{})
@@ -156,6 +156,11 @@ func TestClock(t *testing.T) {
 	_, err = connect(t, config).Snapshot(ctx)
 	wantCode(t, err, "head-stale")
 	_, err = connect(t, config).SnapshotAt(ctx, added.Version)
+	wantCode(t, err, "head-stale")
+	_, err = connect(t, config).Incremental(ctx, 0, added.Version)
+	wantCode(t, err, "head-stale")
+	config.MaxAge = 2 * time.Hour
+	_, err = connect(t, config).Incremental(ctx, 0, added.Version)
 	must(t, err)
 }
 

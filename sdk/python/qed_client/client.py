@@ -14,7 +14,7 @@ from ssl import SSLContext
 from .chains import Interval, Order
 from .credentials import is_label_bound, read_credential
 from .ends import End, check_closing, check_successor_note
-from .errors import IncompleteError, QedError, VerificationError, require
+from .errors import IncompleteError, QedError, VerificationError, check_is_list, require
 from .fields import find_by_field
 from .head import Head, rolled_back
 from .headers import Tenant, bytes_of, event_digest
@@ -378,8 +378,7 @@ class Client:
         self, payloads: Iterable[bytes | str], *, tenant: str | Tenant | None = None
     ) -> list[Membership]:
         """Checks many events and returns results in input order."""
-        if isinstance(payloads, str | bytes):
-            raise QedError("bad-request", "payloads must be a list, not one string")
+        check_is_list("payloads", payloads)
         deadline = self._deadline()
         resolved = self._resolve(tenant, deadline)
         digests = [event_digest(payload, resolved) for payload in payloads]
@@ -396,7 +395,15 @@ class Client:
         """The latest snapshot, or one that covers a version."""
         if version is None:
             return self._latest(self._deadline())
-        return self._snapshot_at(version, self._deadline()).signed
+        deadline = self._deadline()
+        signed = self._snapshot_at(version, deadline).signed
+        self._check_freshness(deadline)
+        return signed
+
+    def _check_freshness(self, deadline: float) -> None:
+        """For a request about the past, a recent snapshot must extend the result."""
+        if self._session.max_age is not None:
+            self._latest(deadline)
 
     def _latest(self, deadline: float) -> SignedSnapshot:
         def parse(response: object) -> tuple[None, SignedSnapshot]:
@@ -420,6 +427,7 @@ class Client:
             self._snapshot_at(start, deadline).signed,
             self._snapshot_at(end, deadline),
         )
+        self._check_freshness(deadline)
         last = accepted.signed
         proof = self._session.consistency_proof(first.snapshot, last.snapshot, deadline)
         fields = {"start": first.to_json(), "end": last.to_json(), "incremental": proof}

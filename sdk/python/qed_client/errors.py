@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 
@@ -81,3 +82,9 @@ VERIFICATION_CODES = INCOMPLETE_CODES | frozenset(
 def require(valid: bool, code: str, message: str) -> None:
     if not valid:
         raise (IncompleteError if code in INCOMPLETE_CODES else VerificationError)(code, message)
+
+
+def check_is_list(name: str, value: object) -> None:
+    """A string would yield its characters, and a mapping its keys without their values."""
+    if isinstance(value, str | bytes | Mapping):
+        raise QedError("bad-request", f"{name} must be a list, not {type(value).__name__}")

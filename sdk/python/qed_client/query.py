@@ -10,7 +10,7 @@ from math import ceil
 from typing import Any
 
 from .chains import SELECTORS_MAX, ChainQuery, Cursor, Interval, Order, Selector, length_of
-from .errors import QedError
+from .errors import QedError, check_is_list
 from .headers import SYSTEM_CHAINS, TENANT_KINDS, Tenant
 from .payloads import Context, LoggedEvent
 from .proofs import PAGE_MAX, SignedSnapshot
@@ -25,7 +25,12 @@ FIRST_PAGE = 100
 
 def clauses_of(labels: Labels) -> list[list[str]]:
     items = [labels] if isinstance(labels, str) else labels
-    clauses = [[item] if isinstance(item, str) else list(item) for item in items]
+    check_is_list("labels", items)
+    clauses = []
+    for item in items:
+        clause = [item] if isinstance(item, str) else item
+        check_is_list("labels", clause)
+        clauses.append(list(clause))
     flat = [label for clause in clauses for label in clause]
     if not all(clauses) or not all(flat) or len(flat) > SELECTORS_MAX:
         message = f"a query has at most {SELECTORS_MAX} labels, and no empty label or alternative"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from .errors import QedError, require
+from .errors import QedError, check_is_list, require
 from .headers import (
     GIVEN_MAX,
     HEADER_TAG,
@@ -121,15 +121,12 @@ class Receipt:
 
 
 def batch_of(events: Iterable[Event | bytes | str]) -> list[Event]:
-    # A str is also a sequence, and would yield one item per character.
-    if isinstance(events, str | bytes):
-        raise QedError("bad-request", "events must be a list, not one string")
+    check_is_list("events", events)
     batch = [event if isinstance(event, Event) else Event(event) for event in events]
     if not batch:
         raise QedError("batch-empty", "no events to add")
     for event in batch:
-        if isinstance(event.labels, str):
-            raise QedError("bad-request", "labels must be a list of strings, not one string")
+        check_is_list("labels", event.labels)
         if not len(set(event.labels)) == len(event.labels) <= GIVEN_MAX:
             raise QedError("bad-request", f"an event has at most {GIVEN_MAX} labels, all distinct")
     return batch

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from .errors import IncompleteError, require
+from .errors import IncompleteError, QedError, require
 from .payloads import LoggedEvent, PayloadStatus
 from .proofs import Entry, SignedSnapshot
 from .times import to_datetime
@@ -32,6 +32,8 @@ def membership_of(
     digest: bytes, entry: Entry | None, signed: SignedSnapshot, at: int | None = None
 ) -> Membership:
     at = signed.snapshot.version if at is None else at
+    if type(at) is not int or at < 0:
+        raise QedError("bad-request", f"invalid version {at!r}")
     require(at <= signed.snapshot.version, "query-mismatch", f"the proof ends before version {at}")
     if entry is None:
         return Membership(False, None, None, digest, signed)

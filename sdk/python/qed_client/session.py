@@ -55,7 +55,7 @@ class Session:
         as_of: int | None = None,
     ) -> None:
         self.pool, self.head, self.policy = pool, head, policy
-        self._max_age, self._as_of = max_age, as_of
+        self.max_age, self._as_of = max_age, as_of
         self._cosigned: Cosigned | None = None
         self._follows_rotations = True
         self._follow_from = 0.0
@@ -92,7 +92,7 @@ class Session:
                 if not accepted.earlier and known and known.version <= signed.snapshot.version:
                     accepted = accepted._replace(earlier=known)
                 dated = accepted.earlier.time if accepted.earlier else None
-                check_age(signed.snapshot, dated, self._max_age, now_ms())
+                check_age(signed.snapshot, dated, self.max_age, now_ms())
                 return result, accepted
             except QedError as error:
                 is_empty = since >= 0 and error.code == "log-empty"

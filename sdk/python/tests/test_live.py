@@ -202,6 +202,19 @@ class LiveTest(unittest.TestCase):
         surplus = label | {"pages": label["pages"] * 2}
         self.assert_code("query-mismatch", lambda: verifier.find(surplus, run))
 
+    def test_rejects_arguments_that_would_change_the_request(self) -> None:
+        client, pairs = connect(), {"user": "alice"}
+        client.add("present")
+        for call in [
+            lambda: client.add_all(pairs),
+            lambda: client.add("labelled", labels=pairs),
+            lambda: client.find(pairs),
+            lambda: client.find([pairs]),
+            lambda: client.memberships(pairs),
+            lambda: client.membership("present", version=-1),
+        ]:
+            self.assertRaisesRegex(QedError, "bad-request", call)
+
     def test_maximum_age(self) -> None:
         for policy in [None, *([Path(POLICY).read_text()] if POLICY else [])]:
             client = connect(policy=policy, max_age=60)
@@ -209,8 +222,11 @@ class LiveTest(unittest.TestCase):
             proof = client.membership("recent").proof
             verifier = Verifier(vkey=VKEY, policy=policy, max_age=60)
             self.assertTrue(verifier.membership(proof, "recent").exists)
+            client.incremental(0, 0)
             with clock_ahead(120), patch("qed_client.session.STALE_TRIES", 2):
                 self.assert_code("head-stale", client.snapshot)
+                self.assert_code("head-stale", lambda: client.snapshot(0))
+                self.assert_code("head-stale", lambda: client.incremental(0, 0))
                 self.assertRaisesRegex(
                     VerificationError, "head-stale", verifier.membership, proof, "recent"
                 )

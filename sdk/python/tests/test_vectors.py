@@ -367,12 +367,12 @@ class ExampleTest(unittest.TestCase):
 
     def test_labels_are_a_list(self) -> None:
         client = Client("http://127.0.0.1:1", vkey=self.vkeys[0])
-        with self.assertRaisesRegex(QedError, "not one string"):
+        with self.assertRaisesRegex(QedError, "must be a list"):
             client.add("paid", labels="ab")
 
     def test_memberships_take_a_list(self) -> None:
         client = Client("http://127.0.0.1:1", vkey=self.vkeys[0], timeout=0.1)
-        with self.assertRaisesRegex(QedError, "not one string"):
+        with self.assertRaisesRegex(QedError, "must be a list"):
             client.memberships("paid")
 
     def test_send_payloads_is_a_boolean(self) -> None:

@@ -131,10 +131,14 @@ func verifiedEvents(events []qed.LoggedEvent) []object {
 }
 
 func (c call) run(ctx context.Context) (any, []qed.LoggedEvent, error) {
+	var policy []byte
+	if c.Policy != "" {
+		policy = []byte(c.Policy)
+	}
 	client, err := qed.New(qed.Config{
 		Endpoints:   []string{c.Endpoint},
 		VKey:        c.VKey,
-		Policy:      c.Policy,
+		Policy:      policy,
 		Head:        c.Head,
 		DigestsOnly: !c.SendPayloads,
 		MaxAge:      time.Duration(c.MaxAgeMs) * time.Millisecond,
