@@ -5,7 +5,7 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import type { SnapshotDatabaseOptions } from '../agents/store/database.ts';
 import { singleKey, type ApiKey } from '../src/http/auth.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from './cli/daemon.ts';
-import { EXIT_FAILED } from './cli/exit-codes.ts';
+import { EXIT_FAILED, EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { readVkey, usage } from './cli/flags.ts';
 import { reportError } from './cli/command.ts';
 import { type ProcessContext } from './cli/process-context.ts';
@@ -53,7 +53,7 @@ export function addStore(main: Argv, context: ProcessContext): Argv {
         'verify',
         'Verify the contents of a stopped store',
         (argv: Argv) => withSettings(argv, { ...sharedOptions, ...confirmOptions }),
-        (flags) => verify(flags).catch((error: unknown) => reportError(error, flags, context)),
+        (flags) => verify(flags, context).catch((error: unknown) => reportError(error, flags, context)),
       )
       .command('$0', 'Run the store', build, serve),
   );
@@ -98,30 +98,30 @@ export async function runStore(
   await store.close();
 }
 
-async function verify({
-  path,
-  vkey,
-  ...flags
-}: ConfirmFlags & InferredOptionTypes<typeof sharedOptions>): Promise<void> {
+async function verify(
+  { path, vkey, ...flags }: ConfirmFlags & InferredOptionTypes<typeof sharedOptions>,
+  context: ProcessContext,
+): Promise<void> {
   if (!existsSync(path)) throw usage(`--path: there is no store at ${path}`);
   hardenProcess('qed store verify');
   const { openSnapshotDatabase } = await import('../agents/store/database.ts');
   const { verifySnapshotDatabase } = await import('../agents/store/verify.ts');
   const { openLevelStore } = await import('../src/storage/level.ts');
   const trust = { log: readVkey(vkey) };
-  const ledger = await openSnapshotDatabase({ store: await openLevelStore(path), trust });
+  const ledger = await openSnapshotDatabase({ store: await openLevelStore(path), trust, binds: false });
   try {
     const { snapshots, first, last, gaps, conflicts } = await verifyConfirmed(flags, trust.log, (log) =>
       verifySnapshotDatabase(ledger, { log }),
     );
-    console.log(
+    context.out(
       `${snapshots} snapshots, versions ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
     );
     for (const gap of gaps)
-      console.log(`gap: the snapshot of version ${gap.missing}, before ${gap.before}, is missing`);
+      context.out(`gap: the snapshot of version ${gap.missing}, before ${gap.before}, is missing`);
     for (const { version } of conflicts)
-      console.log(`conflict: the log has signed two histories for version ${version}`);
-    if (conflicts.length > 0) process.exitCode = EXIT_FAILED;
+      context.out(`conflict: the log has signed two histories for version ${version}`);
+    if (conflicts.length > 0) context.exit(EXIT_FAILED);
+    else if (gaps.length > 0) context.exit(EXIT_INCOMPLETE);
   } finally {
     await ledger.close();
   }

@@ -25,6 +25,8 @@ export interface SnapshotDatabaseOptions {
   readonly store: Store;
   /** If set, permanently binds the database to this log and accepts only its snapshots. */
   readonly trust?: Trust | undefined;
+  /** False for inspection: an unbound database stays unbound. */
+  readonly binds?: boolean;
   /** Maximum number of snapshots to retain. The oldest are deleted first. */
   readonly snapshotsMax?: number | undefined;
   readonly alertsMax?: number | undefined;
@@ -92,7 +94,7 @@ const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Promise<SnapshotDatabase> {
   const { store, trust, snapshotsMax = Infinity, alertsMax = 100_000 } = options;
   try {
-    await claim(store, trust);
+    await claim(options);
   } catch (error) {
     await store.close();
     throw error;
@@ -214,14 +216,15 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 }
 
 /** Permanently binds a verifying database to one log. */
-async function claim(store: Store, trust: Trust | undefined): Promise<void> {
+async function claim({ store, trust, binds = true }: SnapshotDatabaseOptions): Promise<void> {
   if (trust === undefined) return;
   const { log } = trust;
   const ownerOf = ({ name, publicKey }: Verifier): Uint8Array => concat(publicKey, encodeUtf8(name));
   const keys = [log, ...(log.earlier ?? []).map(({ verifier }) => verifier)];
   const before = store.get(OWNER);
-  if (before === undefined) await store.write([{ type: 'put', key: OWNER, value: ownerOf(log) }]);
-  else if (!keys.some((key) => equalBytes(before, ownerOf(key)))) {
+  if (before === undefined) {
+    if (binds) await store.write([{ type: 'put', key: OWNER, value: ownerOf(log) }]);
+  } else if (!keys.some((key) => equalBytes(before, ownerOf(key)))) {
     throw new QedError('node-mismatch', `the store belongs to another log or key, not ${log.name}`, {
       hint: 'Pass the original vkey or use another directory. After a key rotation, pass a file with the output of qed client vkey for the old key.',
     });
