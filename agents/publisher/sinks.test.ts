@@ -317,6 +317,24 @@ describe('WebSocket', () => {
     expect(checked).toMatchObject({ snapshots: 10, first: 0, last: 9 });
   });
 
+  it('rejects a replay that would skip evicted snapshots, also after a restart', async () => {
+    const store = openMemoryStore();
+    const before = await openJournal(store, 5);
+    await before.add(entries(0, 10).map(({ line }) => parseSignedSnapshot(JSON.parse(line))));
+    for (const journal of [before, await openJournal(store, 5)]) {
+      const server = await openWsServer({ host: '127.0.0.1', port: 0, journal });
+      servers.push(server);
+      const readers = [4, 5].map((from) => read(server, `?from=${from}&follow=0`));
+      await until('the end', () => readers.every(({ closed }) => closed.length > 0));
+      expect(readers.map(({ lines, closed }) => [lines.length, ...closed])).toEqual([
+        [0, 4408],
+        [5, 1000],
+      ]);
+      const checked = await checkSink({ kind: 'ws', host: '127.0.0.1', port: server.port }, log.trust);
+      expect(checked).toMatchObject({ snapshots: 5, first: 5 });
+    }
+  });
+
   it('accepts any path, including an invalid URL', async () => {
     const { server, add } = await serve();
     await add(0, 2);

@@ -56,7 +56,8 @@ function checkLine(line: string, number: number, trust: Trust): SignedSnapshot {
 }
 
 function linesOf(sink: SinkName): AsyncIterable<string> {
-  if (sink.kind === 'ws') return wsLines(`ws://${sink.host ?? '127.0.0.1'}:${sink.port}/?from=0&follow=0`);
+  if (sink.kind === 'ws')
+    return wsLines(`ws://${sink.host ?? '127.0.0.1'}:${sink.port}/?from=oldest&follow=0`);
   if (!existsSync(sink.path)) throw new QedError('option-malformed', `${sink.path} does not exist`);
   return sink.kind === 'file'
     ? createInterface({ input: createReadStream(sink.path), crlfDelay: Infinity })

@@ -1,6 +1,6 @@
 // Serves snapshots over WebSocket at ADDR, as text messages with one line of JSON each. By default,
-// a client gets new snapshots only. With `?from=N`, it first gets all from version N on. With
-// `?follow=0`, the connection ends after that.
+// a client gets new snapshots only. With `?from=N`, it first gets all from version N on, and with
+// `?from=oldest` all that are retained. With `?follow=0`, the connection ends after that.
 //
 // Each send waits for the previous one, so slow readers see no gaps. A reader that falls behind the
 // journal's retention is disconnected with a reason and may reconnect.
@@ -45,9 +45,14 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
 
   async function serve(socket: WebSocket, query: URLSearchParams, signal: AbortSignal): Promise<void> {
     const fromText = query.get('from');
-    const from = fromText === null ? undefined : decodeDecimal(fromText);
+    const isOldest = fromText === 'oldest';
+    const from = fromText === null ? undefined : decodeDecimal(isOldest ? '0' : fromText);
     if (fromText !== null && from === undefined) {
       socket.close(BAD_REQUEST, 'from is not a plain decimal');
+      return;
+    }
+    if (from !== undefined && !isOldest && from <= journal.evicted) {
+      socket.close(TOO_SLOW, `version ${journal.evicted} is no longer retained; use from=oldest`);
       return;
     }
     const cursor = journal.queue.next - 1;

@@ -27,6 +27,8 @@ export interface Journal extends Pick<SnapshotIndex, 'from' | 'line' | 'versionB
    * known.
    */
   readonly complete: number;
+  /** The highest version that was evicted, or -1. */
+  readonly evicted: number;
   /** Adds verified snapshots in this order, and stores `complete` in the same write. */
   readonly add: (list: readonly SignedSnapshot[], complete?: number) => Promise<InsertResult>;
 }
@@ -34,15 +36,21 @@ export interface Journal extends Pick<SnapshotIndex, 'from' | 'line' | 'versionB
 const ITEMS = 0x6a; // j
 const VERSIONS = 0x76; // v
 const COMPLETE = Uint8Array.of(0x63); // c
+const EVICTED = Uint8Array.of(0x63, 0x65); // c e
 
 export async function openJournal(store: Store, itemsMax: number): Promise<Journal> {
   const index = await openSnapshotIndex(store, VERSIONS);
   let complete = (readU64(store.get(COMPLETE) ?? encodeU64(0)) ?? 0) - 1;
+  let evicted = (readU64(store.get(EVICTED) ?? encodeU64(0)) ?? 0) - 1;
   const queue = await openQueue({
     store,
     prefix: ITEMS,
     itemsMax,
-    alsoDrop: (value) => [index.evict(readU64(value)!)],
+    alsoDrop(value) {
+      const version = readU64(value)!;
+      evicted = Math.max(evicted, version);
+      return [index.evict(version), { type: 'put', key: EVICTED, value: encodeU64(evicted + 1) }];
+    },
   });
 
   /**
@@ -74,6 +82,9 @@ export async function openJournal(store: Store, itemsMax: number): Promise<Journ
     },
     get complete() {
       return complete;
+    },
+    get evicted() {
+      return evicted;
     },
     add: (list, completeNow = -1) =>
       index.insert(list, async ({ added }, writes) => {
