@@ -3,9 +3,19 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { QedError } from '../../src/base/errors.ts';
+import { parsePolicy } from '../../src/crypto/policy.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
-import { agentOptions, qedUrlsOption, readKeep, readReceivers, runSeries, type AgentFlags } from './flags.ts';
+import {
+  agentOptions,
+  qedUrlsOption,
+  readKeep,
+  readLogKey,
+  readReceivers,
+  runSeries,
+  type AgentFlags,
+} from './flags.ts';
 
 const table = { ...agentOptions(8100), ...qedUrlsOption } as const;
 type Flags = Parameters<Parameters<typeof runSeries<typeof table>>[2]>[0];
@@ -58,6 +68,18 @@ it('follows only the successor whose vkey the file names', () =>
     await expect(follow(other)).rejects.toMatchObject({ code: 'node-mismatch' });
     await follow(expected);
   }));
+
+it('trusts only a log that the policy covers', () => {
+  const [one, other] = [1, 2].map((seed) => createLogSigner('example.org/2', keyOfSeed(seed)).vkey);
+  const keyOf = (vkey: string | undefined, ...logs: (string | undefined)[]) => {
+    const key = readLogKey(vkey, parsePolicy(`${logs.map((log) => `log ${log}\n`).join('')}quorum none\n`));
+    return key && formatVkey(key);
+  };
+  expect([keyOf(undefined), keyOf(undefined, one)]).toEqual([undefined, one]);
+  expect([keyOf(one), keyOf(one, other, one)]).toEqual([one, one]);
+  expect(() => keyOf(one, other)).toThrow('does not cover');
+  expect(() => keyOf(undefined, one, other)).toThrow('--vkey');
+});
 
 it.each(['alertsUrls', 'qedUrls', 'join'])('rejects an empty --%s', async (name) => {
   const flags = { [name]: ['http://log', ' '] } as unknown as Flags;

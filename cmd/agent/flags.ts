@@ -8,6 +8,7 @@ import type { ClosureOptions } from '../../agents/runtime/log-closure.ts';
 import { writeFileAtomic } from '../../src/base/atomic-file.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
@@ -89,6 +90,19 @@ export function readKeep({ keep, state }: AgentFlags & { readonly keep: number |
   if (keep === undefined) return state === undefined ? KEEP_IN_MEMORY : KEEP_ON_DISK;
   if (Number.isSafeInteger(keep) && keep > 0) return keep;
   throw usage('--keep: expected a positive integer');
+}
+
+/** A policy that lists logs covers no other, and so rules out trust on first use. */
+export function readLogKey(vkey: string | undefined, policy: Policy | undefined): Verifier | undefined {
+  const logs = policy?.logs.map(({ verifier }) => verifier) ?? [];
+  if (vkey === undefined && logs.length > 1)
+    throw usage('--policy lists several logs: select one with --vkey');
+  if (vkey === undefined) return logs[0];
+  const log = readVkey(vkey);
+  if (logs.length === 0 || logs.some((one) => vkeysOf(log).includes(formatVkey(one)))) return log;
+  throw usage(`--policy: the policy does not cover the log ${formatVkey(log)}`, {
+    hint: 'If the policy names another key of the log, pass the file from qed client vkey as --vkey.',
+  });
 }
 
 /** An unset shell variable must not remove a check or a receiver. */
@@ -228,7 +242,7 @@ export async function runAgent(
     apiKey: flags['api-key'],
     storeKey: flags['store-key'],
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
-    vkey: flags.vkey === undefined ? undefined : readVkey(flags.vkey),
+    vkey: readLogKey(flags.vkey, policy),
     policy,
     alertsUrls: readReceivers(flags.alertsUrls),
     statePath: state,
