@@ -53,7 +53,6 @@ it('does not report a displayed digest as absent', () =>
 
     const file = join(directory, 'absence.json');
     await run('membership', '--digest', encodeHex(blind(nativeHash, blinded, tenant)), '--save', file);
-    expect(await run('verify', file, ...query, '--tenant-key', encodeHex(tenant.key))).toMatchObject({
-      verdict: { notChecked: expect.arrayContaining([expect.stringContaining('blinded')]) as unknown },
-    });
+    const offline = ['verify', file, ...query, '--tenant-key', encodeHex(tenant.key), '--vkey', vkey];
+    expect(await runClient(offline)).toMatchObject({ exitCode: 64, out: '' });
   }));

@@ -13,7 +13,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { confirmOptions, verifyConfirmed } from '../archive/confirm-with.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { readBytes } from '../cli/flags.ts';
+import { readBytes, usage } from '../cli/flags.ts';
 import { readTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
 import { compareWithHeads } from './compare-heads.ts';
 import { filterOptions, readFilter } from './label-flags.ts';
@@ -102,8 +102,10 @@ export const verify: Command<typeof options> = {
     const notChecked = [...own.notChecked, ...(await compareWithHeads(file, content, signer, pins))];
     // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
     const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
-    if (isTenantDigest && content.kind === 'membership' && !content.exists)
-      notChecked.push('that the digest is a SHA-256, not the blinded digest of a logged event');
+    if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
+      throw usage("--digest cannot prove the absence of a tenant's event from a file", {
+        hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
+      });
     const verdict = { ...own, notChecked };
     context.exit(VERDICT_EXIT_CODES[verdict.status]);
     // The content of a file that does not cover the request could be mistaken for the result.
