@@ -1022,3 +1022,17 @@ describe('a backlog', () => {
     await until('its end', () => at.cleared.includes('outage verification'));
   });
 });
+
+it('compares the snapshots before a withheld payload, and resumes once it is served', async () => {
+  const honest = signedLog(['a', 'b', 'c'].map((event) => payloadRequest([event])));
+  const { stored } = honest.state;
+  const withheld = stored.get(2)!;
+  stored.delete(2);
+  const at = world({ log: honest, size: 3 });
+  const { audit, coverage } = await start(at);
+  audit.offer(snapshotOf(0, honest), 'gossip');
+  await until('several retries', () => at.broken !== undefined || at.turns > 3);
+  expect([at.broken, coverage.size, audit.stats().waiting]).toEqual([undefined, 2, 1]);
+  stored.set(2, withheld);
+  await until('the replay has resumed', () => coverage.size === 3);
+});

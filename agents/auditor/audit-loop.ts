@@ -282,11 +282,13 @@ export function startAudit(options: AuditOptions): Audit {
   async function advance(one: Pending): Promise<void> {
     const step = await attempt('entries', () => coverage.advance(one.signed));
     isStopped = step === 'stopped';
+    // A step that fails may have replayed part of its segment.
+    if (!stop.signal.aborted) await comparePending();
     if (step === 'grown') {
       attempts = 0;
       conditions.set('inconsistent', 'entries');
       pausedUntil = now() + coverage.restMs;
-      return comparePending();
+      return;
     }
     const backoff = isStopped
       ? timing.pollMs

@@ -27,6 +27,7 @@ import {
   headOf,
   payloadsByVersion,
   type LogSource,
+  type SignedHead,
   type ArchivedEntries,
 } from '../../src/replay/log-source.ts';
 import { replay } from '../../src/replay/replay.ts';
@@ -79,8 +80,10 @@ export function openFullCoverage(options: FullOptions): Coverage {
   checkOwnCopy();
   /** Retried first after a restart, so that an invalid segment yields the same evidence. */
   let unfinished = head === undefined ? reached : undefined;
-  /** An earlier run may have replayed this far without checking the take-over. */
-  let isUnconfirmed = options.predecessor !== undefined && replica.size > 0;
+  /** The size up to which the replica has passed the take-over check. It bounds cosigning. */
+  let confirmed = options.predecessor ? 0 : Infinity;
+  /** The last head that passed that check. It may belong to a fork that is never replayed. */
+  let checked: { readonly head: SignedHead; readonly isDone: boolean } | undefined;
 
   /** Detects local corruption by checking the replica against the stored head. */
   function checkOwnCopy(): void {
@@ -100,10 +103,18 @@ export function openFullCoverage(options: FullOptions): Coverage {
   }
 
   async function checkTakeOver(target: SignedSnapshot): Promise<Step | undefined> {
-    const skipped = await privateData.checkTakeOver(headOf(target));
-    if (skipped) return report(skipped);
-    isUnconfirmed = false;
+    const result = await privateData.checkTakeOver(headOf(target));
+    if (typeof result !== 'string') return report(result);
+    checked = { head: headOf(target), isDone: result === 'verified' };
+    confirmTakeOver();
     return undefined;
+  }
+
+  function confirmTakeOver(): void {
+    if (!checked || checked.head.size > replica.size) return;
+    const { size, root } = checked.head;
+    if (equalBytes(replica.rootAt(size), root))
+      confirmed = Math.max(confirmed, checked.isDone ? Infinity : size);
   }
 
   async function compare(signed: SignedSnapshot): Promise<boolean> {
@@ -112,7 +123,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     // The audit proof has already tied the entry with the hyper digest to that root.
     if (equalBytes(root, historyDigest)) {
       // An idle log is polled, but never replayed.
-      if (isUnconfirmed && !stopped && version + 1 === replica.size) await checkTakeOver(signed);
+      if (confirmed < replica.size && !stopped && version + 1 === replica.size) await checkTakeOver(signed);
       return true;
     }
     const known = head ?? reached;
@@ -223,7 +234,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function replaySegment(target: SignedSnapshot): Promise<Step> {
     unfinished = undefined;
-    const skipped = run ? undefined : await checkTakeOver(target);
+    const skipped = run || checked?.isDone ? undefined : await checkTakeOver(target);
     if (skipped) return skipped;
     const current = run ?? (await startReplay(target));
     run = undefined;
@@ -233,6 +244,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       if (event.kind === 'violation')
         return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : report(event);
       head = event.head.signed;
+      confirmTakeOver();
       if (event.size < current.size) run = current;
       return 'grown';
     } finally {
@@ -280,7 +292,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       return reached;
     },
     isFull: true,
-    rootAt: (size) => (size <= replica.size && !isUnconfirmed ? replica.rootAt(size) : undefined),
+    rootAt: (size) => (size <= Math.min(replica.size, confirmed) ? replica.rootAt(size) : undefined),
     restMs: 0,
     compare,
     observe({ size, root, note }) {

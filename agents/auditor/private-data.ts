@@ -13,7 +13,6 @@ import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { type LogView } from '../../src/protocol/system-events/index.ts';
 import { AUDIT_ENTRIES } from '../../src/replay/audit-replica.ts';
 import { headOf, type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
-import { type Violation } from '../../src/replay/public-rules.ts';
 import { checkTakeOver, type OpenPredecessor } from '../../src/replay/handover-rules.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
 import { readEntries } from '../../src/replay/tile-source.ts';
@@ -51,7 +50,7 @@ export interface PrivateData {
   readonly open: (head: SignedHead) => Promise<Pick<LogSource, 'headers' | 'payloads' | 'provenEntry'>>;
   /** The retention policies at this head or later, which the replay may not have reached. */
   readonly policiesAt: (head: SignedHead, replayed: ConfigAt) => Promise<LogView>;
-  readonly checkTakeOver: (head: SignedHead) => Promise<Violation | undefined>;
+  readonly checkTakeOver: (head: SignedHead) => ReturnType<typeof checkTakeOver>;
 }
 
 export const PRIVATE_CHECKS = 'headers, links, the label index, retention, erasures and payloads';
@@ -59,9 +58,8 @@ export const READ_KEY_HINT =
   'A full audit needs the private data, and on a node an unbound API key with the read scope. Pass --public-only to check only the public data.';
 
 export function createPrivateData(options: PrivateDataOptions): PrivateData {
-  const { files, client, log, primitives, publicOnly, skipsPayloads } = options;
+  const { files, client, log, primitives, publicOnly, skipsPayloads, predecessor } = options;
   const { hash } = primitives;
-  let { predecessor } = options;
   const { headers, payloads } = options.readers ?? openPrivateReaders(files);
 
   /** Reused within a replay, so that many erasures do not flood the comparison. */
@@ -118,14 +116,8 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
       );
     },
     async checkTakeOver(checkpoint) {
-      if (!predecessor) return undefined;
-      const result = await checkTakeOver(
-        hash,
-        { tree: await openTree({ files, hash, checkpoint }), headers },
-        predecessor,
-      );
-      if (result === 'verified') predecessor = undefined;
-      return typeof result === 'string' ? undefined : result;
+      if (!predecessor) return 'verified';
+      return checkTakeOver(hash, { tree: await openTree({ files, hash, checkpoint }), headers }, predecessor);
     },
   };
 }

@@ -311,6 +311,28 @@ describe('the take-over by a successor', () => {
     expect([await coverage.advance(forged.signed), coverage.rootAt(2)]).toEqual(['stopped', undefined]);
   });
 
+  it('is not confirmed by a fork that the agent does not replay', async () => {
+    const [fork, real] = [build({ batches: [first, ...config] }), build({ batches: [first, event] })];
+    let shown = fork;
+    const { coverage, alerts } = await openAgent(
+      {
+        ...real,
+        files: { ...real.files, get: (path) => shown.files.get(path) },
+        readers: readersOf(() => shown.served),
+      },
+      { predecessor },
+    );
+    await reported(() => coverage.advance(fork.signed).then(() => []));
+    shown = real;
+    await coverage.advance(real.signed);
+    expect(coverage.rootAt(real.size)).toBeUndefined();
+    await coverage.compare(real.signed, false);
+    expect([summary(alerts), coverage.rootAt(real.size)]).toEqual([
+      expect.stringContaining('has not taken over'),
+      undefined,
+    ]);
+  });
+
   it('is reported as not checked without the predecessor', async () => {
     expect((await auditOf(build({ batches: [first, event] }))).notChecked.join()).toContain('--predecessor');
   });
