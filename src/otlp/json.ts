@@ -3,6 +3,7 @@
 import { isObject } from '../base/json.ts';
 import { QedError } from '../base/errors.ts';
 import {
+  DEPTH_MAX,
   exactNumber,
   isMessage,
   MESSAGES,
@@ -27,19 +28,25 @@ const KNOWN_NAMES = new Map(
 );
 
 export function readJson<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
-  return readFields(name, input, name) as Message<Name>;
+  return readFields(name, input, name, 0) as Message<Name>;
 }
 
-function readFields(message: MessageName, input: unknown, where: string): Readonly<Record<string, unknown>> {
+function readFields(
+  message: MessageName,
+  input: unknown,
+  where: string,
+  depth: number,
+): Readonly<Record<string, unknown>> {
+  if (depth > DEPTH_MAX) throw typeError(where, `at most ${DEPTH_MAX} levels of nesting`);
   if (!isObject(input)) throw typeError(where, 'an object');
   const read: Record<string, unknown> = {};
   for (const [name, [, kind]] of Object.entries<Fields[string]>(MESSAGES[message])) {
     const value: unknown = Reflect.get(input, name) ?? Reflect.get(input, ORIGINAL_NAMES.get(name)!);
     if (value === undefined || value === null) continue;
     const path = `${where}.${name}`;
-    if (typeof kind === 'string') read[name] = readValue(kind, value, path);
+    if (typeof kind === 'string') read[name] = readValue(kind, value, path, depth);
     else if (Array.isArray(value))
-      read[name] = value.map((item, at) => readValue(kind[0], item, `${path}[${at}]`));
+      read[name] = value.map((item, at) => readValue(kind[0], item, `${path}[${at}]`, depth));
     else throw typeError(path, 'a list');
   }
   const missing = missingContent(message, read);
@@ -48,8 +55,8 @@ function readFields(message: MessageName, input: unknown, where: string): Readon
   return read;
 }
 
-function readValue(kind: string, value: unknown, where: string): unknown {
-  if (isMessage(kind)) return readFields(kind, value, where);
+function readValue(kind: string, value: unknown, where: string, depth: number): unknown {
+  if (isMessage(kind)) return readFields(kind, value, where, depth + 1);
   if (kind === 'record') return value;
   if (kind === 'bool') {
     if (typeof value === 'boolean') return value;

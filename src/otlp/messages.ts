@@ -71,6 +71,9 @@ export const MESSAGES = {
   KeyValueList: { values: [1, ['KeyValue']] },
 } as const satisfies Readonly<Record<string, Fields>>;
 
+/** Maximum message nesting. Each array or map value uses up to three levels. */
+export const DEPTH_MAX = 200;
+
 export type MessageName = keyof typeof MESSAGES;
 export type ScalarName = keyof Scalars;
 type Kind = ScalarName | (string & {});

@@ -3,6 +3,7 @@
 import { concat, concatAll, decodeUtf8, encodeBase64, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import {
+  DEPTH_MAX,
   exactNumber,
   isMessage,
   MESSAGES,
@@ -12,9 +13,6 @@ import {
   type MessageName,
 } from './messages.ts';
 import { viewOf } from '../base/bytes.ts';
-
-/** Maximum message nesting. Each array or map value uses up to three levels. */
-const DEPTH_MAX = 200;
 
 interface Field {
   readonly name: string;

@@ -187,6 +187,14 @@ describe('POST /v1/logs', () => {
     ]);
   });
 
+  it('rejects only the record that is nested too deeply', async () => {
+    const deep = `${'{"arrayValue":{"values":['.repeat(20_000)}${']}}'.repeat(20_000)}`;
+    const body = exportOf([said('a'), { body: 'deep' }]).replace('"deep"', deep);
+    const response = await inject(body, { 'content-type': JSON_TYPE });
+    expect(response.json()).toMatchObject({ partialSuccess: { rejectedLogRecords: '1' } });
+    expect(await storedEvents()).toEqual([{ body: 'a' }]);
+  });
+
   it('reports rejected records and logs the rest', async () => {
     const records = [said('a'), said('x'.repeat(1024 * 1024)), said('b'), { severityText: 1 }];
     const response = await inject(exportOf(records), { 'content-type': JSON_TYPE });

@@ -19,7 +19,8 @@ import {
 } from './shipper-requests.ts';
 
 const PROTOBUF = 'application/x-protobuf';
-const JSON_LIMITS: JsonLimits = { depthMax: 200, valuesMax: 2_000_000 };
+/** The reader limits the depth of each record, so that one value cannot fail the whole request. */
+const JSON_LIMITS: JsonLimits = { depthMax: Infinity, valuesMax: 2_000_000 };
 
 interface Outcome {
   /** The number of permanently rejected records. */
