@@ -3,7 +3,7 @@
 import { QedError } from '../base/errors.ts';
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
-import { checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
+import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { isIssued, parseBoundCredential } from './bound-credential.ts';
 import { NoTenantsError, queryPages } from './query-pages.ts';
 import { linearizableSession, tenantName, type Session, type TenantOption } from './session.ts';
@@ -37,6 +37,11 @@ export function detectMissingSuffix(transport: Transport, secret = '', tenant?: 
  */
 export function tenantSelector(apiKey: string | undefined): (name: string | undefined) => string | undefined {
   const own = tenantName(readCredential(apiKey, undefined).tenant);
+  // Its events would be spooled for the default tenant, and an unbound key would deliver them there.
+  if (own === undefined && apiKey?.startsWith(BOUND_KEY_PREFIX) && isIssued(apiKey))
+    throw new QedError('bad-request', 'the API key is bound to a tenant, but its tenant suffix is missing', {
+      hint: 'Copy the whole key, including both parts after "~".',
+    });
   return (name = own) =>
     own === undefined || name === own ? name : tenantName(readCredential(apiKey, name).tenant);
 }

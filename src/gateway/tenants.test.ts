@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
-import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
+import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
@@ -47,10 +47,17 @@ it('gateway: delivers with a bound key, rejects other tenants, and never sends t
     expect(sent).not.toContain('~');
   }));
 
-it.each([
-  { form: 'a new key', parts: 3, cause: 'bound key' },
-  { form: 'a key without its suffix', parts: 1, cause: 'suffix is missing' },
-])('gateway: does not move spooled events to the tenant of $form', ({ parts, cause }) =>
+it('spools nothing for the default tenant with a bound key that lacks its suffix', () =>
+  withBoundKey(async (api, bound, directory) => {
+    const rotated = await postAs(api, 'admin', '/keys/acme-append/rotate', {});
+    for (const apiKey of [bound.split('~')[0]!, rotated.json<{ key: string }>().key]) {
+      const endpoints = ['http://log'];
+      expect(() => pinoTransport({ endpoints, trust: 'none', apiKey, directory })).toThrow('suffix');
+      await expect(createGateway({ to: endpoints, apiKey, spool: directory })).rejects.toThrow('suffix');
+    }
+  }));
+
+it('gateway: does not move spooled events to the tenant of a new key', () =>
   withBoundKey(async (api, apiKey, spool) => {
     const options = {
       to: ['http://log'],
@@ -60,13 +67,12 @@ it.each([
     };
     const keyless = await createGateway(options);
     await keyless.add('of the default tenant').finally(keyless.close);
-    const gateway = await createGateway({ ...options, apiKey: apiKey.split('~', parts).join('~') });
-    await until('delivery fails', () => gateway.status().trouble?.includes(cause) === true).finally(
+    const gateway = await createGateway({ ...options, apiKey });
+    await until('delivery fails', () => gateway.status().trouble?.includes('bound key') === true).finally(
       gateway.close,
     );
     expect(await textsOf(api, 'acme')).toEqual([]);
-  }),
-);
+  }));
 
 it('pino: logs only lines of the bound tenant', () =>
   withBoundKey(async (api, apiKey, directory) => {

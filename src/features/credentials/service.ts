@@ -3,9 +3,12 @@ import { randomBytes } from 'node:crypto';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { type Node } from '../../node/node.ts';
 import { credentialEvent, type CredentialChange } from '../../protocol/system-events/credential.ts';
+import { BOUND_KEY_PREFIX } from '../../protocol/tenant.ts';
 import { randomSeed } from '../../state/request.ts';
 
 const KEY_BYTES = 32;
+/** Leaves 222 random bits after the longer prefix. */
+const KEY_CHARS = 47;
 export const KEY_PATTERN = /^qed_[\w-]{43}$/;
 
 type Change = Pick<CredentialChange, 'action' | 'name'> & Partial<CredentialChange>;
@@ -21,6 +24,9 @@ export async function logChange(node: Node, change: Change, writer: string) {
 
 /** Logs a `create` or `rotate` with a new key. */
 export async function issueKey(node: Node, change: Change, writer: string) {
-  const key = `qed_${randomBytes(KEY_BYTES).toString('base64url')}`;
+  const tenant =
+    (change.action === 'rotate' ? node.reader.view.credentials.get(change.name!) : change)?.tenant ?? null;
+  const prefix = tenant === null ? 'qed_' : BOUND_KEY_PREFIX;
+  const key = `${prefix}${randomBytes(KEY_BYTES).toString('base64url')}`.slice(0, KEY_CHARS);
   return { ...(await logChange(node, { ...change, keyHash: nativeDigest(key) }, writer)), key };
 }
