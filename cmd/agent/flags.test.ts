@@ -81,10 +81,14 @@ it('trusts only a log that the policy covers', () => {
   expect(() => keyOf(undefined, one, other)).toThrow('--vkey');
 });
 
-it.each(['alertsUrls', 'qedUrls', 'join'])('rejects an empty --%s', async (name) => {
-  const flags = { [name]: ['http://log', ' '] } as unknown as Flags;
-  await expect(runSeries(table, flags, () => Promise.resolve(undefined))).rejects.toThrow('is empty');
-});
+it.each(['alertsUrls', 'qedUrls', 'join'])('rejects an empty %s for the successor', (name) =>
+  withTempDir(async (directory) => {
+    const config = join(directory, 'next.json');
+    writeFileSync(config, JSON.stringify({ [name]: ['http://log', ' '] }));
+    const flags = { 'successor-config': config } as unknown as Flags;
+    await expect(runSeries(table, flags, () => Promise.resolve(undefined))).rejects.toThrow('is empty');
+  }),
+);
 
 it.each([0, -1, 1.5, NaN])('rejects --keep %d', (keep) => {
   expect(() => readKeep({ keep } as Flags & { keep: number })).toThrow('--keep');

@@ -105,13 +105,6 @@ export function readLogKey(vkey: string | undefined, policy: Policy | undefined)
   });
 }
 
-/** An unset shell variable must not remove a check or a receiver. */
-export function rejectEmptyLists(table: Record<string, Options>, flags: Record<string, unknown>): void {
-  const isEmpty = (text: unknown): boolean => typeof text === 'string' && splitList(text).length === 0;
-  for (const [name, { array }] of Object.entries(table))
-    if (array === true && [flags[name]].flat().some(isEmpty)) throw usage(`--${name} is empty`);
-}
-
 /** A slash at the end of a webhook's URL is significant. */
 export function readReceivers(given: AgentFlags['alertsUrls']): readonly string[] {
   return splitList(given).flatMap((text) =>
@@ -160,7 +153,6 @@ export async function runSeries<Table extends Record<string, Options>>(
   for (let now = flags; ;) {
     const config = now['successor-config'];
     const next = config === undefined ? undefined : await readFollowing(table, now, config);
-    for (const one of [now, next ?? {}]) rejectEmptyLists(table, one);
     const expected = next?.vkey === undefined ? undefined : vkeysOf(readVkey(next.vkey));
     const vkey = (await readFollowed(now)) ?? (await run(now, next));
     if (vkey === undefined || !next) return;

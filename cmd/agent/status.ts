@@ -7,7 +7,6 @@ import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
-import { rejectEmptyLists } from './flags.ts';
 
 /** Default metrics addresses of the auditor, monitor and publisher. */
 const DEFAULT_ENDPOINTS = ['127.0.0.1:18100', '127.0.0.1:18200', '127.0.0.1:18300'];
@@ -37,7 +36,6 @@ function build(command: Argv) {
 
 export function addStatus(agent: Argv): Argv {
   return agent.command('status', 'Show the verification progress and lag of agents', build, async (flags) => {
-    rejectEmptyLists(options, flags);
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
     const { httpRequest } = await import('../../src/base/http-client.ts');
