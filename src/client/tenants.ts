@@ -37,7 +37,7 @@ export function detectMissingSuffix(transport: Transport, secret = '', tenant?: 
  */
 export function tenantSelector(apiKey: string | undefined): (name: string | undefined) => string | undefined {
   const own = tenantName(readCredential(apiKey, undefined).tenant);
-  // Its events would be spooled for the default tenant, and an unbound key would deliver them there.
+  // Its events would be spooled for the default tenant, where an unbound key could deliver them.
   if (own === undefined && apiKey?.startsWith(BOUND_KEY_PREFIX) && isIssued(apiKey))
     throw new QedError('bad-request', 'the API key is bound to a tenant, but its tenant suffix is missing', {
       hint: 'Copy the whole key, including both parts after "~".',

@@ -118,7 +118,7 @@ const CONTENT_FIELDS: Partial<Record<MessageName, readonly string[]>> = {
 
 /**
  * Names the expected fields if a message has none of them. Its unknown fields then have the content
- * under an obsolete or misspelled name, and ignoring them would acknowledge data that is not logged.
+ * under an obsolete or misspelled name. Ignoring them would acknowledge unlogged data.
  */
 export function missingContent(message: MessageName, read: object): string | undefined {
   const names = CONTENT_FIELDS[message];
