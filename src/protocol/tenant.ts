@@ -11,7 +11,7 @@ export const TENANT_KEY_BYTES = 16;
 export const TENANT_SECRET_BYTES = 32;
 export const TENANT_NAME_BYTES_MAX = 128;
 /** Starts every logged key that is bound to a tenant, so that clients recognise it offline. */
-export const BOUND_KEY_PREFIX = 'qed_bound_';
+export const BOUND_KEY_PREFIX = 'qed_bound-';
 export const DEFAULT_TENANT_ID: Uint8Array = new Uint8Array(TENANT_ID_BYTES);
 
 const KEY_TAG = encodeUtf8('qed tenant key v2\0');
