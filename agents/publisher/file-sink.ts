@@ -10,6 +10,7 @@ import { sinkError, type Sink } from './sink.ts';
  */
 const TAIL_BYTES = 4 * 1024 * 1024;
 const NEWLINE = 0x0a;
+const LINE_START = '{"snapshot":';
 
 export function openFileSink(path: string): Sink {
   const name = `file:${path}`;
@@ -66,6 +67,9 @@ async function readTail(file: FileHandle): Promise<{ lines: readonly string[]; e
   const bytes = Buffer.alloc(size - from);
   await file.read(bytes, 0, bytes.length, from);
   const end = bytes.lastIndexOf(NEWLINE) + 1;
+  // A power failure can leave zeros. Any other text is not the sink's to truncate.
+  const [partial = ''] = bytes.toString('latin1', end, end + LINE_START.length).split('\0');
+  if (!LINE_START.startsWith(partial)) throw new Error('the file ends with text that is not a snapshot');
   const lines = bytes.subarray(0, end).toString().split('\n');
   return { lines: from === 0 ? lines : lines.slice(1), end: from + end };
 }

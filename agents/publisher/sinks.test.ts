@@ -73,6 +73,14 @@ describe('a file', () => {
       expect(inFile(`${path}.1`) + inFile(path)).toBe(text(entries(0, 4)));
     }));
 
+  it('does not truncate text that it has not written', () =>
+    withTempDir(async (directory) => {
+      const path = join(directory, 'config.json');
+      writeFileSync(path, '{"other":1}');
+      expect(await codeOfPromise(openFileSink(path).send(entries(0, 1), null, never))).toBe('store-failed');
+      expect(inFile(path)).toBe('{"other":1}');
+    }));
+
   it('reports a write error and recovers', () =>
     withTempDir(async (directory) => {
       const sink = openFileSink(join(directory, 'not', 'there', 'a.jsonl'));
@@ -125,6 +133,17 @@ describe('an SQLite database', () => {
       const checked = await checkSink({ kind: 'sqlite', path }, log.trust);
       expect(checked).toEqual({ snapshots: 8, versions: 8, first: 0, last: 7, late: 0 });
       expect(conflicts).toEqual([]);
+    }));
+
+  it('is recreated after it is moved', () =>
+    withTempDir(async (directory) => {
+      const path = join(directory, 'a.db');
+      const sink = openSink(path);
+      await sink.send(entries(0, 2), null, never);
+      renameSync(path, `${path}.1`);
+      await sink.send(entries(2, 4), 1, never);
+      await sink.close();
+      expect(await checkSink({ kind: 'sqlite', path }, log.trust)).toMatchObject({ first: 2, last: 3 });
     }));
 
   it('keeps the existing row and reports a conflicting snapshot', () =>

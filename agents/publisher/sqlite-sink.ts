@@ -9,7 +9,7 @@
 // The WebAssembly build of SQLite locks with a PATH.lock directory, which other programs ignore and
 // which survives a kill. The owner therefore writes its PID to PATH.holder, so that stale locks can
 // be removed. Other programs should read a copy or wait until the publisher stops.
-import { existsSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -48,6 +48,8 @@ export interface SqliteOptions {
 export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOptions): Sink {
   const name = `sqlite:${path}`;
   let db: Database | undefined;
+  let inode: bigint | undefined;
+  const inodeNow = () => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino;
 
   function insert(database: Database, entries: readonly SnapshotLine[]): void {
     const statement = database.prepare(INSERT);
@@ -94,7 +96,12 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
     name,
     async send(entries) {
       try {
-        db ??= await openDatabase(path);
+        // Writes to a deleted file would succeed, and be lost.
+        if (db && inodeNow() !== inode) close();
+        if (!db) {
+          db = await openDatabase(path);
+          inode = inodeNow();
+        }
         insert(db, entries);
       } catch (error) {
         try {
