@@ -238,9 +238,17 @@ function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTrans
   const log = createClient({ endpoints, trust, apiKey, transport, deadlineMs: DEADLINE_MS });
   const select = tenantSelector(apiKey);
   let reported: readonly unknown[] = [];
+  let hasWarned = false;
+  function onOmitted(): void {
+    if (!hasWarned)
+      warn(
+        `a line is logged without some labels: "labels" takes a list of at most ${LABELS_MAX} valid labels`,
+      );
+    hasWarned = true;
+  }
   return async ({ name, lines, time, sendEvents }) => {
     const options = {
-      labels: lines.map(labelsOf),
+      labels: lines.map((line) => labelsOf(line, onOmitted)),
       tenants: lines.map((line) =>
         select(typeof tenant === 'object' ? tenantIn(line, tenant.field) : tenant),
       ),
@@ -269,10 +277,13 @@ function tenantIn(line: string, field: string): string | undefined {
 }
 
 /** The valid labels in the line's `labels` field. */
-function labelsOf(line: string): string[] {
+function labelsOf(line: string, onOmitted: () => void): string[] {
   if (!line.includes('"labels"')) return [];
-  const labels = itemsOf(fieldOf(decodeJson(line), 'labels'));
-  return [...new Set(labels)].filter(isLabel).slice(0, LABELS_MAX);
+  const field = fieldOf(decodeJson(line), 'labels') ?? [];
+  const given = new Set(itemsOf(field));
+  const labels = [...given].filter(isLabel).slice(0, LABELS_MAX);
+  if (!Array.isArray(field) || labels.length < given.size) onOmitted();
+  return labels;
 }
 
 function isLabel(label: unknown): label is string {

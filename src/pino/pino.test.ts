@@ -115,6 +115,13 @@ it('reports the spool of other settings, and leaves its lines', () =>
     expect(filesIn(other!)).not.toEqual([]);
   }));
 
+it('warns when it omits a label', () =>
+  withProcesses(async ({ start }, directory) => {
+    const options = JSON.stringify({ endpoints: ['http://127.0.0.1:1'], trust: 'none', directory });
+    const program = start([options, '0', 'qed:reserved'], { program: 'pino-child' });
+    expect(await program.waitForOutput(/logged (without) some labels/)).toEqual(['without']);
+  }));
+
 it('records the number of lines dropped while the spool was full', async () => {
   await withTestServer(
     async ({ url, vkey, directory }) => {
