@@ -1,5 +1,14 @@
 // qed cluster on real node processes. The commands themselves run in this process, which is faster.
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -117,6 +126,17 @@ it('preserves unrelated files in the directory', async () => {
   await ok('clean');
   expect(readdirSync(directory)).toEqual(['notes.txt']);
 });
+
+it.each(['data', 'keys', 'logs', 'pids', 'lock'])(
+  'does not adopt %s, which clean would delete',
+  async (part) => {
+    mkdirSync(join(directory, part, 'mine'), { recursive: true });
+    const { exitCode, err } = await cluster('create');
+    expect(exitCode).toBe(64);
+    expect(err).toContain(`${join(directory, part)} already exists`);
+    expect(readdirSync(directory)).toEqual([part]);
+  },
+);
 
 it('runs one command at a time and ignores stale locks', async () => {
   await ok('create', '-n', '1');

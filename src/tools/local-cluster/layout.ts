@@ -30,6 +30,9 @@ const STRIDE = 10;
 /** Below the ephemeral range, so that an outgoing connection cannot take a stopped node's port. */
 const PORTS = { first: 20_000, last: 30_000 };
 const TRIES = 50;
+const FOLDERS = ['data', 'logs', 'pids', 'keys'];
+/** What `removeCluster` deletes besides the configuration. */
+const OWNED = [...FOLDERS, 'lock'];
 /** The API of the first node, and the publisher's WebSocket. */
 const WELL_KNOWN_PORTS = { http: 8081, ws: 6001 };
 
@@ -135,6 +138,11 @@ export async function createCluster({
     throw usage(`--dir: there is a cluster in ${directory} already`, {
       hint: 'Run it with qed cluster run, remove it with qed cluster clean, or name another directory.',
     });
+  const foreign = OWNED.map((part) => join(directory, part)).find((path) => existsSync(path));
+  if (foreign !== undefined)
+    throw usage(`--dir: ${foreign} already exists, and qed cluster clean would delete it`, {
+      hint: 'Move it, or name another directory.',
+    });
   if (firstPort === undefined && hosts !== undefined) firstPort = PORTS.first;
   else firstPort = await findPorts(count, firstPort);
   const nodes = Array.from({ length: count }, (_, at) => nodeAt(at, firstPort, hosts?.[at] ?? HOST));
@@ -148,8 +156,7 @@ export async function createCluster({
     if (await isFree(WELL_KNOWN_PORTS.ws)) publisher.ports.ws = WELL_KNOWN_PORTS.ws;
   }
   attempt('made', directory, () => {
-    for (const part of ['keys', 'data', 'logs', 'pids'])
-      mkdirSync(join(directory, part), { recursive: true, mode: 0o700 });
+    for (const part of FOLDERS) mkdirSync(join(directory, part), { recursive: true, mode: 0o700 });
   });
   const { vkey, verifier } = createKeyFiles(logKeyPath(directory), {
     name: origin ?? defaultOrigin,
@@ -279,7 +286,7 @@ function attempt(done: string, path: string, work: () => void): void {
 /** Removes what `createCluster` and the nodes made, and the directory if it is empty then. */
 export function removeCluster({ directory }: Cluster): void {
   // The configuration is removed last, because without it the command could not be repeated.
-  const parts = ['data', 'logs', 'pids', 'keys', 'lock', 'cluster.json'];
+  const parts = [...OWNED, 'cluster.json'];
   attempt('removed', directory, () => {
     const unfinished = readdirSync(directory).filter((name) => /^cluster\.json\.\w+\.new$/.test(name));
     for (const part of [...unfinished, ...parts])
