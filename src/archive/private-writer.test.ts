@@ -52,6 +52,23 @@ it.each([false, true])(
   },
 );
 
+it.each([
+  { later: retention({ hold: true }), stored: [2, 3] },
+  { later: payloadRequest(['later']), stored: [] },
+])('expires nothing if a hold was logged since the sync began: keeps $stored', async ({ later, stored }) => {
+  const growing = signedLog([...batches.slice(0, 3), payloadRequest(['last']), later], {
+    timeOf: (index) => (index <= 3 ? START : DUE),
+  });
+  const isCopied = (files: MemoryFiles) => files.content.has(SYNC_STATE);
+  const files = memoryFiles();
+  const get = (path: string) => filesOfLog(growing, isCopied(files) ? 5 : 4).get(path);
+  await archiver(files, 0, {
+    source: { ...filesOfLog(growing), get },
+    now: () => (isCopied(files) ? DUE : START),
+  }).advance();
+  expect(await storedIn(files)).toEqual(stored);
+});
+
 it('expires payloads of an idle log only after the skew, and with every committed event', async () => {
   const files = memoryFiles();
   let [now, committed] = [0, 0];

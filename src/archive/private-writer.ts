@@ -2,17 +2,20 @@
 import { QedError } from '../base/errors.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type Verifier } from '../crypto/vkey.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { isClosed } from '../protocol/system-events/closing.ts';
 import { emptyCounts, raiseWithheld, type PayloadCounts } from '../replay/payload-rules.ts';
 import { type Tree } from '../replay/tile-reader.ts';
+import { readEntries } from '../replay/tile-source.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
-import { chunkPath, HEADERS } from './chunks.ts';
+import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
+import { bundleEnd, chunkPath, HEADERS } from './chunks.ts';
 import { largestIn, readAllRecords } from './largest-checkpoint.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { copyRange, expireGroup, type CopyContext } from './private-copy.ts';
 import { NO_PAYLOADS, openPrivateReaders } from './private-reader.ts';
-import { eventsIn, type CopyScope } from './private-source.ts';
+import { eventsIn, type CopyScope, type PrivateSource } from './private-source.ts';
 import { emptyState, GROUP_VERSIONS, updateState, type SyncState } from './sync-state.ts';
 
 export interface PrivateWriterOptions {
@@ -152,10 +155,36 @@ async function expire(
   if (dueGroups(state, now).length === 0) return;
   const last = (await eventsIn(source, size - 1, size))[0]!;
   const time = isClosed(last) || (await committedSize?.()) === size ? now : Math.min(now, last.time);
+  const mayLackHold = createPolicyCheck(source);
   for (const group of dueGroups(state, time)) {
+    if (await mayLackHold()) break;
     await expireGroup(context, group, time - SKEW_MS);
     if (isOver()) break;
   }
+}
+
+/**
+ * A long sync can miss a hold. The check is true if the source has a retention policy beyond the
+ * copied tree, or entries that cannot be read yet. Expiry then waits for the next sync.
+ */
+function createPolicyCheck({ tree, newestTree }: PrivateSource): () => Promise<boolean> {
+  let checked = tree.size;
+  return async () => {
+    const newest = (await newestTree?.()) ?? tree;
+    try {
+      while (checked < newest.size) {
+        const end = Math.min(newest.size, bundleEnd(checked));
+        const entries = await readEntries(newest, checked, end);
+        for (let at = ENTRY_KIND_AT; at < entries.length; at += ENTRY_BYTES)
+          if (entries[at] === KIND.retention) return true;
+        checked = end;
+      }
+      return false;
+    } catch (error) {
+      if (!(error instanceof QedError) || error.kind === 'bug') throw error;
+      return true;
+    }
+  };
 }
 
 /** A checkpoint must not cover erasures that the private files lack. */
