@@ -297,11 +297,14 @@ describe(`an archiver, seed ${seed}`, () => {
       const corrupted = before.get(path)!.slice();
       corrupted[random.below(corrupted.length)]! ^= 1 << random.below(8);
       files.content.set(path, corrupted);
-      expect(await one.repair()).toEqual([path]);
+      // If the flip drops items from the chunk, they go into a new one.
+      const repaired = await one.repair();
+      expect(repaired.filter((written) => before.has(written))).toEqual([path]);
       expect(await eventsIn(files)).toEqual(await eventsIn(memoryFiles({ content: before })));
       // A flip can also add items beyond the end of the log, which the next test covers.
       const itemsOf = (content: typeof before) => decodeChunk(PAYLOADS, content.get(path)!)?.length;
       if (itemsOf(files.content) !== itemsOf(before)) files.content.set(path, before.get(path)!);
+      for (const added of repaired) if (!before.has(added)) files.content.delete(added);
       expect(digestsOf(files.content)).toEqual(digestsOf(before));
     }
   });
