@@ -1,4 +1,5 @@
 // The flags of qed start and qed rebuild. They are checked before anything is opened.
+import { relative, resolve, sep } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
@@ -214,7 +215,7 @@ export type StartFlags = InferredOptionTypes<typeof startOptions>;
 export async function readNodeOptions(flags: StartFlags) {
   return {
     path: flags.path,
-    raftPath: flags.raftpath,
+    raftPath: readRaftPath(flags),
     logKeyPath: flags['private-key'],
     passphrase: readPassphrase(),
     origin: flags.origin,
@@ -225,6 +226,13 @@ export async function readNodeOptions(flags: StartFlags) {
     mirrors: await readMirrors(flags),
     archive: await readArchive(flags),
   };
+}
+
+/** A rebuild or a move to etcd renames this directory, so it must not contain the node's keys. */
+function readRaftPath({ path, raftpath }: StartFlags): string | undefined {
+  if (raftpath === undefined) return undefined;
+  if (relative(raftpath, path).split(sep)[0] === '..') return resolve(raftpath);
+  throw usage('--raftpath must not be or contain the data directory');
 }
 
 export function readHost(host: string | undefined): string | undefined {

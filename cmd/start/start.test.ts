@@ -236,6 +236,12 @@ describe('reports errors with hints', () => {
       code: 64,
       reports: '--join-addr: "x"',
     },
+    {
+      name: 'a WAL directory above the data',
+      args: ['--raftpath', tmpdir()],
+      code: 64,
+      reports: '--raftpath',
+    },
     { name: 'an invalid host', args: ['--advertise-host', 'a/b'], code: 64, reports: '--advertise-host' },
     {
       name: 'joining itself',
