@@ -15,7 +15,6 @@ import { diskError, nodeDisk } from '../storage/disk.ts';
 import {
   checkPath,
   FILE_BYTES_MAX,
-  isPath,
   type Condition,
   type File,
   type WritableFiles,
@@ -184,7 +183,7 @@ export function openDirectory(path: string): WritableFiles {
       }),
     );
     for (const entry of entries) {
-      if (!isPath(entry.name)) continue;
+      if (entry.name.startsWith('.')) continue;
       if (entry.isDirectory()) yield* walk(`${prefix}${entry.name}/`);
       else yield prefix + entry.name;
     }

@@ -75,7 +75,7 @@ export function describeFiles(
   });
 }
 
-async function pathsOf(list: AsyncIterable<string>): Promise<string[]> {
+export async function pathsOf(list: AsyncIterable<string>): Promise<string[]> {
   const paths: string[] = [];
   for await (const path of list) paths.push(path);
   return paths;

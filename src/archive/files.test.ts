@@ -1,5 +1,8 @@
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import fs, { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
@@ -11,7 +14,7 @@ import {
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
 import { openDirectory } from './directory.ts';
-import { describeFiles } from './files.suite.ts';
+import { describeFiles, pathsOf } from './files.suite.ts';
 import { openBucket } from './s3.ts';
 
 describeFiles('memory', (work) => {
@@ -73,6 +76,38 @@ it('removes the temporary copy of a chunk that a crashed writer left', () =>
     await files.put(chunk, Uint8Array.of(2), { tag: (await files.get(chunk))!.tag });
     expect(await temporary()).toEqual([]);
   }));
+
+it('lists every file of a directory except dotfiles', () =>
+  withTempDir(async (path) => {
+    await fs.mkdir(join(path, 'a/old copy'), { recursive: true });
+    for (const name of ['.hidden', '0', '0~', 'old copy/0']) await fs.writeFile(join(path, 'a', name), '');
+    expect((await pathsOf(openDirectory(path).list('a/'))).sort()).toEqual(['a/0', 'a/0~', 'a/old copy/0']);
+  }));
+
+describe('the list of a bucket', () => {
+  async function listOf(body: string): Promise<string[]> {
+    const server = createServer((_request, response) => response.end(body));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const credentials = () => Promise.resolve(undefined);
+    const location = { bucket: 'b', prefix: 'p', region: 'r', endpoint, credentials };
+    const files = openBucket(location, { isConditional: true });
+    return pathsOf(files.list('a/')).finally(() => files.close().then(() => server.close()));
+  }
+
+  it('has every object except dotfiles and folder markers', async () => {
+    const keys = ['', '.hidden', '0', '0 (1)', 'b/'].map((name) => `<Key>p/a/${name}</Key>`);
+    expect(await listOf(`<ListBucketResult>${keys.join('')}</ListBucketResult>`)).toEqual(['a/0', 'a/0 (1)']);
+  });
+
+  it.each([
+    '<html></html>',
+    '<ListBucketResult><Key>p/a/0</Key>',
+    '<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>',
+  ])('is rejected if it is %s', (body) =>
+    expect(listOf(body)).rejects.toMatchObject({ code: 'store-failed' }),
+  );
+});
 
 describe('a symbolic link in a directory', () => {
   const bytes = Uint8Array.of(1);

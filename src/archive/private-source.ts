@@ -129,7 +129,7 @@ export async function checkErased(source: PrivateSource, event: ReplayedEvent): 
     if (unknown !== undefined)
       throw new QedError(
         'busy',
-        `cannot confirm the erasure at version ${event.version}: ${unknown} is not a chunk`,
+        `cannot confirm the erasure at version ${event.version}: ${JSON.stringify(unknown)} is not a chunk`,
         {
           hint: 'It may be a copy of one. Delete it, then retry.',
         },

@@ -14,7 +14,6 @@ import {
   checkPath,
   corruptFile,
   FILE_BYTES_MAX,
-  isPath,
   type Condition,
   type File,
   type WritableFiles,
@@ -152,11 +151,20 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
       const response = await sendRequest('GET', `/?${query.toString().replaceAll('+', '%20')}`);
       if (response.status !== 200) throw requestError('list files', response);
       const xml = decodeUtf8(response.bytes) ?? '';
+      token = /<NextContinuationToken>([^<]+)<\/NextContinuationToken>/.exec(xml)?.[1];
+      if (!xml.includes('</ListBucketResult>') || (token === undefined && xml.includes('<IsTruncated>true<')))
+        throw new QedError(
+          'store-failed',
+          `cannot list files in ${name}: the response is not a complete list`,
+          {
+            hint: 'Check AWS_ENDPOINT_URL. The store must support ListObjectsV2.',
+          },
+        );
       for (const [, key = ''] of xml.matchAll(/<Key>([^<]*)<\/Key>/g)) {
         const path = key.slice(inPrefix.length);
-        if (key.startsWith(inPrefix) && isPath(path)) yield path;
+        // Omits dotfiles, and the markers that consoles create for folders.
+        if (key.startsWith(inPrefix) && !/\/(?:\.|$)/.test(path)) yield path;
       }
-      token = /<NextContinuationToken>([^<]+)<\/NextContinuationToken>/.exec(xml)?.[1];
     }
   }
 

@@ -28,7 +28,10 @@ export interface WritableFiles extends Files {
    * chunks are durable before any other write, which is durable when it returns.
    */
   readonly put: (path: string, bytes: Uint8Array, condition: Condition) => Promise<boolean>;
-  /** The paths that begin with a prefix, which ends with a slash. */
+  /**
+   * The files under a prefix, which ends with a slash, except dotfiles. Other programs may have
+   * added some whose names are not valid paths.
+   */
   readonly list: (prefix: string) => AsyncIterable<string>;
   /** Succeeds if the file does not exist. */
   readonly remove: (path: string) => Promise<void>;
