@@ -106,7 +106,8 @@ export const sync: Command<typeof options> = {
 };
 
 function describeStep({ from, size, payloads }: Archived): string {
-  return `${size - from} events and ${payloads.present} payloads archived`;
+  const withheld = payloads.withheld > 0 ? ` (${payloads.withheld} withheld)` : '';
+  return `${size - from} events and ${payloads.present} payloads archived${withheld}`;
 }
 
 async function follow(archiver: Archiver, everyMs: number, context: ProcessContext): Promise<void> {
@@ -118,6 +119,7 @@ async function follow(archiver: Archiver, everyMs: number, context: ProcessConte
     archiver,
     everyMs,
     onArchived: (archived) => context.err(`${describeStep(archived)}, ${archived.size} events in all`),
+    onShortfall: (shortfall) => context.err(`incomplete: ${shortfall}`),
     onFailure(error) {
       if (!(error instanceof QedError) || error.kind !== 'unavailable') {
         rejection =

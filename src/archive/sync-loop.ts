@@ -13,6 +13,8 @@ export interface SyncLoopOptions {
   /** Returns false while another node is responsible for archiving. */
   readonly isWanted?: () => boolean;
   readonly onArchived: (archived: Archived) => void;
+  /** Called once for each new reason why the archive may not be the whole log. */
+  readonly onShortfall?: (shortfall: string) => void;
   /** The step is retried, with backoff after a verification error. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -30,12 +32,17 @@ export function startSyncLoop(options: SyncLoopOptions): SyncLoop {
   const { archiver, everyMs, isWanted = () => true } = options;
   const stop = new AbortController();
   let failures = 0;
+  let reported: string | undefined;
 
   /** Returns how long to wait until the next step. */
   async function step(): Promise<number> {
     try {
       const archived = isWanted() ? await archiver.advance() : undefined;
       failures = 0;
+      if (archived?.shortfall !== undefined && archived.shortfall !== reported) {
+        reported = archived.shortfall;
+        options.onShortfall?.(reported);
+      }
       if (archived === undefined || archived.from === archived.size) return Math.min(POLL_MS, everyMs);
       options.onArchived(archived);
       return everyMs;
