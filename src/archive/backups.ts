@@ -219,16 +219,22 @@ async function verifyCopy(
 
 /**
  * Removes partial tiles superseded by wider or full ones. Safe during archiving, because archivers
- * only write wider tiles.
+ * only write wider tiles. The wider tile is verified first: a partial one may be the last copy.
  */
-export async function cleanUp({ files, log }: BackupsOptions, now: number): Promise<number> {
-  const size = await currentSize(files, log);
+export async function cleanUp({ files, log, hash }: BackupsOptions, now: number): Promise<number> {
+  const note = await readNote(files, CHECKPOINT);
   let removed = await files.removeTemporary(now);
+  if (note === undefined) return removed;
+  const tree = await openTree({ files, hash, checkpoint: await openArchivedCheckpoint(files, note, log) });
+  let verified = '';
   for await (const path of files.list('tile/')) {
     const tile = parseTilePath(path);
     if (!tile || tile.width === TILE_WIDTH) continue;
     const { level, index, width } = tile;
-    if (width >= widthAt(size, level === 'entries' ? 0 : level, index)) continue;
+    if (width >= widthAt(tree.size, level === 'entries' ? 0 : level, index)) continue;
+    if (verified !== `${level}/${index}`)
+      await (level === 'entries' ? tree.bundle(index) : tree.hashes(level, index));
+    verified = `${level}/${index}`;
     await files.remove(path);
     removed += 1;
   }

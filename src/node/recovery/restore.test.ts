@@ -124,6 +124,15 @@ describe(`restoring, seed ${seed}`, () => {
       expect(await rootsIn(options.path)).toMatchObject(log.snapshots[2]!);
     }));
 
+  it.each(['tile/entries/000', 'tile/0/000'])('keeps the partial tiles of a corrupt %s', async (path) => {
+    const files = memoryFiles();
+    const small = signedLog([200, 100].map((count) => Array.from({ length: count }, () => random.bytes(32))));
+    for (const published of [1, 2]) await archiverOf(small, files, published).advance();
+    files.content.set(path, Uint8Array.of(0));
+    expect(await codeOf(cleanUp({ files, log: small.trust.log, hash }, Date.now()))).toBe('archive-damaged');
+    expect(files.content.has(`${path}.p/200`)).toBe(true);
+  });
+
   it('includes the pending checkpoint of a crashed archiver if its files are complete', () =>
     inDirectory(async (options) => {
       const files = await archivedUpToCheckpoint();
