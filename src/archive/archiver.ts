@@ -252,7 +252,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
           : await openTree({ files: source, hash, checkpoint: next, laterSize: target.size });
       await writeTiles(part, rotations, current.size, target.size);
       // Erased payloads must be removed before the checkpoint covers the erasure.
-      await privateFiles.write(part, current.size, counts, isRepairing);
+      await privateFiles.write(part, current.size, counts, isRepairing, () => Promise.resolve(tree));
       // Readers need the rotations to open the new checkpoint, but they retire the old one.
       await saveRotations(rotations, tree);
       if (next === target && !isLeader) await copyExceededEnd(source, files, log, target);
@@ -355,9 +355,19 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const stored = largestIn(await readRecords(files), log);
     const repaired: string[] = [];
     isRepairing = true;
-    if (stored.isCorrupt) {
+    const recordTarget = async (): Promise<Tree> => {
       const latest = await openTree({ files: source, hash, checkpoint: target });
+      if (
+        current.size > 0 &&
+        current.size <= latest.size &&
+        !equalBytes(await latest.rootAt(current.size), current.root)
+      )
+        throw forkError();
       await recordLargest({ size: target.size, note, checkpoint: target }, latest, true);
+      return latest;
+    };
+    if (stored.isCorrupt) {
+      await recordTarget();
       repaired.push(NEXT);
     }
     if (current.size === 0) return repaired;
@@ -377,7 +387,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       repaired.push(path);
     });
     if (await rotations.save()) repaired.push(ROTATIONS);
-    return [...repaired, ...(await privateFiles.repair(tree))];
+    return [...repaired, ...(await privateFiles.repair(tree, recordTarget))];
   }
 
   async function writeTiles(

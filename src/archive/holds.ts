@@ -1,7 +1,6 @@
 // A payload under a hold is owed beyond its expiry. That is known only once all policies are read.
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type Header } from '../protocol/header.ts';
-import { SKEW_MS } from '../protocol/limits.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import {
   effectivePolicy,
@@ -21,10 +20,9 @@ export function withPolicy(view: LogView, { version, time, kind, header, payload
   return typeof after === 'string' ? view : after;
 }
 
-/** True if a hold in `view` began before the payload's expiry. A future date proves no start. */
+/** True if a hold in `view` began before the payload's expiry. */
 export function isHeldIn(view: LogView, { expiresAt, tenantId }: Header, now: number): boolean {
-  const since = heldSince(effectivePolicy(view, tenantId));
-  return outlivesExpiry(expiresAt, since !== null && since > now + SKEW_MS ? 0 : since);
+  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)), now);
 }
 
 interface HeldOptions {

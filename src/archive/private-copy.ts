@@ -54,7 +54,7 @@ export async function copyRange(context: CopyContext, from: number, to: number):
       for (const event of events) {
         // A hold applies to the missing payloads of the bundles in flight too.
         if (event.kind === KIND.retention) await limiter.end();
-        if (event.version >= state.size) trackConfig(state, event);
+        if (event.version >= state.size) trackConfig(state, event, context.now());
         if (event.kind === KIND.erasure) await limiter.end().then(() => erase(context, event));
       }
     }
@@ -83,7 +83,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       item && 'erasedBy' in item
         ? 'erased'
         : payloadStatus({ version, kind, payload: item?.payload }, header, undefined, { now: now() });
-    const isHeld = status === 'expired' && trackExpired(state, event);
+    const isHeld = status === 'expired' && trackExpired(state, event, now());
     // A new event's hold may be lifted later in this run, so only the retry counts it as withheld.
     if (status !== 'not-stored') counts[isHeld && version < state.size ? 'withheld' : status] += 1;
     // Under a hold, the source may still have an expired payload that this run did not request.
@@ -187,19 +187,23 @@ function holdStartOf({ holds }: SyncState, tenantId: Uint8Array): number | null 
 }
 
 /** Records a missing payload that is past its expiry. Returns true if a known hold covers it. */
-function trackExpired(state: SyncState, { version, header }: ReplayedEvent): boolean {
+function trackExpired(state: SyncState, { version, header }: ReplayedEvent, now: number): boolean {
   const group = groupOf(version);
   state.missingUntil.set(group, Math.max(state.missingUntil.get(group) ?? 0, header.expiresAt));
-  return outlivesExpiry(header.expiresAt, holdStartOf(state, header.tenantId));
+  return outlivesExpiry(header.expiresAt, holdStartOf(state, header.tenantId), now);
 }
 
-function trackConfig(state: SyncState, { version, time, kind, header, payload }: ReplayedEvent): void {
+function trackConfig(
+  state: SyncState,
+  { version, time, kind, header, payload }: ReplayedEvent,
+  now: number,
+): void {
   if (kind === KIND['tenant-secret']) state.secretVersion ??= version;
   if (kind !== KIND.retention || !payload) return;
   const hold = retentionEvent.decode(payload)?.hold ?? true;
   state.holds.set(encodeHex(header.tenantId), hold ? (holdStartOf(state, header.tenantId) ?? time) : null);
   for (const [group, expiresAt] of state.missingUntil) {
-    if (!outlivesExpiry(expiresAt, time)) state.missingUntil.delete(group);
+    if (!outlivesExpiry(expiresAt, time, now)) state.missingUntil.delete(group);
     else if (hold) state.withheld.add(group);
   }
   for (const group of state.held) state.deadlines.set(group, 0);

@@ -285,6 +285,42 @@ it.each([
   expect(await codeOf(verifyBackup(location(files), undefined, () => undefined))).toBe(code);
 });
 
+describe('an erasure after the copied checkpoint', () => {
+  const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
+  const sourceOf = (size: number) => filesOfLog(signedLog(all.slice(0, size), { timeOf: () => START }));
+  const [honest, erased] = [sourceOf(2), sourceOf(3)];
+
+  it('justifies no tombstone, because the log could withdraw it', async () => {
+    const files = memoryFiles();
+    let reads = 0;
+    const get = (path: string) => (path === 'checkpoint' && reads++ === 0 ? honest : erased).get(path);
+    expect(await archiver(files, 0, { source: { ...erased, get } }).advance()).toMatchObject({
+      size: 3,
+      payloads: { erased: 0, withheld: 1 },
+    });
+    await archiver(files, 0, { source: honest }).advance();
+    expect((await archivedPayloads(files, 3))[2]).toMatchObject({ payload: encodeUtf8('private') });
+  });
+
+  it('is recorded in next before a repair writes its tombstone', async () => {
+    const files = memoryFiles();
+    await archiver(files, 0, { source: honest }).advance();
+    files.content.set(chunkPath(PAYLOADS, 0), Uint8Array.of(0));
+    await archiver(files, 0, { source: erased }).repair();
+    expect((await archivedPayloads(files, 3))[2]).toEqual({ erasedBy: 3 });
+    expect((await archiver(files, 0, { source: honest }).advance())?.shortfall).toContain('signed 4 entries');
+  });
+});
+
+it.each([[4], [3, 4]])('does not trust the start of a postdated hold (%#)', async (...runs) => {
+  const held = signedLog(batches, { timeOf: (index) => (index <= 3 ? START : DUE + SKEW_MS + 1) });
+  const [files, readers] = [memoryFiles(), { ...readersOf(() => held), payloads: NO_PAYLOADS }];
+  const results = [];
+  for (const run of runs)
+    results.push(await archiver(files, 0, { source: filesOfLog(held, run, readers) }).advance());
+  expect(results.at(-1)).toMatchObject({ payloads: { withheld: 2 } });
+});
+
 describe('a repair keeps a true tombstone', () => {
   const all = [secret, payloadRequest(['private']), erasureOf(1)];
   const sourceOf = (size: number) => filesOfLog(signedLog(all.slice(0, size)));

@@ -15,7 +15,7 @@ import { largestIn, readAllRecords } from './largest-checkpoint.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { copyRange, expireGroup, type CopyContext } from './private-copy.ts';
 import { NO_PAYLOADS, openPrivateReaders } from './private-reader.ts';
-import { eventsIn, type CopyScope, type PrivateSource } from './private-source.ts';
+import { eventsIn, type CopyScope } from './private-source.ts';
 import { emptyState, GROUP_VERSIONS, updateState, type SyncState } from './sync-state.ts';
 
 export interface PrivateWriterOptions {
@@ -32,19 +32,31 @@ export interface PrivateWriterOptions {
   readonly isContinuous?: boolean | undefined;
 }
 
+/**
+ * Opens a tree that extends the copied one, and that the archive has recorded in `next`. Only such
+ * a tree can justify a tombstone: the log could withdraw any other.
+ */
+type OpenRecorded = () => Promise<Tree>;
+
 export interface PrivateWriter {
   /**
    * Copies from the archive's size `from`, or earlier if the private files end earlier. `repairs`
    * replaces the malformed chunks in that range.
    */
-  readonly write: (tree: Tree, from: number, counts: PayloadCounts, repairs: boolean) => Promise<void>;
+  readonly write: (
+    tree: Tree,
+    from: number,
+    counts: PayloadCounts,
+    repairs: boolean,
+    openRecorded?: OpenRecorded,
+  ) => Promise<void>;
   /**
    * Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. Resolves
    * with the reason if withheld payloads could not be refetched.
    */
   readonly maintain: (tree: Tree, from: number, counts: PayloadCounts) => Promise<string | undefined>;
   /** Copies all again, but keeps true tombstones. Resolves with the written paths. */
-  readonly repair: (tree: Tree) => Promise<readonly string[]>;
+  readonly repair: (tree: Tree, openRecorded: OpenRecorded) => Promise<readonly string[]>;
 }
 
 /** A continuous archiver starts no further group after this time. */
@@ -59,14 +71,16 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   let known = emptyState();
   let pausedUntil = 0;
 
-  function contextOf(tree: Tree, state: SyncState): CopyContext {
-    const newestTree = (version?: number) =>
-      openNewestTree({ files: source, log: log(), hash }, tree, version);
+  function contextOf(tree: Tree, state: SyncState, newestTree?: OpenRecorded): CopyContext {
     return { files, state, now, source: { ...readers, hash, tree, newestTree } };
   }
 
-  async function update(tree: Tree, work: (context: CopyContext) => Promise<void>): Promise<void> {
-    known = await updateState(files, (state) => work(contextOf(tree, state)));
+  async function update(
+    tree: Tree,
+    work: (context: CopyContext) => Promise<void>,
+    openRecorded?: OpenRecorded,
+  ): Promise<void> {
+    known = await updateState(files, (state) => work(contextOf(tree, state, openRecorded)));
   }
 
   async function copy(context: CopyContext, from: number): Promise<PayloadCounts> {
@@ -87,11 +101,12 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   const retriesOf = (state: SyncState): number[] => (scope === 'payloads' ? [...state.withheld] : []);
 
   return {
-    async write(tree, from, counts, repairs) {
+    async write(tree, from, counts, repairs, openRecorded) {
       let copied = emptyCounts();
-      await update(tree, async (context) => {
+      async function work(context: CopyContext): Promise<void> {
         copied = await copy({ ...context, onRepair: repairs ? () => undefined : undefined }, from);
-      });
+      }
+      await update(tree, work, openRecorded);
       for (const status of ['present', 'erased', 'expired', 'withheld'] as const)
         counts[status] += copied[status];
     },
@@ -106,18 +121,20 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         // Another archiver is ahead, and this source may lack a hold.
         if (context.state.size !== tree.size) return;
         raiseWithheld(counts, await refetch(context, retriesOf(context.state), isOver));
-        await expire(context, options, isOver);
+        const openNewest = () => openNewestTree({ files: source, log: log(), hash }, tree);
+        await expire(context, options, createPolicyCheck(tree, openNewest), isOver);
       });
       if (isContinuous) pausedUntil = started + (1 + PAUSE_FACTOR) * (performance.now() - started);
       return known.size > tree.size && retriesOf(known).length > 0
         ? `${files.name} lacks payloads, which cannot be fetched from ${source.name} because it lags`
         : undefined;
     },
-    async repair(tree) {
+    async repair(tree, openRecorded) {
       const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
       const paths = new Set<string>();
       const rebuilt = emptyState();
-      await copy({ ...contextOf(tree, rebuilt), signedSize, onRepair: (path) => void paths.add(path) }, 0);
+      const context = contextOf(tree, rebuilt, openRecorded);
+      await copy({ ...context, signedSize, onRepair: (path) => void paths.add(path) }, 0);
       // Copied only once, because a running archiver replaces the state every few seconds.
       await update(tree, ({ state }) => Promise.resolve(void Object.assign(state, rebuilt)));
       return [...paths];
@@ -148,6 +165,7 @@ function dueGroups({ deadlines }: SyncState, time: number): number[] {
 async function expire(
   context: CopyContext,
   { committedSize }: PrivateWriterOptions,
+  mayLackHold: () => Promise<boolean>,
   isOver: () => boolean,
 ): Promise<void> {
   const { source, state } = context;
@@ -155,7 +173,6 @@ async function expire(
   if (dueGroups(state, now).length === 0) return;
   const last = (await eventsIn(source, size - 1, size))[0]!;
   const time = isClosed(last) || (await committedSize?.()) === size ? now : Math.min(now, last.time);
-  const mayLackHold = createPolicyCheck(source);
   for (const group of dueGroups(state, time)) {
     if (await mayLackHold()) break;
     await expireGroup(context, group, time - SKEW_MS);
@@ -167,10 +184,10 @@ async function expire(
  * A long sync can miss a hold. The check is true if the source has a retention policy beyond the
  * copied tree, or entries that cannot be read yet. Expiry then waits for the next sync.
  */
-function createPolicyCheck({ tree, newestTree }: PrivateSource): () => Promise<boolean> {
+function createPolicyCheck(tree: Tree, openNewest: () => Promise<Tree>): () => Promise<boolean> {
   let checked = tree.size;
   return async () => {
-    const newest = (await newestTree?.()) ?? tree;
+    const newest = await openNewest();
     try {
       while (checked < newest.size) {
         const end = Math.min(newest.size, bundleEnd(checked));

@@ -73,5 +73,5 @@ export function isOwed(
 ): boolean {
   const { expiresAt, tenantId } = decodeHeader(entries.header(version))!;
   if (expiresAt === 0 || expiresAt > time) return true;
-  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)));
+  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)), time);
 }

@@ -11,15 +11,16 @@ import { fetchWithheld } from '../read/withheld-payloads.ts';
 import { restore } from './restore.ts';
 
 const now = () => START + 3_600_000;
-/** Only the first of the three holds or releases precedes the expiry. */
-const timeOf = (index: number) => (index <= 3 ? START : START + 20_000);
 
 describe.each([
   { name: 'an unbroken', holds: [true, true, true], owed: 1 },
   { name: 'an interrupted', holds: [true, false, true], owed: 0 },
   { name: 'a late', holds: [false, true, true], owed: 0 },
   { name: 'a lifted', holds: [true, true, false], owed: 0 },
-])('a missing payload past its expiry, with $name hold', ({ holds, owed }) => {
+  { name: 'a postdated', holds: [false, true, true], owed: 1, later: now() + 3_600_000 },
+])('a missing payload past its expiry, with $name hold', ({ holds, owed, later = START + 20_000 }) => {
+  /** Only the first of the three holds or releases precedes the expiry. */
+  const timeOf = (index: number) => (index <= 3 ? START : later);
   const requests = [
     retention({ lifetimeMs: 10_000 }),
     payloadRequest(['a']),

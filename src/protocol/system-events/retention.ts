@@ -1,6 +1,7 @@
 // Retention policies. Apply and replay judge each event by the view at its own version.
 import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../entry-kinds.ts';
+import { SKEW_MS } from '../limits.ts';
 import { readNumber, readOneOf, readTenant, saltedCodec, type Salted } from './codec.ts';
 import { type SystemEvent } from './system-event.ts';
 import { inherited, type LoggedPolicy, type LogView, type RetentionPolicy } from './log-view.ts';
@@ -55,7 +56,10 @@ export function heldSince(effective: LoggedPolicy | undefined): number | null {
   return since;
 }
 
-/** A hold that began before the expiry has prevented every deletion, so the payload is owed. */
-export function outlivesExpiry(expiresAt: number, holdStart: number | null): boolean {
-  return holdStart !== null && holdStart < expiresAt;
+/**
+ * A hold that began before the expiry has prevented every deletion, so the payload is owed. A date
+ * in the future does not prove that the hold began later.
+ */
+export function outlivesExpiry(expiresAt: number, holdStart: number | null, now: number): boolean {
+  return holdStart !== null && (holdStart < expiresAt || (expiresAt > 0 && holdStart > now + SKEW_MS));
 }
