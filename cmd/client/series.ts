@@ -12,7 +12,6 @@ import { connectionOptions, readConnection, tenantOptions, payloadOptions, unlin
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
 import { queryOptions, readEventDigest } from './event-flags.ts';
-import { unparsedNote } from '../../src/client/field-query.ts';
 import { PayloadTally } from '../../src/client/logged-event.ts';
 
 const { forget: _forget, verify: _verify, ...connection } = connectionOptions;
@@ -155,7 +154,13 @@ async function findLabel(
   const events: unknown[] = [];
   const tally = new PayloadTally();
   let unparsed = 0;
-  const onVerdict = (verdict: ClientVerdict): void => void (unparsed += verdict.unparsed ?? 0);
+  // These name the rules of each log, or say that they were not checked.
+  const statements: Check[] = [];
+  function onVerdict(verdict: ClientVerdict, origin: string): void {
+    unparsed += verdict.unparsed ?? 0;
+    for (const { name, message } of verdict.checks)
+      if (name === 'label') statements.push(passed(name, `${origin}: ${message}`));
+  }
   for await (const event of seriesClient.find(label, { limit: flags.limit, onVerdict })) {
     tally.add(event);
     events.push({ log: event.origin, ...eventJson(event) });
@@ -164,11 +169,10 @@ async function findLabel(
   const extent =
     events.length === flags.limit ? `the newest ${counted(events.length, 'event')}` : 'all events';
   const check = passed('label', `${extent} of ${JSON.stringify(label)}`);
-  const message = `${check.message}; ${unparsedNote(unparsed)}`;
   return {
     json: { events, logs: logs.map(logJson) },
     lines: [`${counted(events.length, 'event')} in ${counted(logs.length, 'log')}`],
-    verdict: decide(logs, unparsed > 0 ? { ...check, message, unparsed } : check, tally.check()),
+    verdict: decide(logs, unparsed > 0 ? { ...check, unparsed } : check, ...statements, tally.check()),
   };
 }
 

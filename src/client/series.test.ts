@@ -18,6 +18,7 @@ import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 import { closeLog, closingProof } from '../features/closing/service.ts';
+import { rulesEvent } from '../protocol/system-events/label-rules.ts';
 import { encodePredecessor } from '../protocol/system-events/closing.ts';
 
 let series: TestSeries;
@@ -197,6 +198,44 @@ describe('with a policy for each log', () => {
     await expect(open({ policies: [parsePolicy(text)] }).logs()).rejects.toMatchObject({
       code: 'cosignatures-missing',
     });
+  });
+});
+
+describe('a query by field', () => {
+  /** Each log sets the pointer of the rule, if any, and then gets an event unless it is idle. */
+  async function findIn(...steps: readonly { pointer?: string; isIdle?: boolean }[]): Promise<number> {
+    const { logs, transport, rollOver, close } = await openTestSeries(20);
+    try {
+      for (const [i, { pointer, isIdle }] of steps.entries()) {
+        const { node, add } = i === 0 ? logs[0]! : await rollOver();
+        if (pointer !== undefined) {
+          const rules = [{ name: 'user', type: 'value', pointer }] as const;
+          const value = { rules, tenant: null, salt: new Uint8Array(16).fill(i + 1) };
+          await node.writer.addSystemEvent(rulesEvent, value, '');
+        }
+        if (isIdle !== true) await add('event', alice);
+      }
+      const endpoints = logs.map(({ url }) => url);
+      const found = [];
+      for await (const event of open({ endpoints, trust: logs[0]!.vkey, transport }).find(alice))
+        found.push(event);
+      return found.length;
+    } finally {
+      await close();
+    }
+  }
+
+  it.each([
+    [{}, { pointer: '/user' }],
+    [{}, { pointer: '/user', isIdle: true }],
+    [{ pointer: '/name' }, { pointer: '/user' }],
+  ])('is incomplete if the rule changes from %j to %j', async (first, second) => {
+    await expect(findIn(first, second)).rejects.toThrow('rule "user" is absent or different in some logs');
+  });
+
+  it('is complete if all events had the same rule', async () => {
+    expect(await findIn({ isIdle: true }, { pointer: '/user' }, {})).toBe(2);
+    expect(await findIn({ pointer: '/user' }, { pointer: '/name', isIdle: true })).toBe(1);
   });
 });
 

@@ -22,6 +22,7 @@ import { type EventQuery, type Membership } from './proof-requests.ts';
 import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
 import { requirePassed } from './checks.ts';
+import { changedField, type FieldRule } from './field-query.ts';
 import { type FindOptions } from './find.ts';
 import { isSameState, type HeadStore } from './verified-head.ts';
 import { type LoggedEvent } from './logged-event.ts';
@@ -275,6 +276,7 @@ export function openSeries(options: SeriesOptions): Series {
   async function* find(label: LabelQuery, given: SeriesFindOptions = {}) {
     const { limit = Infinity, onVerdict, ...rest } = rejectUnknownOptions('find', given, FIND_OPTIONS);
     let left = limit;
+    const rules: FieldRule[] = [];
     for (const log of (await logs()).toReversed()) {
       const { origin, client, end } = log;
       const found = client.find(label, { ...rest, limit: left, linearizable: end !== undefined });
@@ -293,8 +295,13 @@ export function openSeries(options: SeriesOptions): Series {
       await checkFinal();
       requirePassed(found.verdict.checks.filter(({ name }) => name === 'label'));
       onVerdict?.(found.verdict, origin);
-      if (left <= 0) return;
+      rules.push(...found.rules);
+      if (left <= 0) break;
     }
+    const name = changedField(rules);
+    if (name === undefined) return;
+    const message = `rule "${name}" is absent or different in some logs, so matches may be missing`;
+    requirePassed([{ name: 'label', status: 'incomplete', message }]);
   }
 
   return { logs, membership, find };
