@@ -1,6 +1,7 @@
 // qed client add: adds one event, and shows the signed snapshot that covers it.
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
+import { QedError } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { printSnapshot, printVerdict, exitWith } from './print.ts';
@@ -78,8 +79,16 @@ export const add: Command<typeof options> = {
       exitWith(verdict, flags, context);
       if (flags['save-receipt'] !== undefined)
         saveBundle(flags['save-receipt'], await added.proof(), context);
-      if (wantsProof(flags))
-        saveMembership(flags, await client.membership({ event }), connection.vkey, context);
+      if (!wantsProof(flags)) return;
+      // Without a verified head, a lagging node could report the event as absent.
+      const found = await client.membership({ event }, { linearizable: !flags.verify });
+      if ((found.version ?? Infinity) > version)
+        throw new QedError(
+          'hyper-mismatch',
+          `the log proves that the event is absent at version ${version}, which contradicts its receipt`,
+          { hint: 'Do not add it again. Run qed audit to get evidence.' },
+        );
+      saveMembership(flags, found, connection.vkey, context);
     } finally {
       await close();
     }

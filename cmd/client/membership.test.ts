@@ -1,10 +1,15 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/client.ts';
 import { concat, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { blind, eventDigestOf } from '../../src/protocol/tenant.ts';
-import { runClient } from '../../testutils/fixtures/run-client.ts';
+import { ForgedHyperTree, forgeries } from '../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
+import { logTransport } from '../../testutils/fakes/log-transport.ts';
+import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
+import { addClient } from '../client.ts';
 
 it("finds the displayed digest of a tenant's event, but only in that tenant", () =>
   withTestServer(async ({ url, vkey, directory }) => {
@@ -55,4 +60,38 @@ it('does not report a displayed digest as absent', () =>
     await run('membership', '--digest', encodeHex(blind(nativeHash, blinded, tenant)), '--save', file);
     const offline = ['verify', file, ...query, '--tenant-key', encodeHex(tenant.key), '--vkey', vkey];
     expect(await runClient(offline)).toMatchObject({ exitCode: 64, out: '' });
+  }));
+
+it('says that a presence does not prove the tenant', () =>
+  withTestServer(async ({ url, vkey, directory }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.add('first', { tenant: 'acme' });
+    const tenant = await client.tenantKey('acme');
+    const digest = nativeHash.digest(encodeUtf8('never'));
+    await client.add(concat(encodeUtf8('qed blinding v2\0'), tenant.key, digest));
+    const caveat = 'that the event was logged in this tenant';
+    expect((await client.memberships(['never'], { tenant })).verdict.notChecked).toContain(caveat);
+    expect((await client.membership('absent', { tenant })).verdict.notChecked).not.toContain(caveat);
+
+    const [file, tlog] = [join(directory, 'proof.json'), join(directory, 'proof.tlog')];
+    const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
+    for (const command of [
+      ['membership', '--save', file, '--save-tlog-proof', tlog],
+      ['series'],
+      ['verify', file],
+      ['verify', tlog],
+    ])
+      expect((await runClient([...command, ...query, '-e', url, '--vkey', vkey])).out).toContain(caveat);
+  }));
+
+it('saves no proof that contradicts the receipt of the added event', () =>
+  withTempDir(async (directory) => {
+    const { transport, vkey } = logTransport({}, new ForgedHyperTree(forgeries.ghost(0)));
+    const file = join(directory, 'proof.json');
+    const args = ['client', 'add', '--event', 'paid', '--save', file, '--vkey', vkey, '--no-discover'];
+    const { err } = await runCommand(addClient, args, {
+      network: { transport, now: () => 1_700_000_001_000 },
+    });
+    expect(err).toContain('contradicts its receipt');
+    expect(existsSync(file)).toBe(false);
   }));

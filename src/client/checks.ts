@@ -109,6 +109,11 @@ export function inclusionCheck(eventDigest: Uint8Array, version: number): Check 
   return passed('event', `${encodeHex(eventDigest)} is at version ${version}`);
 }
 
+/** Only a header names the tenant, and a default-tenant writer can log a tenant's digest. */
+export function presenceCaveats(isPresent: boolean, tenant: unknown): readonly string[] {
+  return isPresent && tenant !== undefined ? ['that the event was logged in this tenant'] : [];
+}
+
 export function membershipCheck({ eventDigest, exists, version, queryVersion }: ProvenEvent): Check {
   if (exists && version !== null) return inclusionCheck(eventDigest, version);
   return passed('event', `${encodeHex(eventDigest)} is NOT in the log up to version ${queryVersion}`);

@@ -11,7 +11,7 @@ import {
   type TenantReadOptions,
 } from './proof-requests.ts';
 import { queryPages } from './query-pages.ts';
-import { bytesOf, deadline, type Session } from './session.ts';
+import { bytesOf, type Session } from './session.ts';
 
 export async function membership(
   session: Session,
@@ -31,7 +31,7 @@ export async function membership(
   const eventDigest = 'eventDigest' in target ? target.eventDigest : hash.digest(bytesOf(target.event));
   checkDigest(eventDigest);
   const resolved = await session.resolveTenant(tenant);
-  const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, deadline(session));
+  const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, resolved);
   const found = await lookUp(blind(hash, eventDigest, resolved));
   if (found.exists || !resolved || !('orBlinded' in target) || target.orBlinded !== true) return found;
   const logged = await lookUp(eventDigest);

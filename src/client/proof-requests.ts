@@ -14,7 +14,15 @@ import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
 import { type ApiRequest } from './request-retry.ts';
-import { conclude, consistencyCheck, membershipCheck, type Check, type Checked, passed } from './checks.ts';
+import {
+  conclude,
+  consistencyCheck,
+  membershipCheck,
+  presenceCaveats,
+  type Check,
+  type Checked,
+  passed,
+} from './checks.ts';
 import { fetchQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import {
   fetchIncremental,
@@ -30,7 +38,7 @@ import {
   type AcceptedSnapshot,
   type TenantOption,
 } from './session.ts';
-import { blind } from '../protocol/tenant.ts';
+import { blind, type Tenant } from '../protocol/tenant.ts';
 import {
   checkEventsQuery,
   checkMemberships,
@@ -109,9 +117,10 @@ export async function fetchMembership(
   session: Session,
   eventDigest: Uint8Array,
   version: number | undefined,
-  until: number,
+  tenant: Tenant | undefined,
 ): Promise<Membership> {
   if (version !== undefined) checkVersion(version);
+  const until = deadline(session);
   const query = { eventDigest: encodeHex(eventDigest), ...(version === undefined ? {} : { version }) };
   return notRolledBack(session, async (target, since) => {
     const json = await target.caller.callJson(postJson('/proofs/membership', query), until);
@@ -131,7 +140,8 @@ export async function fetchMembership(
     const exists = first !== null && first <= queryVersion;
     const result = { proof, signedSnapshot, eventDigest, exists, version: first, queryVersion };
     const quorum = await fetchQuorumProof(target, accepted, until);
-    return { ...result, quorum, ...conclude(session, ['event'], [...checks, membershipCheck(result)]) };
+    const results = [...checks, membershipCheck(result)];
+    return { ...result, quorum, ...conclude(session, ['event'], results, presenceCaveats(exists, tenant)) };
   });
 }
 
@@ -265,6 +275,7 @@ export async function memberships(
       'event',
       `${events.filter(Boolean).length} of ${events.length} events are in the log`,
     );
-    return { proof, signedSnapshot, events, ...conclude(session, ['event'], [...checks, check]) };
+    const caveats = presenceCaveats(events.some(Boolean), tenant);
+    return { proof, signedSnapshot, events, ...conclude(session, ['event'], [...checks, check], caveats) };
   });
 }

@@ -13,6 +13,7 @@ import { concat, decodeHex, encodeHex, encodeUtf8 } from '../../src/crypto/encod
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { errorTable, QedError } from '../../src/base/errors.ts';
+import { type HyperTree } from '../../src/trees/hyper/tree.ts';
 import { memoryBalloon } from './memory-balloon.ts';
 import { batchOf, keyOfSeed } from '../fixtures/signed-log.ts';
 import { formatReceipt } from '../../src/protocol/proofs/receipt.ts';
@@ -41,8 +42,8 @@ interface FakeRequest {
   readonly body: Uint8Array;
 }
 
-export function logTransport({ origin = 'example.org/log', seed = 1 } = {}): LogTransport {
-  const state = memoryBalloon(nativeHash);
+export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree?: HyperTree): LogTransport {
+  const state = memoryBalloon(nativeHash, undefined, tree);
   const { balloon, apply } = state;
   const signer = createLogSigner(origin, keyOfSeed(seed));
   const batchEnds: number[] = [];
