@@ -124,6 +124,9 @@ it.each(Array.from({ length: 150 }, (_, seed) => seed))(
         if (late.late.length > 0) late.add(random.pick(late.late));
       } else {
         hasCopy = true;
+        // The spool is copied while its gateway is stopped.
+        crashDisk(gateway.disk);
+        gateways[at] = { ...(await start(gateway.disk, log, random, faults)), taken: gateway.taken };
         gateways.push({ ...(await start(copyOf(gateway.disk), log, random, faults)), taken: [] });
       }
     }
@@ -162,6 +165,21 @@ describe('a gateway switches to a new range without loss', () => {
     expect(back.events).toContainEqual({ kind: 'left', range: 1, why: 'spool-copied' });
     expect(back.spool.state.range).toBe(2);
   });
+
+  it.each(['open', 'closed'])(
+    'if a copy of its spool has delivered an identical event: %s log',
+    async (how) => {
+      const { log, gateway, random } = await atWork();
+      const copy = await start(copyOf(gateway.disk), log, random);
+      await take(gateway, 'same');
+      await deliverAll(gateway);
+      if (how === 'closed') log.successor = new FakeLog('next');
+      await take(copy, 'same');
+      await deliverAll(copy);
+      const digests = seriesOf(log).flatMap((one) => one.digests());
+      expect(digests.filter((digest) => digest === digestOf('same'))).toHaveLength(2);
+    },
+  );
 
   it('if the log was rolled back: it reports this and delivers the spooled events', async () => {
     const { log, gateway } = await atWork();

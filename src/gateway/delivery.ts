@@ -102,6 +102,8 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   let eventsMax = BATCH_EVENTS_MAX;
   let hasArchive = true;
   let locatedAt = -Infinity;
+  /** Later events were never sent. An identical one in the log is from a copy of the spool. */
+  let sentEnd = spool.next.offset;
 
   const secret = (): Uint8Array => decodeHex(spool.state.secret)!;
   const positionIn = (range: number): RangePosition => ({
@@ -293,6 +295,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   async function send(range: number): Promise<boolean> {
     const at = positionIn(range);
     const events = await readBatch(eventsMax);
+    sentEnd = Math.max(sentEnd, at.offset + events.length);
     try {
       await confirm(await log.send(events, at));
       eventsMax = Math.min(2 * eventsMax, BATCH_EVENTS_MAX);
@@ -336,8 +339,9 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     onEvent({ kind: 'refused', offset, error });
   }
 
-  /** Confirms pending events before `end`, up to the first one that the log does not prove. */
-  async function recover(range: number, end: number, reader: LogReader): Promise<void> {
+  /** Confirms pending events before `limit`, up to the first one that the log does not prove. */
+  async function recover(range: number, limit: number, reader: LogReader): Promise<void> {
+    const end = Math.min(limit, sentEnd);
     while (spool.proven.offset < end) {
       const events = await readBatch(Math.min(end - spool.proven.offset, BATCH_EVENTS_MAX));
       const inclusion = await provePrefix(events, positionIn(range), reader);
