@@ -6,6 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/client.ts';
 import { nodeTransport } from '../../src/client/transport-node.ts';
+import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
 import { digestOf } from '../../testutils/fakes/log-transport.ts';
 import { runClient } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
@@ -232,3 +233,14 @@ describe('after the idempotency key has expired', () => {
       expect((await addBulk(log, log.url, { more: ['--resume', '--resend'] })).exitCode).toBe(0);
     }));
 });
+
+it('resumes after a line that is too long was removed', () =>
+  withTestServer(async (log) => {
+    const lines = LINES.toSpliced(7, 0, 'x'.repeat(EVENT_BYTES_MAX + 1));
+    writeFileSync(join(log.directory, 'events.txt'), lines.join('\n'));
+    const failed = await addBulk(log, log.url);
+    writeLines(log);
+    expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(0);
+    await expectEachOnce(log);
+    expect(failed.err).toContain('line 8');
+  }));
