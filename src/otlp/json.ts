@@ -65,8 +65,8 @@ function readValue(kind: string, value: unknown, where: string, depth: number): 
   if (kind === 'double') return readDouble(value, where);
   if (kind === 'integer' || kind === 'flags' || kind === 'time') return readInteger(kind, value, where);
   if (typeof value !== 'string') throw typeError(where, 'a string');
-  // Lower-cased to match the output of the protobuf reader.
-  return kind === 'hex' ? value.toLowerCase() : value;
+  // Lower-cased to match the output of the protobuf reader. Some exporters write base64 instead.
+  return kind === 'hex' && /^[\da-f]*$/i.test(value) ? value.toLowerCase() : value;
 }
 
 function readDouble(value: unknown, where: string): number | string {

@@ -151,6 +151,13 @@ describe('a log record', () => {
     expect([eventsOf(readJson, {}), eventsOf(readJson, { resourceLogs })]).toEqual([[], []]);
   });
 
+  it('keeps the case of an id that a generic protobuf encoder wrote as base64', () => {
+    const spanId = '7uGbfsPBsXQ=';
+    expect(eventsOf(readJson, exported({ spanId }))).toEqual([
+      { event: expect.stringContaining(spanId) as string },
+    ]);
+  });
+
   it('may have unknown fields', () => {
     const unknown = concat(varint(BigInt(99 * 8 + 2)), Uint8Array.of(2, 0, 0), varint(98n * 8n), varint(7n));
     const record = concat(encode('LogRecord', paid), unknown);
