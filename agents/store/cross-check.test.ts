@@ -19,6 +19,8 @@ const range = (from: number, to: number): SignedSnapshot[] =>
 interface World {
   holds: SignedSnapshot[];
   fails: QedError | undefined;
+  /** Fails only requests for a single snapshot. */
+  lookupFails?: QedError | undefined;
   turns: number;
   hasRoom: boolean;
   isLogClosed: boolean;
@@ -55,6 +57,7 @@ function start(holds: SignedSnapshot[], key = log.trust.log): { at: World; watch
     store: {
       published(from, limit) {
         at.turns += 1;
+        if (limit === 1 && at.lookupFails) return Promise.reject(at.lookupFails);
         if (at.fails) return Promise.reject(at.fails);
         return Promise.resolve(at.holds.filter(({ snapshot }) => snapshot.version >= from).slice(0, limit));
       },
@@ -123,6 +126,18 @@ it('forwards a snapshot that replaces one already read', async () => {
   expect(at.signed.slice(0, 6)).toEqual([0, 1, 2, 3, 4, 2]);
 });
 
+it.each([
+  ['entry', { snapshot: { ...snapshotOf(2).snapshot, hyperDigest: new Uint8Array(32) } }],
+  ['checkpoint', { checkpoint: snapshotOf(2, other).checkpoint }],
+])('detects a changed %s in a snapshot already read', async (_name, change) => {
+  const { at } = start(range(0, 5));
+  await turnsOn(at);
+  at.holds = [...range(0, 2), { ...snapshotOf(2), ...change }, ...range(3, 5)];
+  await until('an alert is raised', () => at.alerts.length > 0);
+  expect(kinds(at)).toEqual(['inconsistent store http://store version 2 snapshot-mismatch']);
+  expect(at.signed).toEqual([0, 1, 2, 3, 4]);
+});
+
 it('waits for a rotation before it reports an unknown key', async () => {
   const key = createLogKey(signedLog([[new Uint8Array(32)]], { seed: 2 }).trust.log);
   const [rotated, unknown] = [
@@ -188,6 +203,17 @@ it('reports missing snapshots, except late ones and those predating the store', 
   await until('the gap is detected', () => at.alerts.length > 0);
   expect(kinds(at)).toEqual(['inconsistent store http://store snapshot-mismatch']);
   expect(at.alerts[0]?.message).toContain('version 22');
+});
+
+it('reports a missing snapshot although the request for it failed at first', async () => {
+  const { at, watch } = start([...range(0, 2), ...range(3, 5)]);
+  at.lookupFails = new QedError('busy', 'no');
+  watch.expect(snapshotOf(2));
+  at.skewMs += 30_000;
+  await turnsOn(at);
+  at.lookupFails = undefined;
+  await until('the gap is detected', () => at.alerts.length > 0);
+  expect(kinds(at)).toEqual(['inconsistent store http://store snapshot-mismatch']);
 });
 
 it('reports lag until the store catches up', async () => {

@@ -8,12 +8,14 @@ import { repeat } from '../../src/base/sleep.ts';
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { isCurrent } from '../../src/protocol/proofs/verify.ts';
-import { concat, encodeU64, equalBytes } from '../../src/crypto/encoding.ts';
+import { concat, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
+import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { ROTATION_MS } from '../runtime/alerts/conditions.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
+import { type Journal } from '../runtime/snapshots/journal.ts';
 
 export interface StoreTiming {
   readonly everyMs: number;
@@ -27,6 +29,8 @@ const storeTiming: StoreTiming = { everyMs: 2_000, graceMs: 30_000, outageMs: 30
 export interface StoreWatchOptions extends WatchContext {
   readonly url: string;
   readonly store: Pick<SnapshotSource, 'published'>;
+  /** Snapshots that the store must have, including those that an earlier run has seen. */
+  readonly journal?: Pick<Journal, 'from' | 'head'>;
   /** Called with snapshots that the log has signed. */
   readonly onSigned: (signed: SignedSnapshot) => void;
   /** Whether `onSigned` can take another page. Otherwise reading waits, so nothing is dropped. */
@@ -64,7 +68,7 @@ interface Range {
   /** The lowest version that was read. */
   first?: number;
   count: number;
-  /** Covers their versions and roots. A count would miss a snapshot that replaces another. */
+  /** Covers every field, because a store can alter a snapshot and keep its version and root. */
   digest: Uint8Array;
 }
 
@@ -73,10 +77,12 @@ const rangeFrom = (from: number): Range => ({ from, count: 0, digest: new Uint8A
 type State = Pick<SignedSnapshot, 'snapshot'>;
 
 export function watchStore(options: StoreWatchOptions): StoreWatch {
-  const { url, store, log, primitives, conditions, now } = options;
+  const { url, store, journal, log, primitives, conditions, now } = options;
   const timing = { ...storeTiming, ...options.timing };
   const subject = `store ${url}`;
   const gossiped = new Recent<State & { readonly at: number }>(KNOWN_MAX);
+  /** Expected snapshots that the store has skipped. Separate, so that a backfill evicts none. */
+  const skipped = new Recent<State & { readonly at: number }>(KNOWN_MAX);
   /** Snapshots recently read from the store. */
   const served = new Recent<State>(KNOWN_MAX);
   let versionFirst: number | undefined;
@@ -94,12 +100,10 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   /** The trusted key when the store first served a snapshot of an unknown one. */
   let unknownKey: { readonly vkey: string; readonly since: number } | undefined;
 
-  function extend(range: Range, { snapshot }: State): Range {
-    range.first ??= snapshot.version;
+  function extend(range: Range, signed: SignedSnapshot): Range {
+    range.first ??= signed.snapshot.version;
     range.count += 1;
-    range.digest = primitives.hash.digest(
-      concat(range.digest, encodeU64(snapshot.version), snapshot.historyDigest),
-    );
+    range.digest = primitives.hash.digest(concat(range.digest, encodeUtf8(formatLine(signed))));
     return range;
   }
 
@@ -114,19 +118,26 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     return now() - unknownKey.since < ROTATION_MS;
   }
 
+  /** True if the current key has signed it. Undefined if it must be read again later. */
+  function verify(signed: SignedSnapshot): boolean | undefined {
+    const { version } = signed.snapshot;
+    try {
+      return isCurrent(signed, log, primitives);
+    } catch (error) {
+      if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
+      if (error.code === 'note-unsigned' && awaitsRotation()) return undefined;
+      const message = `${url} returned a snapshot for version ${version} that ${log.name} has not signed: ${error.message}`;
+      reportInconsistency(error.code, message, `${subject} version ${version}`);
+      return false;
+    }
+  }
+
   /** Returns false if the snapshot must be read again later. */
   function take(signed: SignedSnapshot): boolean {
     const { snapshot } = signed;
     const { version } = snapshot;
-    let isOfCurrentKey = false;
-    try {
-      isOfCurrentKey = isCurrent(signed, log, primitives);
-    } catch (error) {
-      if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
-      if (error.code === 'note-unsigned' && awaitsRotation()) return false;
-      const message = `${url} returned a snapshot for version ${version} that ${log.name} has not signed: ${error.message}`;
-      reportInconsistency(error.code, message, `${subject} version ${version}`);
-    }
+    const isOfCurrentKey = verify(signed);
+    if (isOfCurrentKey === undefined) return false;
     versionFirst ??= version;
     versionLast = Math.max(versionLast, version);
     if (!served.has(version)) served.set(version, { snapshot });
@@ -136,17 +147,39 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     return true;
   }
 
+  function expect({ snapshot }: State): void {
+    const { version } = snapshot;
+    if (gossiped.has(version) || skipped.has(version)) return;
+    const isSkipped = version <= versionLast && version > versionFirst! && !served.has(version);
+    (isSkipped ? skipped : gossiped).set(version, { snapshot, at: now() });
+  }
+
+  /** Expects the journal's snapshots that are absent from the versions that were just read. */
+  async function expectJournaled(from: number): Promise<void> {
+    if (journal === undefined || from > versionLast) return;
+    for await (const { version, line } of journal.from(Math.max(from, versionFirst!), KNOWN_MAX)) {
+      if (version > versionLast) break;
+      if (!served.has(version)) expect(parseLine(line));
+    }
+  }
+
+  function append(signed: SignedSnapshot): boolean {
+    if (ranges.at(-1)!.count >= PAGE - 1) ranges.push(rangeFrom(versionLast + 1));
+    if (!take(signed)) return false;
+    extend(ranges.at(-1)!, signed);
+    return true;
+  }
+
   /** Returns false if reading has to wait. */
   async function readNew(signal: AbortSignal): Promise<boolean> {
     for (let pages = 0; pages < PAGES_AT_ONCE && !signal.aborted; pages++) {
-      const page = await store.published(versionLast + 1, PAGE, REQUEST_TIMEOUT_MS);
+      const from = versionLast + 1;
+      const page = await store.published(from, PAGE, REQUEST_TIMEOUT_MS);
       isAtEnd = false;
       if (!options.hasRoom()) return false;
-      for (const signed of page) {
-        if (ranges.at(-1)!.count >= PAGE - 1) ranges.push(rangeFrom(versionLast + 1));
-        if (!take(signed)) return false;
-        extend(ranges.at(-1)!, signed);
-      }
+      const isTaken = page.every(append);
+      await expectJournaled(from);
+      if (!isTaken) return false;
       isAtEnd = page.length < PAGE;
       if (isAtEnd) break;
     }
@@ -176,7 +209,8 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     if (found.length !== range.count || !equalBytes(listed.digest, range.digest)) {
       for (const signed of found) {
         const known = served.get(signed.snapshot.version);
-        if ((known === undefined || contradict(known, signed)) && !take(signed)) return;
+        const isNew = known === undefined || contradict(known, signed);
+        if (isNew ? !take(signed) : verify(signed) === undefined) return;
       }
       if (found.length < PAGE) await checkDeleted(range, end, found);
     }
@@ -198,13 +232,15 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   /** Checks that the store has every gossiped snapshot older than the grace period. */
   async function compareGossiped(): Promise<void> {
     let isBehind = false;
-    for (const [version, { snapshot, at }] of [...gossiped]) {
-      if (now() - at < timing.graceMs) break;
-      isBehind = versionFirst === undefined || version > versionLast;
-      if (isBehind) break;
-      gossiped.delete(version);
-      // A store may start later than the log or prune old snapshots.
-      if (version >= versionFirst!) await compare({ snapshot });
+    for (const expected of [skipped, gossiped]) {
+      for (const [version, { snapshot, at }] of [...expected]) {
+        if (now() - at < timing.graceMs) break;
+        isBehind ||= version > versionLast;
+        if (version > versionLast) continue;
+        // A store may start later than the log or prune old snapshots.
+        if (version >= versionFirst!) await compare({ snapshot });
+        expected.delete(version);
+      }
     }
     const seconds = Math.round(timing.graceMs / 1000);
     const message = `${url} is behind: it ends at version ${versionLast} and lacks a snapshot gossiped ${seconds} s ago`;
@@ -216,7 +252,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     const known = served.get(version) ?? (await fetchLate(version));
     if (known === undefined) {
       missing += 1;
-      const message = `${url} lacks the snapshot of version ${version}, seen on gossip, but has newer ones (${missing} missing in total)`;
+      const message = `${url} lacks the snapshot of version ${version}, but has newer ones (${missing} missing in total)`;
       reportInconsistency('snapshot-mismatch', message);
     } else if (contradict(known, signed)) {
       // If the log has signed both, the audit finds the contradiction and keeps it as evidence.
@@ -233,6 +269,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     return signed;
   }
 
+  if (journal?.head) expect(journal.head);
   const close = repeat(timing.everyMs, async (signal) => {
     if (lastPass === 'waiting' && options.isLogClosed()) [lastPass, relisted] = ['running', 0];
     try {
@@ -259,10 +296,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   });
 
   return {
-    expect({ snapshot }) {
-      const { version } = snapshot;
-      if (!gossiped.has(version)) gossiped.set(version, { snapshot, at: now() });
-    },
+    expect,
     isSettled: () => isSettled && isAtEnd,
     stats: () => ({ url, read, versionLast, missing }),
     close,
