@@ -1,6 +1,6 @@
 // qed notifierstore: the demo store for snapshots and alerts, in memory.
 import { type Argv } from 'yargs';
-import { readVkey } from './cli/flags.ts';
+import { readCount, readVkey } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { runStore, serveOptions } from './store.ts';
 
@@ -31,8 +31,8 @@ export function addNotifierstore(main: Argv): Argv {
       await runStore(flags, 'memory', {
         store: openMemoryStore(),
         trust: flags.vkey === undefined ? undefined : { log: readVkey(flags.vkey) },
-        snapshotsMax: flags.snapshotsMax,
-        alertsMax: flags.alertsMax,
+        snapshotsMax: readCount(flags.snapshotsMax, '--snapshots-max'),
+        alertsMax: readCount(flags.alertsMax, '--alerts-max'),
       });
     },
   );

@@ -11,7 +11,7 @@ import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
+import { readCount, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
 import { createParser } from '../cli/parser.ts';
 import { readSettings } from '../cli/settings.ts';
 import { software } from '../version.ts';
@@ -88,8 +88,7 @@ export const keepOption = (describe: string) =>
 
 export function readKeep({ keep, state }: AgentFlags & { readonly keep: number | undefined }): number {
   if (keep === undefined) return state === undefined ? KEEP_IN_MEMORY : KEEP_ON_DISK;
-  if (Number.isSafeInteger(keep) && keep > 0) return keep;
-  throw usage('--keep: expected a positive integer');
+  return readCount(keep, '--keep');
 }
 
 /** A policy that lists logs covers no other, and so rules out trust on first use. */

@@ -86,6 +86,11 @@ export function readMemory(text: string | undefined): number | undefined {
   throw usage('--memory: expected a size of at least 64M, such as 512M or 4G');
 }
 
+export function readCount(count: number, flag: string): number {
+  if (Number.isSafeInteger(count) && count > 0) return count;
+  throw usage(`${flag}: expected a positive integer`);
+}
+
 /** Reads seconds, and returns milliseconds. */
 export function readSeconds(seconds: number, flag: string, min = 0, max = 86_400): number {
   if (seconds >= min && seconds <= max) return seconds * 1000;
