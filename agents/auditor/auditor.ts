@@ -218,8 +218,11 @@ async function start(
     }),
   );
   agent.onUrls(() => audit.recheck());
-  const snapshots = agent.listen(known, (received) => onGossip(received, audit, stores));
-  if (coverage.head) snapshots.recall(coverage.head);
+  agent.listen(
+    known,
+    (received) => onGossip(received, audit, stores),
+    () => [coverage.head],
+  );
   const stopBackdatingWatch = watchBackdating(
     {
       ...watch,

@@ -16,7 +16,7 @@ import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { keyAfter } from '../../src/crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { errorTable, type ErrorCode } from '../../src/base/errors.ts';
-import { formatLine, type Received } from '../../src/gossip/snapshots.ts';
+import { formatLine, type Heads, type Received } from '../../src/gossip/snapshots.ts';
 import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
 import { type Agent } from '../runtime/agent.ts';
@@ -76,6 +76,7 @@ interface World {
   readonly cleared: string[];
   disk: MemoryDisk;
   hear: (received: Received) => void;
+  heads?: Heads;
   policy?: Policy;
   keep?: number;
   isUnknown?: boolean;
@@ -219,9 +220,10 @@ async function agentOf(at: World): Promise<Agent> {
       clear: (kind, subject) => void at.cleared.push(`${kind} ${subject}`),
       now: () => at.now,
     }),
-    listen(_log, receive) {
+    listen(_log, receive, heads) {
+      at.heads = heads;
       at.hear = receive;
-      return { publish: () => Promise.resolve(0), recall: () => undefined, close: () => undefined };
+      return { publish: () => Promise.resolve(0), close: () => undefined };
     },
     onUrls: () => undefined,
     health: () => 'ready',
@@ -300,6 +302,14 @@ describe('an honest log', () => {
     await until('the latest snapshot', () => monitor.head()?.snapshot.version === 19);
     expect(alertsOf(at)).toEqual([]);
     expect(monitor.status()).toMatchObject({ verified: { version: 19 }, wrong: [], behind: { unproven: 0 } });
+  });
+
+  it('has its polled head sent to joining nodes', async () => {
+    const at = world({ a: {} });
+    at.published.push(...range(0, 8));
+    await start(at);
+    const versions = () => at.heads?.().map((one) => one?.snapshot.version);
+    await until('both heads', () => versions()?.join() === '7,9');
   });
 
   it('has all its cluster members discovered and monitored', async () => {
@@ -633,6 +643,21 @@ describe('a store', () => {
     const at = await watch({ snapshots: [...range(0, 5), ...range(6, 10)] });
     await isReported(at, 'inconsistent store http://store snapshot-mismatch');
     expect(alertsOf(at)).toHaveLength(1);
+  });
+
+  it.each([
+    ['inconsistent store http://store snapshot-mismatch', [...range(0, 5), ...range(6, 10)]],
+    ['lag store http://store', range(0, 8)],
+    [undefined, range(3, 10)],
+  ])('is compared with the journal after a restart: %s', async (alert, left) => {
+    const at = await watch({ snapshots: published });
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    at.stores.get('http://store')!.snapshots = left;
+    await start(at);
+    await pass(at, 80);
+    if (alert) await isReported(at, alert);
+    expect(alertsOf(at)).toEqual(alert ? [alert] : []);
   });
 
   it('raises lag until it catches up', async () => {

@@ -192,6 +192,7 @@ function openParts(
     journal,
     log: known,
     metrics,
+    head: () => history.head,
     onAdded: (added) => added.forEach(stores.expect),
     onDropped: () => checker.drop(1),
     onGossip(received) {

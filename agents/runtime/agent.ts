@@ -17,7 +17,7 @@ import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/me
 import { type Gossip } from '../../src/gossip/gossip.ts';
 import { startMembership, type Member, type Members } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
-import { joinSnapshots, type Received, type Snapshots } from '../../src/gossip/snapshots.ts';
+import { joinSnapshots, type Heads, type Received, type Snapshots } from '../../src/gossip/snapshots.ts';
 import { nodeTransport } from '../../src/client/transport-node.ts';
 import { type Transport } from '../../src/client/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
@@ -86,8 +86,8 @@ export interface Agent {
   readonly gossipAddr: string;
   readonly alert: (input: AlertInput) => void;
   readonly conditions: Conditions;
-  /** Subscribes to the log's snapshots on gossip and relays them. */
-  readonly listen: (log: TrustedLog, receive: (received: Received) => void) => Snapshots;
+  /** Subscribes to the log's snapshots on gossip and relays them. Joining nodes get `heads`. */
+  readonly listen: (log: TrustedLog, receive: (received: Received) => void, heads: Heads) => Snapshots;
   /** Calls back when more URLs of the log have become known. */
   readonly onUrls: (listener: () => void) => void;
   readonly health: () => Health;
@@ -231,10 +231,11 @@ async function composeAgent(
       alerts.raise(alert);
     },
     conditions,
-    listen(log, receive) {
+    listen(log, receive, heads) {
       const snapshots = joinSnapshots(gossip, {
         trust: { log: log.verifier },
         primitives,
+        heads,
         now: () => performance.now(),
         receive(received) {
           const { kind, signedSnapshot } = received;

@@ -132,6 +132,25 @@ it('ignores an unknown key, which may be a rotated one', async () => {
   expect(snapshotTopic(impostor.trust.log)).toBe(snapshotTopic(log.trust.log));
 });
 
+it('ignores a snapshot that is padded with signature lines', async () => {
+  const { end, send } = await chain();
+  await send(formatLine({ ...honest, checkpoint: `${honest.checkpoint}— x ${'A'.repeat(16_000)}\n` }));
+  await send(line);
+  expect(end.received.map((one) => one.line)).toEqual([line]);
+});
+
+it('sends a joining node the snapshots that did not arrive over gossip', async () => {
+  const network = memoryNetwork();
+  const [agent, node] = [network.open(), network.open()];
+  const verifying = { trust: log.trust, primitives: NATIVE };
+  joinSnapshots(agent, { ...verifying, now: () => 0, receive: () => undefined, heads: () => [honest] });
+  const shown: SignedSnapshot[] = [];
+  subscribeHeads(node, { ...verifying, receive: (one) => void shown.push(one) });
+  await node.dial(agent.addresses()[0]!);
+  await until('the snapshot is delivered', () => shown.length > 0);
+  expect(shown[0]).toEqual(honest);
+});
+
 it('parses only the canonical encoding', () => {
   expect(parseLine(line)).toEqual(honest);
   for (const text of [`${line}\n`, line.replace(',', ', '), '{}', '']) {

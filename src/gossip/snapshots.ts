@@ -42,11 +42,13 @@ export interface SnapshotsOptions {
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
   readonly receive: (received: Received) => void;
+  /** The latest snapshots from other sources than gossip. They are sent to new peers too. */
+  readonly heads?: Heads;
 }
 
+export type Heads = () => readonly (SignedSnapshot | undefined)[];
+
 export interface Snapshots {
-  /** Restores a snapshot that was verified before the last restart. */
-  readonly recall: (signedSnapshot: SignedSnapshot) => void;
   /** Resolves with the number of recipients. */
   readonly publish: (signedSnapshot: SignedSnapshot) => Promise<number>;
   readonly close: () => void;
@@ -56,6 +58,11 @@ export interface Snapshots {
 const REPEAT_MS = 1_000;
 /** Delay before sending to a new peer, which cannot receive messages immediately. */
 const SEND_HEAD_DELAY_MS = 250;
+/**
+ * Anyone can append signature lines, and stores keep the first copy. A page of 256 snapshots must
+ * still fit in a request or response of 4 MiB.
+ */
+const SNAPSHOT_BYTES_MAX = 16_000;
 /** Number of versions cached. */
 const KNOWN_MAX = 4_096;
 /** Snapshots cached per version. Two are enough to prove a fork. */
@@ -128,12 +135,10 @@ export function parseLine(text: string): SignedSnapshot {
 }
 
 export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapshots {
-  const { trust, primitives, now, receive } = options;
+  const { trust, primitives, now, receive, heads = () => [] } = options;
   const topic = snapshotTopic(trust.log);
   const known = new Recent<readonly CachedSnapshot[]>(KNOWN_MAX);
-  let newest = -1;
-  /** The latest snapshot, sent to new peers. */
-  let head: { readonly version: number; readonly line: string } | undefined;
+  let newest: SignedSnapshot | undefined;
   let isClosed = false;
   /** The result of `validate` for each message, which `receive` needs afterwards. */
   const validated = new WeakMap<Message, Received>();
@@ -143,21 +148,20 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
     const { version } = signedSnapshot.snapshot;
     const others = (known.get(version) ?? []).filter((one) => contradict(one.signedSnapshot, signedSnapshot));
     known.set(version, [...others, { signedSnapshot, line, receivedAt: now(), cosignedAt: new Map() }]);
-    newest = Math.max(newest, version);
-    recall(signedSnapshot, line);
+    if (version > (newest?.snapshot.version ?? -1)) newest = signedSnapshot;
     return others[0]?.signedSnapshot;
   }
 
-  function recall({ snapshot: { version } }: SignedSnapshot, line: string): void {
-    if (version > (head?.version ?? -1)) head = { version, line };
+  async function sendHeads(): Promise<void> {
+    if (isClosed) return;
+    const lines = new Set([newest, ...heads()].flatMap((one) => (one ? [formatLine(one)] : [])));
+    await Promise.all([...lines].map((line) => gossip.publish(headTopic(trust.log), encodeUtf8(line))));
   }
 
-  function sendHead(): void {
+  gossip.onListener(() => {
     // If this is lost, the peer receives the next one.
-    if (head && !isClosed) gossip.publish(headTopic(trust.log), encodeUtf8(head.line)).catch(() => undefined);
-  }
-
-  gossip.onListener(() => void setTimeout(sendHead, SEND_HEAD_DELAY_MS).unref());
+    setTimeout(() => void sendHeads().catch(() => undefined), SEND_HEAD_DELAY_MS).unref();
+  });
 
   /** Whether a copy of a known snapshot should be forwarded. */
   function shouldForward(
@@ -176,13 +180,14 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
     }
     // Messages with new cosignatures are throttled per author, regardless of other authors' copies.
     const isDue = now() - ((hasNewSignatures ? before : undefined) ?? receivedAt) >= REPEAT_MS;
-    if (snapshot.version < newest || !isDue) return false;
+    if (snapshot.version < newest!.snapshot.version || !isDue) return false;
     if (before !== undefined) cosignedAt.set(author, now());
     return true;
   }
 
   function validate(message: Message): Verdict {
     const { author } = message;
+    if (message.data.length > SNAPSHOT_BYTES_MAX) return 'ignore';
     const line = decodeUtf8(message.data);
     if (line === undefined) return 'reject';
     const signedSnapshot = parseLine(line);
@@ -216,7 +221,6 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
       remember(signedSnapshot, line);
       return gossip.publish(topic, encodeUtf8(line));
     },
-    recall: (signedSnapshot) => recall(signedSnapshot, formatLine(signedSnapshot)),
     close() {
       isClosed = true;
       unsubscribe();

@@ -138,13 +138,13 @@ it('does not fork if a gossip member is reachable', () =>
     const { privateKey } = generateKeyPairSync('ed25519');
     const gossip = await openGossip({ ...anyPort, privateKey, host: '127.0.0.1', port: 0 });
     try {
-      const members = joinSnapshots(gossip, {
+      joinSnapshots(gossip, {
         trust: { log },
         primitives: NATIVE,
         now: () => performance.now(),
         receive: () => undefined,
+        heads: () => [seen],
       });
-      members.recall(seen);
       const join = [`127.0.0.1:${portOf(gossip)}`];
       await expectRejection(await cluster.start('a', { gossip: { ...anyPort, join } }));
     } finally {

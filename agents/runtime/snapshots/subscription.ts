@@ -2,7 +2,7 @@
 // snapshots raise a tampering alert with both as evidence.
 import { Histogram, type Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { parseLine, type Received, type Snapshots } from '../../../src/gossip/snapshots.ts';
+import { type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
 import { counter } from '../../../src/base/metrics.ts';
 import { conflictAlert } from './fork-alert.ts';
@@ -17,6 +17,8 @@ export interface SubscriptionOptions {
   readonly journal: Journal;
   readonly log: TrustedLog;
   readonly metrics: SubscriptionMetrics;
+  /** A verified snapshot that may be newer than those in the journal. */
+  readonly head?: () => SignedSnapshot | undefined;
   /** Called with the snapshots that are new in the journal. */
   readonly onAdded?: (added: readonly SignedSnapshot[]) => void;
   /** Called when a snapshot from gossip is discarded because too many are waiting. */
@@ -69,23 +71,12 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
     onFailure: (error) => logger.warn({ err: error }, 'cannot backfill snapshots from the log; retrying'),
   });
   agent.onUrls(() => ingester.recheck());
-  const snapshots = agent.listen(log, (received) => {
+  function receive(received: Received): void {
     const { kind, signedSnapshot, other } = received;
     onGossip(received);
     if (other) reportTampering({ known: other, other: signedSnapshot });
     else if (kind === 'new') ingester.offer(signedSnapshot);
-  });
-  recallNewest(journal, snapshots).catch((error: unknown) =>
-    logger.warn({ err: error }, 'cannot read the latest snapshot from the journal'),
-  );
+  }
+  agent.listen(log, receive, () => [journal.head, options.head?.()]);
   return ingester;
-}
-
-/**
- * Seeds gossip from the journal, so that a starting node can obtain its last signed snapshot even
- * if this agent has just restarted.
- */
-async function recallNewest(journal: Journal, snapshots: Snapshots): Promise<void> {
-  if (journal.versionLast < 0) return;
-  for await (const { line } of journal.from(journal.versionLast)) snapshots.recall(parseLine(line));
 }
