@@ -285,6 +285,27 @@ describe('the take-over by a successor', () => {
     expect(await judge(config.toSpliced(1, 0, retention({ tenant: 'acme' })))).toContain('minimum age');
   });
 
+  it.each(['audit', 'agent'] as const)('must precede the closing for the %s', async (caller) => {
+    const judge = async (logged: Scenario['batches']) =>
+      summary(await callers[caller](build({ batches: [first, ...logged, closing] }), { predecessor }));
+    // An audit would also need the closing statement, which the fixture lacks.
+    if (caller === 'agent') expect(await judge(config)).toBe('accepted');
+    expect(await judge([])).toContain('closes the log, but');
+  });
+
+  it("includes the superseded minimum age of a tenant's policy", async () => {
+    const lowered = [retention({ tenant: 'acme', minimumAgeMs: 9 }), retention({ tenant: 'acme' })];
+    const { size, signed, readers, files } = build({ batches: [secret, ...lowered, closing] });
+    const checkpoint = { origin: 'example.org/old', size, root: signed.snapshot.historyDigest };
+    const tree = await openTree({ files, hash, checkpoint });
+    const scope = { predecessor: () => Promise.resolve({ ...readers, tree }) };
+    const start = [systemRequest(hash, predecessorEvent, checkpoint), secret];
+    const judge = async (logged: Scenario['batches']) =>
+      summary(await callers.audit(build({ batches: [...start, ...logged, event] }), scope));
+    expect(await judge(lowered)).toBe('accepted');
+    expect(await judge([retention()])).toContain('minimum age');
+  });
+
   it.each([true, false])('is checked after a restart without new entries (%s)', async (isTakenOver) => {
     const forged = build({ batches: [first, ...(isTakenOver ? config : []), event] });
     const saved = {

@@ -5,6 +5,7 @@ import { credentialStatus } from '../protocol/system-events/credential.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { effectivePolicy, minimumAgeAt } from '../protocol/system-events/retention.ts';
 import { effectiveRules } from '../protocol/system-events/label-rules.ts';
+import { type LoggedPolicy } from '../protocol/system-events/log-view.ts';
 import { tenantIdOf } from '../protocol/tenant.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 
@@ -31,13 +32,12 @@ function partsOf(hash: Hash, expected: LogView): readonly Difference[] {
     (name: string, read: (view: LogView) => unknown): Difference =>
     (config) =>
       JSON.stringify(read(config)) === JSON.stringify(read(expected)) ? undefined : name;
-  // Covers the successor's own tenants too: a new policy must not escape an inherited minimum.
+  // Covers the tenants of both logs: neither a new nor a dropped policy may escape a minimum.
   const minimumAge: Difference = (config, time) => {
-    const isKept = config.policies
-      .values()
-      .every(
-        (policy) => minimumAgeAt(policy, time) >= minimumAgeAt(effectivePolicy(expected, idOf(policy)), time),
-      );
+    const ageOf = (policy: LoggedPolicy | undefined) => minimumAgeAt(policy, time);
+    const isKept =
+      config.policies.values().every((own) => ageOf(own) >= ageOf(effectivePolicy(expected, idOf(own)))) &&
+      expected.policies.values().every((old) => ageOf(effectivePolicy(config, idOf(old))) >= ageOf(old));
     return isKept ? undefined : 'minimum age';
   };
   return [

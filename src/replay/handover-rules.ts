@@ -23,8 +23,8 @@ export interface ReadableLog {
 export type OpenPredecessor = (predecessor: Predecessor) => Promise<ReadableLog>;
 
 /**
- * `pending`: the take-over is unfinished, but no client event is logged yet. The configuration may
- * change again once it has matched.
+ * `pending`: the take-over is unfinished, but no client event or closing is logged yet. The
+ * configuration may change again once it has matched.
  */
 export async function checkTakeOver(
   hash: Hash,
@@ -36,8 +36,10 @@ export async function checkTakeOver(
   let difference: string | undefined;
   for await (const event of eventsOf(hash, log, () => true)) {
     compare ??= differenceFrom(hash, await finalConfig(hash, await open(predecessorOf(event))));
-    if (event.kind === KIND.client) {
-      const message = `version ${event.version} is a client event, but the log has not taken over its predecessor's ${difference}`;
+    // The next log takes over only what this one has, so a closing would drop the rest for good.
+    if (event.kind === KIND.client || event.kind === KIND.closing) {
+      const what = event.kind === KIND.client ? 'is a client event' : 'closes the log';
+      const message = `version ${event.version} ${what}, but the log has not taken over its predecessor's ${difference}`;
       return violation('take-over', event.version, 'log-invalid', message);
     }
     config = configAfter(hash, config, event);
