@@ -1,7 +1,7 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
 import type { ClosureOptions } from '../../agents/runtime/log-closure.ts';
@@ -191,7 +191,7 @@ async function readFollowing<Table extends Record<string, Options>>(
   };
   const next = await createParser([]).options(table).config(settings).parseAsync();
   const read = next as unknown as InferredOptionTypes<Table> & AgentFlags;
-  if (state === undefined || read.state !== state) return read;
+  if (state === undefined || read.state === undefined || resolve(read.state) !== resolve(state)) return read;
   throw usage(`--successor-config: ${path} uses the same state directory as this agent`, {
     hint: 'Each log needs its own state directory.',
   });
