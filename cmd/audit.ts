@@ -1,5 +1,5 @@
 // qed audit: replays a log from a node, mirror or archive and reports a verdict.
-import { writeFile } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
@@ -168,8 +168,8 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
     }
   }
 
-  for (const [at, one] of evidence.entries()) {
-    const path = at === 0 ? flags.evidence : flags.evidence.replace(/(\.json)?$/, `-${at + 1}.json`);
+  for (const one of evidence) {
+    const path = await evidencePath(flags.evidence, formatJson(one));
     if (await write(path, formatJson(one), '--evidence')) evidencePaths.push(path);
     // The log may never serve it again.
     else context.err(formatJson(one));
@@ -197,6 +197,16 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   );
   if (isReported) context.err(`The report is in ${flags.report}.`);
   else if (flags.report !== undefined && status === 'verified') context.exit(EXIT_INCOMPLETE);
+}
+
+/** The first of FILE.json, FILE-2.json and so on that holds no other evidence. */
+async function evidencePath(first: string, text: string): Promise<string> {
+  for (let number = 1; ; number++) {
+    const path = number === 1 ? first : first.replace(/(\.json)?$/, `-${number}.json`);
+    const file = await stat(path).catch(() => undefined);
+    if (!file?.isFile() || file.size === 0) return path;
+    if ((await readFile(path, 'utf8').catch(() => '')).trimEnd() === text.trimEnd()) return path;
+  }
 }
 
 /** A container may run with a user id that has no name. */

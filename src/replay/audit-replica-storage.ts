@@ -1,5 +1,4 @@
 // Storage for an auditor's replica. Corruption here is local and does not implicate the log.
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { concat, encodeU64, equalBytes, readU64, U64_BYTES } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
@@ -10,6 +9,8 @@ import { HISTORY_PREFIX } from '../trees/history/store-layout.ts';
 import { openHistory } from '../trees/history/open.ts';
 import { TILE_LEVELS } from '../trees/history/position.ts';
 import { type HistoryView } from '../trees/history/reader.ts';
+import { makeDirectory } from '../base/make-directory.ts';
+import { storeError } from '../storage/level-errors.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { openMemoryStore } from '../storage/memory.ts';
 import { type Store, type Write } from '../storage/store.ts';
@@ -44,7 +45,7 @@ export async function openStorage(
   hasHeaders: boolean,
 ): Promise<ReplicaStorage> {
   if (path === undefined) return rowStorage(openMemoryStore(), isNoEntry);
-  mkdirSync(path, { recursive: true, mode: 0o700 });
+  await makeDirectory(path, 0o700).catch((error: unknown) => Promise.reject(storeError(path, error)));
   const store = await openLevelStore(join(path, 'db'), {
     cacheBytes: CACHE_BYTES,
     writeBufferBytes: CACHE_BYTES,

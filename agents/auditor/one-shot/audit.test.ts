@@ -365,6 +365,12 @@ describe('an audit', () => {
     expect((await auditFiles(files, { foreign: true })).status).toBe('failed');
   });
 
+  it('reports a time that is beyond the range of dates', async () => {
+    const late = forgedLog(signedLog(batches(1)), (entry) => withTime(entry, Number.MAX_SAFE_INTEGER));
+    const page = formatReport(await auditLog(late), { by: '', software: '', command: '', evidencePaths: [] });
+    expect(page).toContain(`Unix time ${Number.MAX_SAFE_INTEGER} ms`);
+  });
+
   it('escapes untrusted text in the HTML report', async () => {
     const audited = await auditFiles({ ...filesOfLog(log), name: '<script>alert(1)</script>' });
     const page = formatReport(audited, {

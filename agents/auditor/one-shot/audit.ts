@@ -129,13 +129,14 @@ async function auditOnce(options: AuditOptions): Promise<Audit> {
   } catch (error) {
     found.checks.push(errorCheck(found.target ? 'entries' : 'signature', error));
   }
-  const { status, checks } = decideVerdict(requiredChecks(options), found.checks);
+  const decide = () => decideVerdict(requiredChecks(options), found.checks);
   const { log, target, before, walked, heads } = found;
   const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];
   // A source of comparison that is down does not invalidate the work on the log itself.
-  const isResumable =
-    status !== 'failed' &&
-    checks.every((check) => check.status === 'verified' || ['compare', 'snapshots'].includes(check.name));
+  const isResumable = decide().checks.every(
+    ({ name, status }) =>
+      status === 'verified' || (status === 'incomplete' && ['compare', 'snapshots'].includes(name)),
+  );
   if (options.statePath !== undefined && target && isResumable)
     await writeSavedAudit(options.statePath, {
       vkey,
@@ -145,7 +146,8 @@ async function auditOnce(options: AuditOptions): Promise<Audit> {
       note: target.note,
       firstTime: walked?.firstTime ?? null,
       timeline: { ...timeline, counts: [...timeline.counts] },
-    });
+    }).catch((error: unknown) => found.checks.push(errorCheck('since', error)));
+  const { status, checks } = decide();
   return {
     target: options.files.name,
     origin: target?.origin ?? log.name,

@@ -6,5 +6,8 @@ export function count(number: number, what: string): string {
 }
 
 export function dateOf(time: number): string {
-  return `${new Date(time).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+  const date = new Date(time);
+  // A log can sign a time beyond the range of dates.
+  if (Number.isNaN(date.getTime())) return `Unix time ${time} ms`;
+  return `${date.toISOString().slice(0, -8).replace('T', ' ')} UTC`;
 }

@@ -1,6 +1,5 @@
 // Persists the last verified checkpoint next to the replica, for incremental audits.
 import { readFileSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
@@ -57,9 +56,11 @@ function parse(path: string, text: string): z.output<typeof auditedSchema> {
   }
 }
 
+/** The directory exists, because it holds the replica. */
 export async function writeSavedAudit(directory: string, audited: SavedAudit): Promise<void> {
-  await mkdir(directory, { recursive: true, mode: 0o700 });
   const path = join(directory, FILE);
   const text = `${JSON.stringify({ format: 'qed audit v2', ...audited }, undefined, 2)}\n`;
-  await writeFileAtomic(path, text);
+  await writeFileAtomic(path, text).catch((cause: unknown) => {
+    throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
+  });
 }
