@@ -37,7 +37,14 @@ it('is incomplete if the state directory cannot be written', () =>
     const state = join(directory, 'state');
     mkdirSync(state);
     symlinkSync(join(directory, 'missing', 'replica'), join(state, 'replica'));
-    const { exitCode, out } = await runCommand(addAudit, ['audit', path, '--vkey', vkey, '--state-dir', state]);
+    const { exitCode, out } = await runCommand(addAudit, [
+      'audit',
+      path,
+      '--vkey',
+      vkey,
+      '--state-dir',
+      state,
+    ]);
     expect([exitCode, out]).toEqual([2, expect.stringContaining('store-')]);
   }));
 
