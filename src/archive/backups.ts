@@ -205,7 +205,7 @@ async function verifyCopy(
       { hint: 'Run qed archive sync, then retry.' },
     );
   const kinds = scope === 'payloads' ? [KIND.erasure, KIND.retention] : [];
-  for await (const [newest, event] of eventsAfter(source, laterSize, kinds)) {
+  for await (const [newest, event] of eventsAfter(source, laterSize, kinds, tree.size, checkRotations)) {
     onEvent(event);
     await checkErased(newest, event);
   }

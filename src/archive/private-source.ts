@@ -6,7 +6,7 @@ import { erasureCovers, erasureEvent } from '../protocol/system-events/erasure.t
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { invalidItem, readEvents, type ReplayedEvent } from '../replay/events.ts';
 import { createPayloadCheck, type AccountingOptions, type OnPage } from '../replay/payload-rules.ts';
-import { type Tree } from '../replay/tile-reader.ts';
+import { type Bundle, type Tree } from '../replay/tile-reader.ts';
 import { readEntries, tileSource } from '../replay/tile-source.ts';
 import { ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
@@ -47,18 +47,21 @@ export async function* eventsAfter(
   laterSize: number,
   kinds: readonly number[],
   size = backup.tree.size,
+  checkBundle?: (bundle: Pick<Bundle, 'name' | 'entries'>) => void,
 ): AsyncGenerator<readonly [PrivateSource, ReplayedEvent]> {
   if (laterSize <= size) return;
   const tree = await backup.newestTree?.();
   if (!tree || tree.size < laterSize)
     throw new QedError('archive-damaged', 'the newest tiles are missing, corrupt or from another history');
   const source = { ...backup, tree };
-  for await (const { name, entries } of tree.bundles(Math.floor(size / TILE_WIDTH), laterSize))
+  for await (const { name, entries } of tree.bundles(Math.floor(size / TILE_WIDTH), laterSize)) {
+    checkBundle?.({ name, entries: entries.slice(0, laterSize - name.index * TILE_WIDTH) });
     for (const [slot, entry] of entries.entries()) {
       const version = name.index * TILE_WIDTH + slot;
       if (version >= size && version < laterSize && kinds.includes(entry[ENTRY_KIND_AT]!))
         yield [source, (await eventsIn(source, version, version + 1))[0]!];
     }
+  }
 }
 
 export function tenantSecretIn(events: readonly ReplayedEvent[]): Uint8Array | undefined {

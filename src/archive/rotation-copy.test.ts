@@ -129,3 +129,20 @@ it('stays verifiable if a copy fails before the rotation that the successor file
   expect(await codeOf(archiver(source, failingAt('checkpoint')).advance())).toBe('store-failed');
   expect(await readClosure(files, log)).toMatchObject({ size: 7 });
 });
+
+it.each(['public', 'payloads'] as const)(
+  'rejects a backup if a later rotation is not listed (%s)',
+  async (scope) => {
+    const files = await archiveOf(filesOfLog(before));
+    files.content.set('backups/early', files.content.get('checkpoint')!);
+    await archiver(honest, files).advance();
+    files.content.delete(ROTATIONS);
+    // The old key usually keeps signing for a while.
+    const checkpoint = openCheckpoint(decodeUtf8(files.content.get('checkpoint')!)!, after.trust.log);
+    const note = encodeUtf8(before.signer.signCheckpoint(checkpoint));
+    for (const path of ['checkpoint', 'next']) files.content.set(path, note);
+    await expect(verifyBackup({ files, hash, log, scope }, 'early', () => undefined)).rejects.toThrow(
+      /rotation at version 3 is missing/,
+    );
+  },
+);

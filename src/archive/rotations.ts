@@ -38,7 +38,7 @@ export function createRotationCheck(
   files: Files,
   rotations: readonly LoggedRotation[],
   hash: Hash,
-): (bundle: Bundle) => void {
+): (bundle: Pick<Bundle, 'name' | 'entries'>) => void {
   return (bundle) => {
     for (const [slot, entry] of bundle.entries.entries()) {
       const version = bundle.name.index * TILE_WIDTH + slot;
