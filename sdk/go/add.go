@@ -31,6 +31,7 @@ type AddOption func(*addOptions)
 type addOptions struct {
 	labels []string
 	key    string
+	hasKey bool
 	tenant Tenant
 }
 
@@ -47,7 +48,7 @@ func WithTenant(tenant Tenant) AddOption {
 // WithIdempotencyKey sets a key such as shop/order-4711. Retries with the same key and credential
 // within ten minutes are deduplicated. The default is random.
 func WithIdempotencyKey(key string) AddOption {
-	return func(options *addOptions) { options.key = key }
+	return func(options *addOptions) { options.key, options.hasKey = key, true }
 }
 
 // Added is an event whose inclusion, labels and tenant are proven by a receipt.
@@ -94,7 +95,7 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 		return nil, err
 	}
 	query := receiptQuery{credential: c.writer}
-	if chosen.key == "" {
+	if !chosen.hasKey {
 		chosen.key, query.createdAt = randomKey(), c.clock.millis()
 	} else if !isKey(chosen.key) {
 		return nil, fail("bad-request", "a key has 1 to 200 bytes, no control characters and no surrounding whitespace")
@@ -246,7 +247,7 @@ func randomKey() string {
 }
 
 func isKey(key string) bool {
-	return utf8.ValidString(key) && len(key) <= 200 && strings.TrimSpace(key) == key &&
+	return key != "" && utf8.ValidString(key) && len(key) <= 200 && strings.TrimSpace(key) == key &&
 		!strings.ContainsFunc(key, unicode.IsControl)
 }
 

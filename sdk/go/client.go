@@ -113,8 +113,10 @@ func New(config Config) (*Client, error) {
 	client.caller = &caller{apiKey: config.APIKey, http: &httpClient}
 	for _, endpoint := range config.Endpoints {
 		address, err := url.Parse(endpoint)
-		if err != nil || address.Scheme != "http" && address.Scheme != "https" || address.Host == "" {
-			return nil, fail("bad-request", "%q is not the URL of a node", endpoint)
+		// Credentials in an endpoint would be copied into viewer links and errors.
+		if err != nil || address.Scheme != "http" && address.Scheme != "https" || address.Host == "" ||
+			address.User != nil || strings.ContainsAny(endpoint, "?#") {
+			return nil, fail("bad-request", "an endpoint must be an HTTP(S) URL without credentials, query or fragment")
 		}
 		client.caller.nodes = append(client.caller.nodes, strings.TrimSuffix(endpoint, "/"))
 	}

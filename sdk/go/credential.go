@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
+	"unicode"
 )
 
 var (
@@ -17,6 +18,8 @@ var (
 func readCredential(text string, given Tenant) (string, Tenant, error) {
 	secret, bound, isBound := splitCredential(text)
 	switch {
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return "", Tenant{}, fail("bad-request", "the API key contains a control character, such as a newline")
 	case !isBound && issuedCredential.MatchString(text):
 		return "", Tenant{}, fail("bad-request", "the tenant suffix of the credential is malformed")
 	case !isBound:

@@ -178,6 +178,8 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	}
 	if req.key != "" {
 		sent.Header.Set("Idempotency-Key", req.key)
+		// Otherwise net/http resends the write itself, and reports only the error of its last attempt.
+		sent.GetBody = nil
 	}
 	if req.verifiedVersion != "" {
 		sent.Header.Set("Qed-Verified-Version", req.verifiedVersion)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestOnlyBulkReceiptsMayBeLarge(t *testing.T) {
@@ -18,5 +20,47 @@ func TestOnlyBulkReceiptsMayBeLarge(t *testing.T) {
 		if (failed == nil) != want {
 			t.Errorf("%s: %v", path, failed)
 		}
+	}
+}
+
+const someVKey = "qed.local/a71d6964+7dffcf69+AacdaWSKspoSCYEgzKUcjgc4n0F5YN6cBJSDQ2oeqC8q"
+
+func TestMalformedEndpointsAndKeysAreRejected(t *testing.T) {
+	for _, config := range []Config{
+		{Endpoints: []string{"http://user:secret@a.example"}},
+		{Endpoints: []string{"http://a.example?key=secret"}},
+		{Endpoints: []string{"http://a.example/#token=secret"}},
+		{Endpoints: []string{"http://a.example"}, APIKey: "secret\n"},
+	} {
+		config.VKey = someVKey
+		if _, err := New(config); CodeOf(err) != "bad-request" || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%v: %v", config.Endpoints, err)
+		}
+	}
+	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1/a@b/"}, VKey: someVKey, Timeout: time.Millisecond})
+	if _, err := client.Add(context.Background(), nil, WithIdempotencyKey("")); CodeOf(err) != "bad-request" {
+		t.Errorf("empty idempotency key: %v", err)
+	}
+}
+
+func TestOutcomeIsUnknownIfTheNodeCrashesOnAReusedConnection(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.Method == http.MethodPost {
+			server.Listener.Close()
+			panic(http.ErrAbortHandler)
+		}
+		io.WriteString(w, "{}")
+	})
+	server.Start()
+	defer server.Close()
+	c := &caller{http: server.Client()}
+	if _, failed := c.try(context.Background(), server.URL, get("/info"), 0); failed != nil {
+		t.Fatal(failed.err)
+	}
+	write := post("/events", nil)
+	write.key = "k"
+	if _, failed := c.try(context.Background(), server.URL, write, 0); failed == nil || !failed.maybeDone {
+		t.Errorf("the append may have been applied: %+v", failed)
 	}
 }

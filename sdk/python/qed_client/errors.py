@@ -18,6 +18,10 @@ class QedError(Exception):
         self.message = message
         self.hint = hint
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A process pool hangs or breaks on an error that it cannot unpickle."""
+        return type(self), (self.code, self.message, self.hint), self.__dict__
+
 
 class VerificationError(QedError):
     """Verification failed: the response must not be trusted.

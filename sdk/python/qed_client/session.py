@@ -14,7 +14,7 @@ from .notes import Policy
 from .payloads import Context
 from .proofs import CHAIN, SignedSnapshot, Snapshot, read_list, read_object, read_response
 from .query import Query, run_query
-from .results import Found, require_payloads
+from .results import Found
 from .rotations import has_other_key, is_signed_by, key_after, open_rotations
 from .times import now_ms
 from .transport import NodePool, Request, get, post
@@ -176,8 +176,12 @@ class Session:
 
     # --- queries and saved proofs
 
-    def find(self, query: Query, deadline: float, keep_proof: bool = False) -> Found:
-        return require_payloads(self.search(query, deadline, keep_proof))
+    def find(self, query: Query, deadline: float) -> Found:
+        """For internal queries. Errors carry no result, which callers would take for their own."""
+        found = self.search(query, deadline, False)
+        message = f"the log withheld a payload of {query.clauses[0][0]}"
+        require(not found.payloads["withheld"], "payload-withheld", message)
+        return found
 
     def search(self, query: Query, deadline: float, keep_proof: bool) -> Found:
         """The caller must check for withheld payloads."""

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import json
+import os
 import random
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from io import BufferedReader, RawIOBase
+from socket import socket
 from ssl import SSLContext, SSLEOFError
+from typing import Any
 from urllib.parse import urlsplit
 
 from .errors import VERIFICATION_CODES, QedError
@@ -52,20 +57,28 @@ class Node:
 
     def __init__(self, endpoint: str, ssl_context: SSLContext | None) -> None:
         url = urlsplit(endpoint)
-        if url.scheme not in ("http", "https") or not url.hostname:
-            raise QedError("bad-request", f"{endpoint!r} is not the URL of a node")
+        # Credentials in an endpoint would be copied into viewer links and errors.
+        has_extras = "@" in url.netloc or "?" in endpoint or "#" in endpoint
+        if url.scheme not in ("http", "https") or not url.hostname or has_extras:
+            message = "an endpoint must be an HTTP(S) URL without credentials, query or fragment"
+            raise QedError("bad-request", message)
         self.endpoint = endpoint.rstrip("/")
         self._prefix = url.path.rstrip("/")
         self._address = url.hostname, url.port
         self._ssl_context = ssl_context if url.scheme == "https" else None
         self._is_https = url.scheme == "https"
         self._idle: list[HTTPConnection] = []
+        self._pid = os.getpid()
 
     def send(
         self, method: str, path: str, body: bytes | None, headers: Mapping[str, str], seconds: float
     ) -> tuple[int, Mapping[str, str], bytes]:
         """Raises OSError or HTTPException if no complete response comes."""
         until = time.monotonic() + seconds
+        if self._pid != os.getpid():
+            # After a fork, processes that share a connection would read each other's responses.
+            self._idle = []
+            self._pid = os.getpid()
         try:
             idle = self._idle.pop()
         except IndexError:
@@ -100,10 +113,11 @@ class Node:
             connection.timeout = _left(until)
             if connection.sock is not None:
                 connection.sock.settimeout(connection.timeout)
+            connection.response_class = partial(_Response, until)  # type: ignore[assignment]
             connection.request(method, self._prefix + path, body, dict(headers))
             response = connection.getresponse()
             limit = BULK_RECEIPT_BYTES_MAX if path.startswith("/events/bulk") else RESPONSE_BYTES_MAX
-            content = _read(response, connection, until, limit)
+            content = _read(response, limit)
         except BaseException:
             connection.close()
             raise
@@ -122,14 +136,36 @@ def _left(until: float) -> float:
     return left
 
 
-def _read(response: HTTPResponse, connection: HTTPConnection, until: float, limit: int) -> bytes:
+class _DeadlineReader(RawIOBase):
+    """A socket timeout applies to each read, so a slow response could otherwise last forever."""
+
+    def __init__(self, raw: RawIOBase, sock: socket, until: float) -> None:
+        self._raw, self._sock, self._until = raw, sock, until
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int | None:
+        self._sock.settimeout(_left(self._until))
+        return self._raw.readinto(buffer)
+
+    def close(self) -> None:
+        self._raw.close()
+        super().close()
+
+
+class _Response(HTTPResponse):
+    def __init__(self, until: float, sock: socket, *args: Any, **options: Any) -> None:
+        super().__init__(sock, *args, **options)
+        self.fp = BufferedReader(_DeadlineReader(self.fp.detach(), sock, until))
+
+
+def _read(response: HTTPResponse, limit: int) -> bytes:
     content = bytearray()
     while part := response.read1(2**16):
         content += part
         if len(content) > limit:
             raise HTTPException("the response is too long")
-        if connection.sock is not None:
-            connection.sock.settimeout(_left(until))
     if response.length:
         raise HTTPException("the response is truncated")
     # In some Python versions `read1` leaves a complete response open, which prevents reuse.
@@ -165,6 +201,9 @@ class NodePool:
         self, endpoints: Sequence[str], api_key: str | None, ssl_context: SSLContext | None
     ) -> None:
         self.nodes = [Node(endpoint, ssl_context) for endpoint in endpoints]
+        if api_key is not None and not api_key.isprintable():
+            message = "the API key contains a control character, such as a newline"
+            raise QedError("bad-request", message)
         self._api_key = api_key
         self._current = 0
 

@@ -296,6 +296,17 @@ class LiveTest(unittest.TestCase):
         self.assertEqual(caught.exception.result.payloads["withheld"], 1)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
+    def test_a_withheld_tenant_secret_is_not_the_result_of_a_query(self) -> None:
+        endpoint, vkey, api_key = (TENANTS or "").split(" ")
+        client = Client(endpoint, vkey=vkey, api_key=api_key, tenant=new_name())
+        client.add("creates the secret")
+        client = Client(endpoint, vkey=vkey, api_key=api_key, tenant=new_name())
+        editing(client, "/proofs/label", lambda page: page["events"][0].pop("event"))
+        with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
+            client.find("absent")
+        self.assertIsNone(caught.exception.result)
+
+    @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_an_erasure_between_pages(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
         client = Client(endpoint, vkey=vkey, api_key=api_key, tenant="python-late")

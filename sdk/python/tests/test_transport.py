@@ -1,9 +1,16 @@
+import os
+import pickle
+import socket
+import time
 import unittest
+from contextlib import suppress
 from http.client import HTTPException
 from io import BytesIO
+from threading import Thread
 from unittest.mock import Mock, patch
 
-from qed_client.transport import RESPONSE_BYTES_MAX, Node
+from qed_client import IncompleteError, QedError
+from qed_client.transport import RESPONSE_BYTES_MAX, Node, NodePool
 
 
 class TransportTest(unittest.TestCase):
@@ -28,3 +35,46 @@ class TransportTest(unittest.TestCase):
             node._idle.append(closed)
             with self.assertRaises(ConnectionResetError):
                 node.send("POST", "/events", b"", {"idempotency-key": "k"}, 60)
+
+    def test_rejects_malformed_endpoints_and_keys_without_printing_them(self) -> None:
+        for endpoint, key in (
+            ("http://user:secret@a.example", None),
+            ("http://a.example?key=secret", None),
+            ("http://a.example/#token=secret", None),
+            ("http://a.example", "secret\n"),
+        ):
+            with self.assertRaisesRegex(QedError, "bad-request") as caught:
+                NodePool([endpoint], key, None)
+            self.assertNotIn("secret", str(caught.exception))
+
+    def test_a_forked_process_opens_its_own_connections(self) -> None:
+        fresh, inherited = Mock(sock=None), Mock()
+        fresh.getresponse = lambda: Mock(read1=BytesIO(b"ok").read1, getheaders=list, length=0)
+        inherited.request.side_effect = AssertionError
+        node = Node("http://a.example", None)
+        node._idle.append(inherited)
+        with patch("os.getpid", return_value=os.getpid() + 1):
+            with patch.object(Node, "_connection", return_value=fresh):
+                self.assertEqual(node.send("GET", "/info", None, {}, 60)[2], b"ok")
+
+    def test_the_timeout_bounds_a_slow_response(self) -> None:
+        def drip(server: socket.socket, start: bytes) -> None:
+            with suppress(OSError), server.accept()[0] as peer:
+                peer.recv(4096)
+                peer.sendall(b"HTTP/1.1 200 OK\r\n" + start)
+                for _ in range(300):
+                    time.sleep(0.01)
+                    peer.sendall(b" ")
+
+        for start in (b"Slow-Header:", b"Connection: close\r\n\r\n"):
+            with socket.create_server(("127.0.0.1", 0)) as server:
+                Thread(target=drip, args=(server, start), daemon=True).start()
+                node = Node(f"http://127.0.0.1:{server.getsockname()[1]}", None)
+                with self.assertRaises(TimeoutError):
+                    node.send("GET", "/info", None, {}, 0.2)
+
+    def test_errors_can_cross_processes(self) -> None:
+        error = IncompleteError("receipt-time", "message", "hint")
+        error.result = [1]
+        copy = pickle.loads(pickle.dumps(error))
+        self.assertEqual((type(copy), str(copy), copy.result), (IncompleteError, str(error), [1]))
