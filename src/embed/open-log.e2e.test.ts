@@ -1,4 +1,5 @@
 // The guide's program and recovery from kill -9 are tested in testutils/e2e/package.test.ts.
+import http from 'node:http';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openLog } from './open-log.ts';
 
@@ -28,4 +29,22 @@ it('rejects a second opener, and calls after close', () =>
     await expect(openLog({ path }).finally(log.close)).rejects.toMatchObject({ code: 'store-locked' });
     await expect(log.add('late')).rejects.toMatchObject({ code: 'store-closed' });
     await log.close();
+  }));
+
+it('sends nothing through the global agent, which may be a proxy', () =>
+  withTempDir(async (path) => {
+    const log = await openLog({ path });
+    try {
+      await log.add('private');
+      const { sockets, freeSockets } = http.globalAgent;
+      expect(Object.keys({ ...sockets, ...freeSockets })).toEqual([]);
+    } finally {
+      await log.close();
+    }
+  }));
+
+it('rejects an empty passphrase', () =>
+  withTempDir(async (path) => {
+    const opened = openLog({ path, passphrase: '' }).then((log) => log.close());
+    await expect(opened).rejects.toMatchObject({ code: 'bad-request' });
   }));

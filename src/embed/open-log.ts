@@ -5,8 +5,8 @@ import { resolve } from 'node:path';
 import { pino } from 'pino';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
-import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Client } from '../client/index-node.ts';
+import { nodeTransport } from '../client/transport-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { startServer } from '../server/server.ts';
 import { openGuarded } from '../storage/disk.ts';
@@ -36,11 +36,15 @@ const OPTIONS: OptionNames<LogOptions> = { path: true, origin: true, privateKey:
 const LOOPBACK = { address: { host: '127.0.0.1', port: 0 }, flag: 'openLog', allowPortFallback: false };
 /** Bounds the replay after a crash, and the wait for a quorum that a cluster member never gets. */
 const OPEN_TIMEOUT_MS = 60_000;
+/** Concurrent appends share a batch only if each has a connection. */
+const CONNECTIONS_MAX = 256;
 
 /** Resolves when every event that was acknowledged before, even before a crash, is readable. */
 export async function openLog(options: LogOptions): Promise<Log> {
   rejectUnknownOptions('openLog', options, OPTIONS);
   if (!options.path) throw new QedError('bad-request', 'openLog requires the path of a data directory');
+  // An empty passphrase would silently produce unencrypted keys.
+  if (options.passphrase === '') throw new QedError('bad-request', 'the passphrase is empty');
   // The application may change its working directory.
   const path = resolve(options.path);
   const privateKey = options.privateKey && resolve(options.privateKey);
@@ -83,13 +87,15 @@ async function startLog({ path, origin, privateKey, passphrase }: LogOptions): P
         : call(...args);
   }
   const { vkey } = server.node.identity.signer;
+  // The application may route Node's global agent through a proxy.
+  const pool = nodeTransport({ connections: CONNECTIONS_MAX });
   const client = createClient({
     endpoints: [`http://${server.addresses.httpAddr}`],
     discover: false,
     apiKey,
     trust: vkey,
     // Another process may own the port by now, and must not receive events.
-    transport: whileOpen(httpTransport),
+    transport: whileOpen(pool.transport),
   });
   return {
     vkey,
@@ -102,6 +108,6 @@ async function startLog({ path, origin, privateKey, passphrase }: LogOptions): P
     membership: client.membership,
     incremental: client.incremental,
     snapshot: client.snapshot,
-    close: () => (closing ??= server.close()),
+    close: () => (closing ??= server.close().finally(pool.close)),
   };
 }
