@@ -31,6 +31,8 @@ import { fieldNames, FieldQuery, type Clauses, type FieldRule, type Reads } from
 
 export { type Clauses };
 
+export const RULES_UNCHECKED = 'label rules were not checked';
+
 /** A label, `qed:<type>` for system events, or clauses. `[]` selects all events of the tenant. */
 export type LabelQuery = string | readonly Clause[];
 export type Clause = readonly string[] | DateRange;
@@ -259,7 +261,7 @@ export class QueryRun {
       return { ...check, status: 'incomplete', message };
     }
     if (fieldNames(this.#query.clauses.flat()).length === 0) return check;
-    return { ...check, message: `${check.message}; label rules were not checked` };
+    return { ...check, message: `${check.message}; ${RULES_UNCHECKED}` };
   }
 
   #labelCheck(): Check {

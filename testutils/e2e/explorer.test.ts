@@ -317,6 +317,12 @@ describeInBrowser((browserPath) => {
     );
   });
 
+  it('keeps the fields of a link after a question mark in a label', async () => {
+    await client.add('request', { tenant: 'links', labels: ['url:/a?b=c'] });
+    await openSignedIn('label=url:/a?b=c&tenant=links');
+    await waitForVerdict(page, 'verified', /^1 event for url:\/a\?b=c,/);
+  });
+
   it('shows no operator page in a frame, even if the tab is signed in', async () => {
     await openSignedIn();
     await page.goto(parentUrl);
@@ -329,13 +335,13 @@ describeInBrowser((browserPath) => {
   it('executes nothing from payloads, labels, tenant names or the URL', async () => {
     const markup = '<img src=x onerror="globalThis.isOpen=true">';
     const labels = [`${markup}:${markup}`, '__proto__:javascript:isOpen=true', 'actor:\u202egnp.exe', markup];
-    await client.addBulk([JSON.stringify({ [markup]: markup }), `</td><script>isOpen=true</script>`], {
+    await client.addBulk([JSON.stringify({ [markup]: markup }), `</td><script>isOpen=true</script>\u202e`], {
       tenant: markup,
       labels: [labels, labels],
     });
     await openSignedIn(new URLSearchParams({ tenant: markup }).toString());
     await waitForVerdict(page, 'verified', /^2 events/);
-    expect(await page.locator('tbody td.value').allInnerTexts()).not.toContainEqual(
+    expect(await page.locator('tbody td').allInnerTexts()).not.toContainEqual(
       expect.stringContaining('\u202e'),
     );
     await press(page, 'javascript:isOpen');
@@ -387,7 +393,7 @@ describeInBrowser((browserPath) => {
     expect(await page.evaluate('Object.keys(localStorage)')).toEqual([`qed.viewer-head ${log.vkey}`]);
 
     await page.goto((await client.createViewerToken({ tenant, label: 'actor:ann' })).link);
-    await waitForVerdict(page, 'verified', /^2 events for actor:ann/);
+    await waitForVerdict(page, 'verified', /^2 events for actor:ann, .*label rules were not checked$/);
     expect(await page.getByRole('combobox').count()).toBe(0);
     await press(page, /open event/);
     await page.locator('.detail-badge').waitFor();

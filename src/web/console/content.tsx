@@ -2,6 +2,7 @@
 import { type LoggedEvent } from '../../client/logged-event.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND, kindName } from '../../protocol/entry-kinds.ts';
+import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { Digest } from './components.tsx';
 import { formatNumber } from './format.ts';
 
@@ -19,7 +20,7 @@ export function Content({
   if (erasure) {
     return (
       <span class="quiet">
-        <span class="badge">Erased</span> Reason: <bdi>{erasure.reason}</bdi>
+        <span class="badge">Erased</span> Reason: <bdi>{revealControls(erasure.reason)}</bdi>
       </span>
     );
   }
@@ -43,7 +44,7 @@ export function Content({
     return (
       <span class="event">
         {type}
-        {isCut ? `${text.slice(0, SHOWN_CHARS)}…` : text}
+        {revealControls(isCut ? `${text.slice(0, SHOWN_CHARS)}…` : text)}
       </span>
     );
   }

@@ -49,8 +49,12 @@ export function useRoute(): ConsoleRoute {
     addEventListener('hashchange', listen);
     return () => removeEventListener('hashchange', listen);
   }, []);
-  const [page = '', query = ''] = hash.replace(/^#\/?/, '').split('?');
-  return { page, query: new URLSearchParams(query) };
+  return parseRoute(hash);
+}
+
+export function parseRoute(hash: string): ConsoleRoute {
+  const [page = '', ...rest] = hash.replace(/^#\/?/, '').split('?');
+  return { page, query: new URLSearchParams(rest.join('?')) };
 }
 
 export function asQedError(error: unknown): QedError {

@@ -10,7 +10,7 @@ import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { Contradiction } from './components.tsx';
-import { useHead } from './hooks.tsx';
+import { parseRoute, useHead } from './hooks.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { createHeadStore, trustOf, type BrowserStorage } from './trust.ts';
 
@@ -144,7 +144,7 @@ interface TrailProps {
 
 function Trail({ client, link: { label, vkey }, tokens, hasEvidence, onRestart }: TrailProps) {
   const head = useHead(client);
-  const [view, setView] = useState(() => parseView(new URLSearchParams(location.hash.split('?')[1])));
+  const [view, setView] = useState(() => parseView(parseRoute(location.hash).query));
   function navigate(next: View): void {
     // A new history entry would lose the token, and take over the Back button of a parent page.
     history.replaceState(history.state, '', `#/?${formatView(next)}`);

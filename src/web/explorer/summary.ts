@@ -1,6 +1,7 @@
 // The words of the verdict line. The status comes from the client's verdict or from its error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
+import { RULES_UNCHECKED } from '../../client/query.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
@@ -55,6 +56,7 @@ export function summarize(
     `none missing up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
     ...(unparsed > 0 ? [`at least ${formatCount(unparsed, 'non-JSON event')} not searched`] : []),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
+    ...(verdict.checks.some(({ message }) => message.endsWith(RULES_UNCHECKED)) ? [RULES_UNCHECKED] : []),
     ...(isLabelAbsent ? ['only exact labels were searched, not payloads'] : []),
   ];
   return { status: 'verified', title: total + subject, text: parts.join(', ') };

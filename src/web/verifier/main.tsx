@@ -218,7 +218,7 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation) =
           <textarea name="labels" rows={2} placeholder={'actor:alice\naction:read OR action:write'} />
         </label>
         <label>
-          Tenant name <span class="quiet">empty for the default tenant</span>
+          Tenant name <span class="quiet">with labels or an event, empty means the default tenant</span>
           <input name="tenant" />
         </label>
         <label>
