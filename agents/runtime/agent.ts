@@ -3,7 +3,6 @@
 //
 // Agents and nodes can start in any order; connections are retried in the background.
 import { rootCertificates } from 'node:tls';
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type FastifyBaseLogger } from 'fastify';
 import { collectDefaultMetrics, Registry } from 'prom-client';
@@ -260,7 +259,6 @@ async function openState({ statePath, logger }: AgentOptions): Promise<Store> {
     logger.warn('no --state: verified state is lost when the agent stops');
     return openMemoryStore();
   }
-  mkdirSync(statePath, { recursive: true, mode: 0o700 });
   return openLevelStore(join(statePath, 'db'), {
     cacheBytes: 8 * 1024 * 1024,
     writeBufferBytes: 4 * 1024 * 1024,
