@@ -365,6 +365,20 @@ describe('an audit', () => {
     expect((await auditFiles(files, { foreign: true })).status).toBe('failed');
   });
 
+  it('does not compare foreign logs that only share a key', () =>
+    withTempDir(async (statePath) => {
+      const empty = encodeBase64(hash.digest(new Uint8Array(0)));
+      const shard = (origin: string) =>
+        memoryFiles({ content: new Map([['checkpoint', encodeUtf8(signText(`${origin}\n0\n${empty}\n`))]]) });
+      expect((await auditFiles(shard('one'), { foreign: true, statePath })).status).toBe('verified');
+      const others = [{ files: shard('one'), paths: ['checkpoint'], publishes: false }];
+      for (const options of [{ statePath }, { others }]) {
+        const audited = await auditFiles(shard('two'), { foreign: true, ...options });
+        expect(audited.status).toBe('incomplete');
+        expect(complaints(audited)[0]).toContain('origin-mismatch');
+      }
+    }));
+
   it('reports a time that is beyond the range of dates', async () => {
     const late = forgedLog(signedLog(batches(1)), (entry) => withTime(entry, Number.MAX_SAFE_INTEGER));
     const page = formatReport(await auditLog(late), { by: '', software: '', command: '', evidencePaths: [] });

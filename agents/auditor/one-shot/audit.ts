@@ -20,6 +20,7 @@ import {
   comparePublished,
   findFork,
   observe,
+  otherOrigin,
   type ComparedCheckpoint,
   type CompareOptions,
   type ExternalSource,
@@ -349,6 +350,7 @@ async function checkSince(before: SavedAudit | undefined, context: CompareOption
     };
   const known = openCompared(before.note, context);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
+  if (known.origin !== context.target.origin) return otherOrigin(name, `the audit of ${date}`, known);
   if (known.size > context.tree.size) {
     const message = `Events are missing: on ${date} the log had ${entries}.`;
     return { name, status: 'failed', code: 'head-rollback', message };

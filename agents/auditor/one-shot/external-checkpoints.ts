@@ -135,6 +135,7 @@ async function compareOne(
   options: CompareOptions,
 ): Promise<Check | undefined> {
   const { target, hash } = options;
+  if (other.origin !== target.origin) return otherOrigin('compare', from, other);
   if (other.size <= target.size) return findFork('compare', from, other, options);
   try {
     const tree = await openTree({ files, hash, checkpoint: other });
@@ -146,6 +147,12 @@ async function compareOne(
   }
   const message = `${from} shows a signed checkpoint of ${count(other.size, 'entry')}, but the audited copy has ${count(target.size, 'entry')}: it lags or was truncated.`;
   return { name: 'compare', status: 'incomplete', code: 'head-rollback', message };
+}
+
+/** Foreign logs can share a key, so two of them neither confirm nor contradict each other. */
+export function otherOrigin(name: CheckName, from: string, { origin }: Target): Check {
+  const message = `The checkpoint of ${from} belongs to another log, ${origin}.`;
+  return { name, status: 'incomplete', code: 'origin-mismatch', message };
 }
 
 /** A failed check if `older`, which is no larger than the tree, is not a prefix of it. */
