@@ -4,6 +4,7 @@ import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { erasureOf, readersOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { codeOfPromise as codeOf } from '../../testutils/fixtures/error-code.ts';
+import { QedError } from '../base/errors.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
@@ -52,21 +53,50 @@ it.each([false, true])(
   },
 );
 
+/** Syncs from a source that appends `later` after the copy, and then serves `faults`. */
+async function storedAfterGrowth(later: (typeof batches)[number], faults: Record<string, Fault> = {}) {
+  const growing = signedLog([...batches.slice(0, 3), payloadRequest(['last']), later], {
+    timeOf: (index) => (index <= 3 ? START : DUE),
+  });
+  const files = memoryFiles();
+  const isCopied = () => files.content.has(SYNC_STATE);
+  const note = growing.signedSnapshot(growing.balloon.size - 1).checkpoint;
+  async function get(path: string) {
+    const fault = isCopied() && faults[path];
+    if (!fault) return filesOfLog(growing, isCopied() ? 5 : 4).get(path);
+    const text = fault(note, growing.signedSnapshot(growing.balloon.size - 2).checkpoint);
+    return text === undefined ? undefined : { bytes: encodeUtf8(text), tag: '' };
+  }
+  await archiver(files, 0, {
+    source: { ...filesOfLog(growing), get },
+    now: () => (isCopied() ? DUE : START),
+  }).advance();
+  return storedIn(files);
+}
+
+type Fault = (newest: string, copied: string) => string | undefined;
+const withUnknownKey: Fault = (note) =>
+  note.replace(/(— \S+ )(.)/, (_, name: string, c) => name + (c === 'A' ? 'B' : 'A'));
+const unreachable: Fault = () => {
+  throw new QedError('unreachable', 'connection reset');
+};
+
 it.each([
   { later: retention({ hold: true }), stored: [2, 3] },
   { later: payloadRequest(['later']), stored: [] },
 ])('expires nothing if a hold was logged since the sync began: keeps $stored', async ({ later, stored }) => {
-  const growing = signedLog([...batches.slice(0, 3), payloadRequest(['last']), later], {
-    timeOf: (index) => (index <= 3 ? START : DUE),
-  });
-  const isCopied = (files: MemoryFiles) => files.content.has(SYNC_STATE);
-  const files = memoryFiles();
-  const get = (path: string) => filesOfLog(growing, isCopied(files) ? 5 : 4).get(path);
-  await archiver(files, 0, {
-    source: { ...filesOfLog(growing), get },
-    now: () => (isCopied(files) ? DUE : START),
-  }).advance();
-  expect(await storedIn(files)).toEqual(stored);
+  expect(await storedAfterGrowth(later)).toEqual(stored);
+});
+
+it.each<[string, Record<string, Fault>]>([
+  ['an unreachable checkpoint', { checkpoint: unreachable }],
+  ['a missing checkpoint', { checkpoint: () => undefined }],
+  ['a malformed checkpoint', { checkpoint: () => 'malformed' }],
+  ['a checkpoint of a new key', { checkpoint: withUnknownKey }],
+  ['an unreachable tile', { 'tile/0/000.p/6': unreachable }],
+  ['a next of a new key', { checkpoint: (_, copied) => copied, next: withUnknownKey }],
+])('expires nothing if %s may hide a hold', async (_, faults) => {
+  expect(await storedAfterGrowth(retention({ hold: true }), faults)).toEqual([2, 3]);
 });
 
 it('expires payloads of an idle log only after the skew, and with every committed event', async () => {

@@ -11,7 +11,7 @@ import { readEntries } from '../replay/tile-source.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { bundleEnd, chunkPath, HEADERS } from './chunks.ts';
-import { largestIn, readAllRecords } from './largest-checkpoint.ts';
+import { largestIn, readAllRecords, readDeclaredSizes, readRecords } from './largest-checkpoint.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { copyRange, expireGroup, type CopyContext } from './private-copy.ts';
 import { NO_PAYLOADS, openPrivateReaders } from './private-reader.ts';
@@ -121,8 +121,7 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         // Another archiver is ahead, and this source may lack a hold.
         if (context.state.size !== tree.size) return;
         raiseWithheld(counts, await refetch(context, retriesOf(context.state), isOver));
-        const openNewest = () => openNewestTree({ files: source, log: log(), hash }, tree);
-        await expire(context, options, createPolicyCheck(tree, openNewest), isOver);
+        await expire(context, options, createPolicyCheck(tree, { files: source, log: log(), hash }), isOver);
       });
       if (isContinuous) pausedUntil = started + (1 + PAUSE_FACTOR) * (performance.now() - started);
       return known.size > tree.size && retriesOf(known).length > 0
@@ -184,11 +183,15 @@ async function expire(
  * A long sync can miss a hold. The check is true if the source has a retention policy beyond the
  * copied tree, or entries that cannot be read yet. Expiry then waits for the next sync.
  */
-function createPolicyCheck(tree: Tree, openNewest: () => Promise<Tree>): () => Promise<boolean> {
+function createPolicyCheck(tree: Tree, source: Parameters<typeof openNewestTree>[0]): () => Promise<boolean> {
   let checked = tree.size;
   return async () => {
-    const newest = await openNewest();
     try {
+      const declared = await declaredSizeOf(source.files, source.log);
+      if (declared <= checked) return false;
+      // Falls back to `tree` after any error, including a checkpoint of a newer key.
+      const newest = await openNewestTree(source, tree, declared - 1);
+      if (newest.size < declared) return true;
       while (checked < newest.size) {
         const end = Math.min(newest.size, bundleEnd(checked));
         const entries = await readEntries(newest, checked, end);
@@ -202,6 +205,13 @@ function createPolicyCheck(tree: Tree, openNewest: () => Promise<Tree>): () => P
       return true;
     }
   };
+}
+
+/** The largest size that a source claims, under any key. Infinity if a claim is unreadable. */
+async function declaredSizeOf(files: Files, log: Verifier): Promise<number> {
+  const next = largestIn(await readRecords(files, false), log);
+  const sizes = [...(await readDeclaredSizes(files, log.name, false)).values()];
+  return Math.max(next.isCorrupt ? Infinity : next.size, ...sizes.map((size) => size ?? Infinity));
 }
 
 /** A checkpoint must not cover erasures that the private files lack. */
