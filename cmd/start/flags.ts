@@ -1,5 +1,6 @@
 // The flags of qed start and qed rebuild. They are checked before anything is opened.
-import { relative, resolve, sep } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { basename, dirname, join as joinPath, relative, resolve, sep } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
@@ -231,8 +232,14 @@ export async function readNodeOptions(flags: StartFlags) {
 /** A rebuild or a move to etcd renames this directory, so it must not contain the node's keys. */
 function readRaftPath({ path, raftpath }: StartFlags): string | undefined {
   if (raftpath === undefined) return undefined;
-  if (relative(raftpath, path).split(sep)[0] === '..') return resolve(raftpath);
+  if (relative(followLinks(raftpath), followLinks(path)).split(sep)[0] === '..') return resolve(raftpath);
   throw usage('--raftpath must not be or contain the data directory');
+}
+
+/** Resolves the symbolic links in the part of a path that exists. */
+function followLinks(given: string): string {
+  const path = resolve(given);
+  return existsSync(path) ? realpathSync(path) : joinPath(followLinks(dirname(path)), basename(path));
 }
 
 export function readHost(host: string | undefined): string | undefined {

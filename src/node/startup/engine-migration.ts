@@ -8,7 +8,7 @@
 //   restored.json      a complete restore that has no cluster yet
 //   restoring.json     a restore in progress
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, rm } from 'node:fs/promises';
+import { lstat, mkdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { writeFileAtomic } from '../../base/atomic-file.ts';
@@ -16,9 +16,10 @@ import { timeoutSignal } from '../../base/clock.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { type Engine } from '../../consensus/engine.ts';
 import { type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../base/errors.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
+import { nodeDisk } from '../../storage/disk.ts';
 import { hasIdentity, type Identity } from './identity.ts';
 import { type FoundCluster, type JoinContext, type JoinOptions } from './join.ts';
 import { COUNTERS_FILE } from '../safety/disk-rollback-detector.ts';
@@ -149,8 +150,27 @@ export async function writeRegistration(path: string, { life, id }: Registration
 
 /** Renames the old engine's directory after a migration. */
 export async function setAsideEngine(folder: string, now: number): Promise<void> {
-  if (!existsSync(folder)) return;
-  await rename(folder, `${folder}.moved-${new Date(now).toISOString().replace(/[:.]/g, '-')}`);
+  if (existsSync(folder)) await setAsideDirectory(folder, 'moved', now);
+}
+
+/**
+ * Renames a directory, and returns its new name. A symbolic link stays and gets an empty target, so
+ * that new data is written to the same disk.
+ */
+export async function setAsideDirectory(directory: string, label: string, now: number): Promise<string> {
+  try {
+    const isLink = (await lstat(directory)).isSymbolicLink();
+    const target = isLink ? await realpath(directory) : directory;
+    const renamed = `${target}.${label}-${new Date(now).toISOString().replace(/[:.]/g, '-')}`;
+    await rename(target, renamed);
+    if (isLink) await nodeDisk.makeDirectory(target);
+    return renamed;
+  } catch (cause) {
+    throw new QedError('store-failed', `cannot set ${directory} aside: ${reasonOf(cause)}`, {
+      hint: 'Its parent must be writable. If it is a mount point, move its files to a subdirectory and use that.',
+      cause,
+    });
+  }
 }
 
 const TIMEOUT_MS = 30_000;
