@@ -8,8 +8,9 @@ import { createClient } from '../../src/client/client.ts';
 import { nodeTransport } from '../../src/client/transport-node.ts';
 import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
 import { digestOf } from '../../testutils/fakes/log-transport.ts';
-import { runClient } from '../../testutils/fixtures/run-client.ts';
+import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import { addClient } from '../client.ts';
 
 /** The fault applied to a request. A request whose response is lost still reaches the server. */
 type Fault = 'passed' | 'response lost' | 'request lost';
@@ -203,6 +204,57 @@ it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i
   }),
 );
 
+it('does not resume if the unacknowledged lines are gone', () =>
+  withTestServer(async (log) => {
+    const progress = writeLines(log);
+    await withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { timeout: '2' }));
+    writeFileSync(join(log.directory, 'events.txt'), '');
+    expect((await addBulk(log, log.url, RESUMED)).err).toContain('the input has changed');
+    expect(existsSync(progress)).toBe(true);
+  }));
+
+describe('if the log backdates events', () => {
+  function addLater(log: TestServer, endpoint: string, timeout: string) {
+    const file = ['--file', join(log.directory, 'events.txt'), '--chunk', '5', '--timeout', timeout];
+    const flags = ['--no-discover', '-e', endpoint, '-k', API_KEY, '--vkey', log.vkey];
+    return runCommand(addClient, ['client', 'add-bulk', ...file, ...flags], {
+      now: () => Date.now() + 3_600_000,
+    });
+  }
+
+  it('is incomplete', () =>
+    withTestServer(async (log) => {
+      writeLines(log);
+      const ran = await addLater(log, log.url, '60');
+      expect(ran.exitCode).toBe(2);
+      expect(ran.out).toContain('before its request');
+    }));
+
+  it('is still incomplete after an interruption', () =>
+    withTestServer(async (log) => {
+      const progress = writeLines(log);
+      await withRoad(log.url, ['passed', 'request lost'], (url) => addLater(log, url, '2'));
+      const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
+      writeFileSync(progress, JSON.stringify({ ...saved, sentAt: Date.now() }));
+      const ran = await addBulk(log, log.url, RESUMED);
+      expect(ran.exitCode).toBe(2);
+      expect(ran.out).toMatch(/version 0 is logged, but is dated/);
+      await expectEachOnce(log);
+    }));
+});
+
+it('verifies the history if a resumed run has nothing left to add', () =>
+  withTestServer(async (log) => {
+    const progress = writeLines(log);
+    await withRoad(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, { timeout: '2' }));
+    const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
+    writeFileSync(progress, JSON.stringify({ ...saved, pending: null }));
+    writeFileSync(join(log.directory, 'events.txt'), LINES.slice(0, 5).join('\n'));
+    const ran = await addBulk(log, log.url, RESUMED);
+    expect(ran.exitCode).toBe(0);
+    expect(ran.out).toContain('events added by earlier runs\nVerify: OK');
+  }));
+
 describe('after the idempotency key has expired', () => {
   async function interrupt(log: TestServer, progress: string, ...faults: Fault[]): Promise<void> {
     await withRoad(log.url, faults, (url) => addBulk(log, url, { timeout: '1' }));
@@ -223,6 +275,14 @@ describe('after the idempotency key has expired', () => {
         await expectEachOnce(log);
       }),
   );
+
+  it('does not take the digests of another writer for its events', () =>
+    withTestServer(async (log) => {
+      await interrupt(log, writeLines(log), 'request lost');
+      const other = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY });
+      await other.addDigests(LINES.slice(0, 5).map((line) => digestOf(line)));
+      expect((await addBulk(log, log.url, RESUMED)).err).toContain('--resend');
+    }));
 
   it('requires --resend if the outcome cannot be proven', () =>
     withTestServer(async (log) => {

@@ -55,23 +55,22 @@ export async function appendLines(
 ): Promise<BulkResult> {
   const runningHash = createHash('sha256');
   await skipDone(reader, before, runningHash, bar);
-  await checkHead(client, before);
+  let done = await earlierResult(client, before);
   const sender = progressPath === undefined ? '' : keyFingerprint(before.run, apiKey);
   let progress = before;
   let resumedAt = before.events;
-  let done: BulkResult = { progress, signedSnapshot: undefined, verdict: UNCHECKED };
   const saveProgress = (next: Progress): void => {
     progress = next;
     if (progressPath !== undefined) writeProgress(progressPath, next);
   };
   for (;;) {
     const chunk = await readChunk(reader, progress);
-    if (chunk.events.length === 0) return { ...done, progress };
     const pending = {
       events: chunk.events.length,
       digest: encodeHex(hash('sha256', chunk.digests, 'buffer')),
     };
     checkPending(progress, pending);
+    if (chunk.events.length === 0) return { ...done, progress };
     const tenants = chunk.events.map((event) => tenantOf(event, client));
     const payloads = chunk.events.map(({ payload }) => payload);
     const labels = chunk.events.map((event) => event.labels ?? []);
@@ -88,14 +87,23 @@ export async function appendLines(
     const found =
       resend || (sentBy === sender && now() - sentAt < RESEND_MS)
         ? undefined
-        : await findChunk(client, { payloads, tenants, sentAt, after });
+        : await findChunk(client, {
+            payloads,
+            labels,
+            tenants,
+            sendEvents: progress.sendEvents,
+            sentAt,
+            after,
+          });
     if (found) resumedAt += pending.events;
     const { versionFirst, versionLast, signedSnapshot, verdict } =
-      found ?? (await client.addBulk(payloads, { labels, tenants, idempotencyKey }));
+      found ?? (await client.addBulk(payloads, { labels, tenants, idempotencyKey, keyCreatedAt: sentAt }));
+    const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
     runningHash.update(chunk.digests);
     saveProgress({
       ...progress,
       pending: null,
+      incomplete: progress.incomplete ?? open?.message ?? null,
       head: {
         events: signedSnapshot.snapshot.version + 1,
         digest: encodeHex(signedSnapshot.snapshot.historyDigest),
@@ -116,16 +124,21 @@ export async function appendLines(
 }
 
 /** A log that was restored since the interruption may have lost the events that are skipped. */
-async function checkHead(client: Client, { head, events }: Progress): Promise<void> {
-  if (head === null) return;
+async function earlierResult(client: Client, progress: Progress): Promise<BulkResult> {
+  const { head, events, incomplete } = progress;
+  if (head === null) return { progress, signedSnapshot: undefined, verdict: UNCHECKED };
   const found = await client.snapshot(head.events - 1, { linearizable: true }).catch((error: unknown) => {
     if (error instanceof QedError && ['version-unknown', 'log-empty'].includes(error.code)) return undefined;
     throw error;
   });
-  if (found && encodeHex(found.snapshot.historyDigest) === head.digest) return;
-  throw usage(`the log no longer has the history in which it acknowledged the first ${events} events`, {
-    hint: 'It was restored or rolled back. Check which events remain, remove the progress file, and add the others.',
-  });
+  if (!found || encodeHex(found.snapshot.historyDigest) !== head.digest)
+    throw usage(`the log no longer has the history in which it acknowledged the first ${events} events`, {
+      hint: 'It was restored or rolled back. Check which events remain, remove the progress file, and add the others.',
+    });
+  const verdict = verdictOfRun(found.verdict, events, events);
+  if (incomplete === null) return { progress, signedSnapshot: found, verdict };
+  const checks = [...verdict.checks, { name: 'append', status: 'incomplete', message: incomplete } as const];
+  return { progress, signedSnapshot: found, verdict: { ...verdict, status: 'incomplete', checks } };
 }
 
 /** Skips events that were already added, verifying that they are unchanged. */

@@ -6,6 +6,8 @@ import { MEMBERSHIPS_MAX } from '../../protocol/proofs/multiproof.ts';
 
 interface SentChunk {
   readonly payloads: readonly Uint8Array[];
+  readonly labels: readonly (readonly string[])[];
+  readonly sendEvents: boolean;
   readonly tenants: readonly (string | undefined)[];
   readonly sentAt: number;
   /** Events up to this version were logged before the chunk was sent. */
@@ -13,7 +15,8 @@ interface SentChunk {
 }
 
 /** Returns undefined if the chunk is absent. Throws if neither outcome can be proven. */
-export async function findChunk(client: Client, { payloads, tenants, sentAt, after }: SentChunk) {
+export async function findChunk(client: Client, chunk: SentChunk) {
+  const { payloads, tenants, sentAt, after } = chunk;
   // The version at which the chunk starts, according to each event.
   const starts = new Set<number>();
   let proven;
@@ -40,8 +43,31 @@ export async function findChunk(client: Client, { payloads, tenants, sentAt, aft
   // Membership proves only the first version of a payload.
   if (!proven || starts.size > 1 || versionFirst <= after)
     throw unknownOutcome('it may repeat earlier events');
+  if (!(await hasContent(client, chunk, versionFirst).catch(unlessEmpty)))
+    throw unknownOutcome('its digests are logged, but not with its payloads, labels and tenants');
   const { signedSnapshot, verdict } = proven;
   return { versionFirst, versionLast: versionFirst + payloads.length - 1, signedSnapshot, verdict };
+}
+
+/** Any writer can log the same digests without payloads or labels, or outside their tenant. */
+async function hasContent(
+  client: Client,
+  { labels, tenants, sendEvents }: SentChunk,
+  from: number,
+): Promise<boolean> {
+  for (const tenant of new Set(tenants)) {
+    const open = new Set([...tenants.keys()].filter((i) => tenants[i] === tenant));
+    const isDigestsOnly = !sendEvents && [...open].every((i) => labels[i]!.length === 0);
+    if (isDigestsOnly && (tenant ?? client.tenant) === undefined) continue;
+    const to = from + tenants.length - 1;
+    for await (const event of client.list({ tenant, from, to, linearizable: true })) {
+      const i = event.version - from;
+      const hasLabels = labels[i]!.every((label) => event.labels?.includes(label) === true);
+      if (hasLabels && (!sendEvents || event.payload === 'present')) open.delete(i);
+    }
+    if (open.size > 0) return false;
+  }
+  return true;
 }
 
 /** Returns null if the size cannot be read, because appending needs no read permission. */

@@ -5,7 +5,7 @@
 //     "events", "digest",                       the events that are done: number, hash of digests
 //     "pending": null | { "events", "digest" }  a chunk that was sent, but may not have been done
 //     "head": null | { "events", "digest" }     size and root of the log in the last receipt
-//     "sizeBefore", "sentAt", "sentBy", "versionFirst", "versionLast" }
+//     "sizeBefore", "sentAt", "sentBy", "versionFirst", "versionLast", "incomplete" }
 //
 // A chunk's idempotency key is derived from `run` and the chunk's offset, so the log deduplicates a
 // chunk that is resent after a lost response or a failed progress write.
@@ -46,6 +46,8 @@ export interface Progress extends Chunk {
   readonly sentBy: string;
   readonly versionFirst: number | null;
   readonly versionLast: number | null;
+  /** The first check of a receipt that did not pass, which a resumed run must still report. */
+  readonly incomplete: string | null;
 }
 
 export function newProgress(
@@ -64,6 +66,7 @@ export function newProgress(
     sentBy: '',
     versionFirst: null,
     versionLast: null,
+    incomplete: null,
   };
 }
 
@@ -91,7 +94,7 @@ export function readProgress(path: string): Progress {
   }
   const fields = fieldsOf(json);
   const { run, vkey, tenant, sendEvents, chunkEvents, sentAt, sentBy } = fields;
-  const { sizeBefore, versionFirst, versionLast } = fields;
+  const { sizeBefore, versionFirst, versionLast, incomplete } = fields;
   const isValid =
     fields['format'] === FORMAT &&
     typeof run === 'string' &&
@@ -100,6 +103,7 @@ export function readProgress(path: string): Progress {
     (tenant === null || typeof tenant === 'string') &&
     typeof sendEvents === 'boolean' &&
     typeof sentBy === 'string' &&
+    (incomplete === null || typeof incomplete === 'string') &&
     isSize(chunkEvents) &&
     isSize(sentAt) &&
     (sizeBefore === null || isSize(sizeBefore)) &&
@@ -108,7 +112,7 @@ export function readProgress(path: string): Progress {
   if (!isValid) throw corruptError(path);
   const pending = fields['pending'] === null ? null : readChunk(fields['pending'], path);
   const head = fields['head'] === null ? null : readChunk(fields['head'], path);
-  const done = { ...readChunk(fields, path), sizeBefore, versionFirst, versionLast };
+  const done = { ...readChunk(fields, path), sizeBefore, versionFirst, versionLast, incomplete };
   return { run, vkey, tenant, sendEvents, chunkEvents, head, pending, sentAt, sentBy, ...done };
 }
 
