@@ -128,15 +128,20 @@ function inBrowser(browserPath: string): void {
         page
           .getByLabel('Document to look up')
           .setInputFiles({ name, mimeType: '', buffer: Buffer.from(name) });
-      const held = new Promise<Route>(
-        (resolve) => void page.route('**/proofs/membership', resolve, { times: 1 }),
-      );
+      // The route stays installed, because removing it would release the held request.
+      let requests = 0;
+      const held = new Promise<Route>((resolve) => {
+        void page.route('**/proofs/membership', (route) =>
+          requests++ === 0 ? resolve(route) : route.continue(),
+        );
+      });
       await choose('logged');
       const slow = await held;
       await choose('forged');
       await waitForText(page, 'This event is not in the log');
-      await slow.continue();
-      await (await slow.request().response())!.finished();
+      await slow.fulfill({ response: await slow.fetch() });
+      // A later request completes after the page has received the late response.
+      await page.evaluate('fetch("info").then((response) => response.text())');
       // The page has verified the late response before it is idle.
       await page.evaluate('new Promise(requestIdleCallback)');
       expect(await page.locator('.look-up .note').innerText()).toMatch(/^This event is not in the log/);
