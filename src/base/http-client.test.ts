@@ -43,3 +43,8 @@ test('rejects an oversized response', async () => {
   const url = await serve((_, response) => response.end(Buffer.alloc(4 * 1024 * 1024 + 1)));
   await expect(httpRequest(url)).rejects.toMatchObject({ code: 'server-failed' });
 });
+
+test('omits the path, which may be a secret, from the error for a large response', async () => {
+  const url = await serve((_, response) => response.end(Buffer.alloc(5_000_000)));
+  await expect(httpRequest(`${url}/secret`)).rejects.toThrow(`the response from ${url} is too large`);
+});

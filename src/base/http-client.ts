@@ -74,7 +74,8 @@ export function directTransport(settings: https.RequestOptions = {}): HttpTransp
         .end(body);
     });
     const { localAddress } = response.socket;
-    const tooLarge = (): QedError => new QedError('server-failed', `the response from ${url} is too large`);
+    const tooLarge = (): QedError =>
+      new QedError('server-failed', `the response from ${new URL(url).origin} is too large`);
     const bytes = await readLimited(response, RESPONSE_BYTES_MAX, tooLarge);
     // Without a Content-Length, an aborted body ends like a complete one.
     signal.throwIfAborted();
