@@ -215,14 +215,17 @@ function append(session: Session, items: readonly Item[], options: BulkOptions):
     items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX
       ? `{"idempotencyKey":"${encodeHex(idempotencyKey)}","event":${itemsJson().slice(1, -1)}}`
       : undefined;
+  /** A stale receipt causes a retry, which can fail although the events are logged. */
+  let logged: number | undefined;
   return notRolledBack(session, async (attempt, since) => {
     const sent = withHead(request, (await session.head?.version()) ?? -1, item);
     const response = readResponse(await attempt.caller.callJson(sent, until));
-    return withAppendedHint(response.versions[1], async () => {
-      const events = await sentEvents(session, items);
-      const query = { events, idempotencyKey, createdAt, now: session.now(), credential: session.writer };
-      return acceptReceipt(attempt, response, query, since, until);
-    });
+    [, logged] = response.versions;
+    const events = await sentEvents(session, items);
+    const query = { events, idempotencyKey, createdAt, now: session.now(), credential: session.writer };
+    return acceptReceipt(attempt, response, query, since, until);
+  }).catch((error: unknown) => {
+    throw logged === undefined ? error : withAppendedHint(logged, error);
   });
 }
 
@@ -277,14 +280,9 @@ async function acceptReceipt(
  * Adds a hint when verification could not complete. The events are already logged, so a caller that
  * retries would duplicate them.
  */
-async function withAppendedHint<Result>(version: number, check: () => Promise<Result>): Promise<Result> {
-  try {
-    return await check();
-  } catch (error) {
-    if (!(error instanceof QedError)) throw error;
-    if (error.kind === 'verification') throw error;
-    const hint = 'Do not add it again. Request a membership proof when the log is reachable.';
-    const message = `the log accepted the events up to version ${version}, but the response could not be verified: ${error.message}`;
-    throw new QedError(error.code, message, { hint, cause: error });
-  }
+function withAppendedHint(version: number, error: unknown): unknown {
+  if (!(error instanceof QedError) || error.kind === 'verification') return error;
+  const hint = 'Do not add it again. Request a membership proof when the log is reachable.';
+  const message = `the log accepted the events up to version ${version}, but the response could not be verified: ${error.message}`;
+  return new QedError(error.code, message, { hint, cause: error });
 }

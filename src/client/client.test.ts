@@ -379,6 +379,15 @@ describe('network failures', () => {
     expect(log.size()).toBe(3);
   });
 
+  it('reports that an event was logged when the retry after a stale receipt fails', async () => {
+    const log = logTransport();
+    log.log('other');
+    const { time } = (await clientOf(log).snapshot()).snapshot;
+    const transport = scripted(log, passed, ...new Array<Step>(50).fill(refusedConnection));
+    const client = clientOf(log, { ...fakeClock(time + 60_000), maxAgeMs: 1, transport });
+    await expect(client.add('mine')).rejects.toThrow('accepted the events up to version 1');
+  });
+
   it('sanitises server error messages', async () => {
     const log = logTransport();
     const output = jsonResponse(400, { code: 'bad-request', message: `\u001b[31m${'x'.repeat(5000)}\n` });
