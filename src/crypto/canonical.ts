@@ -50,10 +50,17 @@ function decimalOf(number: string): string {
   return `${sign}${short}e${Number(power) - fraction.length + digits.length - short.length}`;
 }
 
-function countKeys(value: unknown): number {
-  if (typeof value !== 'object' || value === null) return 0;
-  const below = Object.values(value).reduce<number>((sum, one) => sum + countKeys(one), 0);
-  return below + (Array.isArray(value) ? 0 : Object.keys(value).length);
+/** The number of object members in parsed JSON, at any depth. */
+export function countKeys(json: unknown): number {
+  let count = 0;
+  for (const stack = [json]; stack.length > 0;) {
+    const value = stack.pop();
+    if (typeof value !== 'object' || value === null) continue;
+    const items: unknown[] = Array.isArray(value) ? value : Object.values(value);
+    if (items !== value) count += items.length;
+    for (const item of items) if (typeof item === 'object') stack.push(item);
+  }
+  return count;
 }
 
 function write(value: unknown, path: string, depth: number): string {

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { type FastifyRequest } from 'fastify';
 import { type z } from 'zod';
 import { QedError } from '../base/errors.ts';
+import { countKeys } from '../crypto/canonical.ts';
 import { JSON_TYPE } from './create-server.ts';
 import { validate } from './validation.ts';
 
@@ -47,25 +48,31 @@ export function bytesOf(body: unknown): Uint8Array {
 export function parseJson(bytes: Uint8Array, limits = DEFAULT_JSON_LIMITS): unknown {
   if (bytes.length === 0) throw badRequest('the body is empty, where JSON is expected');
   if (!isUtf8(bytes)) throw badRequest('the body is not UTF-8');
-  checkStructure(bytes, limits);
+  const keys = checkStructure(bytes, limits);
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+  let json: unknown;
   try {
-    return JSON.parse(text) as unknown;
+    json = JSON.parse(text);
   } catch (cause) {
     throw new QedError('bad-request', 'the body is not JSON', { cause });
   }
+  // The parser keeps only the last value, so the others would be acknowledged and dropped.
+  if (keys !== countKeys(json)) throw badRequest('an object in the JSON has a duplicate key');
+  return json;
 }
 
 /**
  * Counts the brackets and commas outside of strings before the document is parsed. Each value
- * except the first has one in front of it.
+ * except the first has one in front of it. Returns the number of keys.
  */
-function checkStructure(bytes: Uint8Array, { depthMax, valuesMax }: JsonLimits): void {
+function checkStructure(bytes: Uint8Array, { depthMax, valuesMax }: JsonLimits): number {
+  let keys = 0;
   let depth = 0;
   let values = 1;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at]!;
     if (byte === 0x22) at = stringEnd(bytes, at + 1);
+    else if (byte === 0x3a) keys += 1;
     else if (byte === 0x5d || byte === 0x7d) depth -= 1;
     else if (byte === 0x2c || byte === 0x5b || byte === 0x7b) {
       values += 1;
@@ -75,6 +82,7 @@ function checkStructure(bytes: Uint8Array, { depthMax, valuesMax }: JsonLimits):
         throw new QedError('body-too-large', `the JSON has more than ${valuesMax} values`);
     }
   }
+  return keys;
 }
 
 /** The position of the closing quote. Most of a bulk body is strings, so this loop is minimal. */

@@ -41,9 +41,11 @@ function readFields(
   if (!isObject(input)) throw typeError(where, 'an object');
   const read: Record<string, unknown> = {};
   for (const [name, [, kind]] of Object.entries<Fields[string]>(MESSAGES[message])) {
-    const value: unknown = Reflect.get(input, name) ?? Reflect.get(input, ORIGINAL_NAMES.get(name)!);
+    const original: unknown = Reflect.get(input, ORIGINAL_NAMES.get(name)!);
+    const value: unknown = Reflect.get(input, name) ?? original;
     if (value === undefined || value === null) continue;
     const path = `${where}.${name}`;
+    if (value !== (original ?? value)) throw typeError(path, 'only one spelling of this field');
     if (typeof kind === 'string') read[name] = readValue(kind, value, path, depth);
     else if (Array.isArray(value))
       read[name] = value.map((item, at) => readValue(kind[0], item, `${path}[${at}]`, depth));

@@ -218,6 +218,12 @@ describe('POST /v1/logs', () => {
 
   it.each([
     ['invalid protobuf', 'abc', {}, 400],
+    ...['resourceLogs', 'resource_logs'].map((name): [string, string, Record<string, string>, number] => [
+      `records that a second field ${name} would replace`,
+      `{"${name}":[{"scopeLogs":[{"logRecords":[{}]}]}],"resourceLogs":[]}`,
+      { 'content-type': 'application/json' },
+      400,
+    ]),
     ['invalid gzip', 'abc', { 'content-encoding': 'gzip' }, 400],
     ['an unknown encoding', 'abc', { 'content-encoding': 'br' }, 415],
     ['another media type', 'abc', { 'content-type': 'application/octet-stream' }, 415],
