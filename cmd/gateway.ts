@@ -12,7 +12,7 @@ import type { GatewayEvent } from '../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { createLogger, hardenProcess, logOption, waitForShutdown } from './cli/daemon.ts';
 import { EXIT_FAILED, EXIT_INCOMPLETE } from './cli/exit-codes.ts';
-import { readPolicy, readText, readUrls, readVkey, usage } from './cli/flags.ts';
+import { readPolicy, readText, readUrls, readVkey, splitList, usage } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { formatTable } from './cli/table.ts';
 import { type ProcessContext } from './cli/process-context.ts';
@@ -100,10 +100,16 @@ const gatewayOptions = {
   'gateway-endpoint': { type: 'string', default: LISTEN, describe: 'Gateway address' },
   ...adminOptions,
 } as const;
-const gatewayRequest = requestVia(
+const request = requestVia(
   'gateway-endpoint',
-  'Check that the gateway is running and that this is its address (--listen).',
+  'Check that the gateway is running at this address (--listen). A drain continues after a timeout: see qed gateway status.',
 );
+
+/** Unlike nodes, gateways are not replicas: the response of one says nothing about the others. */
+const gatewayRequest: typeof request = (flags, ...rest) => {
+  if (splitList(flags['gateway-endpoint']).length > 1) throw usage('--gateway-endpoint: specify one gateway');
+  return request(flags, ...rest);
+};
 
 const statusResponse = z.object({
   range: z.int().nullable(),

@@ -40,3 +40,9 @@ it.each([
     }
   }),
 );
+
+it('drain rejects a list, because one gateway cannot report for another', () =>
+  withProcesses(async ({ start }) => {
+    const drain = start('gateway drain --gateway-endpoint 127.0.0.1:1,127.0.0.1:2');
+    expect(await drain.ended).toBe(64);
+  }));

@@ -196,6 +196,20 @@ it('delivers pending events and rejects new ones when draining', () =>
     await gateway.drained;
   }));
 
+it(
+  'does not delay shutdown for a drain that cannot complete',
+  () =>
+    withGateway(async (opened) => {
+      opened.isAway = true;
+      await opened.gateway.add('pending');
+      const draining = post(opened.app, '/drain', {});
+      await until('it is draining', () => opened.gateway.status().isDraining);
+      await opened.app.close();
+      expect((await draining).status).toBe(503);
+    }),
+  10_000,
+);
+
 const statuses = (app: App): Promise<number[]> =>
   Promise.all(
     ['/livez', '/readyz', '/healthcheck'].map(async (url) => (await app.inject({ url })).statusCode),

@@ -2,6 +2,7 @@
 // receipt once the events are durable in the spool.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { Gauge, Registry } from 'prom-client';
+import { QedError } from '../base/errors.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/liveness.ts';
@@ -72,8 +73,16 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     ingestRoute(scope, acceptPart);
     done();
   });
+  // Shutdown waits for pending requests, and a drain can last as long as an outage.
+  const closing = new Promise<QedError>((resolve) => {
+    app.addHook('preClose', (done) => {
+      resolve(new QedError('store-closed', 'the gateway was stopped before its spool was drained'));
+      done();
+    });
+  });
   app.post('/drain', { config: { scope: 'admin' } }, async (_request, reply) => {
-    await gateway.drain();
+    const error = await Promise.race([gateway.drain(), closing]);
+    if (error) throw error;
     return sendJson(reply, JSON.stringify(gateway.status()));
   });
   app.get('/status', open, (_request, reply) => sendJson(reply, JSON.stringify(gateway.status())));
