@@ -33,7 +33,7 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
   [
     'store',
     () => buildStoreApi({ ...options, database: unused }, createStoreMetrics(unused)),
-    '/openapi.json /docs /count /snapshot /checkpoint /snapshots /gaps /conflicts /alert',
+    '/openapi.json /docs /count /snapshot /checkpoint /rotations /snapshots /gaps /conflicts /alert',
     '+/batch +/alert',
   ],
   ['witness', () => buildWitness({ logger }, unused, '', unused), '+/add-checkpoint /vkey', ''],

@@ -4,7 +4,9 @@
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
+import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
@@ -175,6 +177,11 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
     },
   );
   app.get(
+    '/rotations',
+    route('read', "The log's key rotations; a rolled-back log needs them to verify the checkpoint"),
+    (_request, reply) => sendJson(reply, JSON.stringify(rotationsJson(database.rotations()))),
+  );
+  app.get(
     '/snapshots',
     route('read', 'Stored snapshots from a version on, oldest first', {
       querystring: listQuery,
@@ -194,12 +201,19 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
   );
   app.get(
     '/conflicts',
-    route('read', 'Pairs of conflicting snapshots', { response: { 200: conflictsResponse } }),
+    route('read', 'Pairs of conflicting snapshots, up to 4 MiB', { response: { 200: conflictsResponse } }),
     async (_request, reply) => {
-      const list = await database.conflicts();
-      const json = list.map(
-        ({ version, stored, refused }) => `{"version":${version},"stored":${stored},"refused":${refused}}`,
-      );
+      // A response that monitors reject would hide every conflict, and one is enough as evidence.
+      let room = RESPONSE_BYTES_MAX - '{"conflicts":[]}'.length;
+      const json: string[] = [];
+      for (const { version, stored, refused } of await database.conflicts()) {
+        const one = `{"version":${version},"stored":${stored},"refused":${refused}}`;
+        const bytes = Buffer.byteLength(one) + 1;
+        // If the only conflict is too large, an outage is better than an empty list.
+        if (bytes > room && json.length > 0) break;
+        json.push(one);
+        room -= bytes;
+      }
       return sendJson(reply, `{"conflicts":[${json.join(',')}]}`);
     },
   );

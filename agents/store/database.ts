@@ -12,6 +12,7 @@ import { isCurrent, type Primitives, type Trust } from '../../src/protocol/proof
 import { concat, encodeU64, encodeUtf8, equalBytes, readU64, U64_BYTES } from '../../src/crypto/encoding.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { rotationsOf } from '../../src/crypto/log-key.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { formatLine } from '../../src/gossip/snapshots.ts';
@@ -71,6 +72,8 @@ export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
   readonly covering: (version: number) => Promise<string | undefined>;
   readonly list: (from: number, limit: number) => Promise<readonly string[]>;
   readonly gaps: () => readonly Gap[];
+  /** The rotations that came with the trusted key. */
+  readonly rotations: () => ReturnType<typeof rotationsOf>;
   readonly conflicts: () => Promise<readonly Conflict[]>;
   readonly addAlert: (json: string) => Promise<void>;
   /** Newest last. */
@@ -184,6 +187,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       [...missing]
         .sort(([a], [b]) => a - b)
         .flatMap(([version, list]) => list.map((before) => ({ missing: version, before }))),
+    rotations: () => (trust ? rotationsOf(trust.log) : []),
     async conflicts() {
       const found: Conflict[] = [];
       for await (const { number: version, value } of rowsOf(store, CONFLICT)) {

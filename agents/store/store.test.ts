@@ -1,5 +1,7 @@
 // Tests the snapshot store through its API, in memory and on disk.
 import pino from 'pino';
+import { parseRotations } from '../../src/archive/rotations.ts';
+import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
 import { openChain } from '../../src/protocol/system-events/rotation.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { encodeUtf8 } from '../../src/crypto/encoding.ts';
@@ -133,6 +135,28 @@ it('keeps the first snapshot of a version, and both sides of a conflict', async 
   });
   expect((await verifySnapshotDatabase(store.database, log.trust)).conflicts).toHaveLength(1);
   expect(store.database.stats().conflicts).toBe(1);
+});
+
+it('lists no more conflicts than a monitor can read', async () => {
+  const store = await open();
+  for (const version of [7, 9, 11]) {
+    for (const one of [snapshotOf(version), snapshotOf(version, twoFaced)])
+      await store.database.add(
+        [{ ...one, checkpoint: `${one.checkpoint}— x ${'A'.repeat(800_000)}\n` }],
+        null,
+      );
+  }
+  const { rawPayload, json } = await store.app.inject({ method: 'GET', url: '/conflicts' });
+  expect(rawPayload.length).toBeLessThanOrEqual(RESPONSE_BYTES_MAX);
+  expect(json()).toMatchObject({ conflicts: [{ version: 7 }, { version: 9 }] });
+});
+
+it('serves the rotations that a rolled-back node needs to verify its checkpoint', async () => {
+  const event = encodeUtf8(signRotation(log.trust.log.name, keyOfSeed(1), keyOfSeed(2), 0));
+  const rotations = openChain([{ version: 5, event }]);
+  const store = await open({ trust: { log: keyAfter(log.trust.log, rotations) } });
+  const { rawPayload: bytes } = await store.app.inject({ method: 'GET', url: '/rotations' });
+  expect(parseRotations({ bytes, tag: '' })).toEqual(rotations);
 });
 
 it('keeps both sides of a conflict after the stored snapshot is evicted', async () => {

@@ -64,6 +64,11 @@ export function keyAfter(known: Verifier, rotations: readonly LoggedRotation[]):
   return { ...(isSameKey(known, last.next) ? known : last.next), earlier };
 }
 
+/** The rotations that led to this key, oldest first. */
+export function rotationsOf(log: Verifier): readonly Pick<LoggedRotation, 'version' | 'event'>[] {
+  return (log.earlier ?? []).map(({ sizeMax, event }) => ({ version: sizeMax, event })).toReversed();
+}
+
 /** True if the rotations lead from this key to another one. */
 export function isRetiredBy(key: Verifier, rotations: readonly LoggedRotation[]): boolean {
   return !isSameKey(keyAfter(key, rotations), key);

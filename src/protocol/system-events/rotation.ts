@@ -11,7 +11,7 @@
 // rotations were logged.
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { isSameKey, keyAfter, type LoggedRotation } from '../../crypto/log-key.ts';
+import { isSameKey, keyAfter, rotationsOf, type LoggedRotation } from '../../crypto/log-key.ts';
 import { openRotation, type Rotation } from '../../crypto/rotation.ts';
 import { formatVkey, parseVkey, type Verifier } from '../../crypto/vkey.ts';
 import { withPrefixes } from '../../crypto/retired-key.ts';
@@ -80,7 +80,7 @@ export function openRotations(json: unknown, verify: Verify = portableVerify): r
  * A third line has `prefixes`: pre-rotation checkpoints signed by the current key.
  */
 export function formatLogKey(log: Verifier, prefixes: readonly string[] = []): string {
-  const rows = (log.earlier ?? []).map(({ sizeMax, event }) => ({ version: sizeMax, event })).toReversed();
+  const rows = rotationsOf(log);
   const lines = [formatVkey(log)];
   if (rows.length > 0) lines.push(JSON.stringify(rotationsJson(rows)));
   if (prefixes.length > 0) lines.push(JSON.stringify({ prefixes }));
