@@ -222,7 +222,11 @@ export function startMembership(options: MembersOptions): Members {
 
   for (const address of options.join) addTarget(address, true);
   const unsubscribe = gossip.subscribe(MEMBERS_TOPIC, { validate, receive });
-  gossip.onListener(announce);
+  gossip.onListener(() => {
+    announce();
+    // The new peer may be a seed that has just started. Only a dial identifies it.
+    for (const target of targets.values()) target.dueAt = Math.min(target.dueAt, now());
+  });
   const timer = setInterval(tick, intervals.tick);
   tick();
 

@@ -12,13 +12,17 @@
 //
 // A starting node must discover what the log has already signed, so each member sends its latest
 // snapshot to new peers on a separate topic, `qed/heads/v1/…`. Only nodes subscribe to it, so
-// agents cannot mistake an old snapshot for a heartbeat.
+// agents cannot mistake an old snapshot for a heartbeat. A second line lists the key rotations,
+// because a rolled-back node may not know the current key.
 import { formatSignedSnapshot, parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { contradict, Recent } from '../protocol/snapshot-conflicts.ts';
 import { isCurrent, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
+import { openRotations, rotationsJson } from '../protocol/system-events/rotation.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { keyAfter, rotationsOf, type LoggedRotation } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { type Gossip, type Message, type Verdict } from './gossip.ts';
 
 /** A received snapshot with a valid log signature. */
@@ -69,6 +73,8 @@ const KNOWN_MAX = 4_096;
 const STATES_MAX = 4;
 /** Maximum authors that may add cosignatures to one snapshot. */
 const AUTHORS_MAX = 16;
+/** Number of the latest rotations that accompany a head. Bounds its size and verification cost. */
+const HEAD_ROTATIONS_MAX = 16;
 
 interface CachedSnapshot {
   signedSnapshot: SignedSnapshot;
@@ -91,10 +97,23 @@ export function subscribeHeads(
   gossip: Gossip,
   { trust, primitives, receive }: Pick<SnapshotsOptions, 'trust' | 'primitives'> & HeadReceiver,
 ): () => void {
-  const read = ({ data }: Message): SignedSnapshot => parseLine(decodeUtf8(data) ?? '');
+  /** Undefined unless signed by the node's key, or by a key that has replaced it. */
+  function read({ data }: Message): readonly [SignedSnapshot, readonly LoggedRotation[]] | undefined {
+    const [line = '', chain] = (decodeUtf8(data) ?? '').split('\n');
+    const head = parseLine(line);
+    if (isByLog(head, trust.log, primitives)) return [head, []];
+    const json: unknown = JSON.parse(chain ?? '{}');
+    const list = fieldOf(json, 'rotations');
+    if (!Array.isArray(list) || list.length > HEAD_ROTATIONS_MAX) return undefined;
+    const rotations = openRotations(json, primitives.verify);
+    return isByLog(head, keyAfter(trust.log, rotations), primitives) ? [head, rotations] : undefined;
+  }
   return gossip.subscribe(headTopic(trust.log), {
-    validate: (message) => (isByLog(read(message), trust.log, primitives) ? 'accept' : 'ignore'),
-    receive: (message) => receive(read(message), message.author),
+    validate: (message) => (read(message) ? 'accept' : 'ignore'),
+    receive(message) {
+      const found = read(message);
+      if (found) receive(found[0], message.author, found[1]);
+    },
   });
 }
 
@@ -112,7 +131,7 @@ function isByLog(signedSnapshot: SignedSnapshot, log: Verifier, primitives: Prim
 }
 
 interface HeadReceiver {
-  readonly receive: (signedSnapshot: SignedSnapshot, author: string) => void;
+  readonly receive: (head: SignedSnapshot, author: string, rotations: readonly LoggedRotation[]) => void;
 }
 
 export function formatLine(signedSnapshot: SignedSnapshot): string {
@@ -155,7 +174,10 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   async function sendHeads(): Promise<void> {
     if (isClosed) return;
     const lines = new Set([newest, ...heads()].flatMap((one) => (one ? [formatLine(one)] : [])));
-    await Promise.all([...lines].map((line) => gossip.publish(headTopic(trust.log), encodeUtf8(line))));
+    const chain = JSON.stringify(rotationsJson(rotationsOf(trust.log).slice(-HEAD_ROTATIONS_MAX)));
+    await Promise.all(
+      [...lines].map((line) => gossip.publish(headTopic(trust.log), encodeUtf8(`${line}\n${chain}`))),
+    );
   }
 
   gossip.onListener(() => {

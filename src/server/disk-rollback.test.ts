@@ -12,12 +12,20 @@ import {
   withTestCluster,
   type TestCluster,
 } from '../../testutils/fixtures/servers.ts';
-import { NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { openChain } from '../protocol/system-events/rotation.ts';
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { parsePolicy } from '../crypto/policy.ts';
-import { parseVkey } from '../crypto/vkey.ts';
+import { sign } from '../crypto/ed25519-node.ts';
+import { readPrivateKey } from '../crypto/keys.ts';
+import { keyAfter } from '../crypto/log-key.ts';
+import { formatNote, parseNote } from '../crypto/note.ts';
+import { signRotation } from '../crypto/signer.ts';
+import { parseVkey, type Verifier } from '../crypto/vkey.ts';
+import { type Gossip } from '../gossip/gossip.ts';
 import { openGossip, portOf } from '../gossip/open.ts';
 import { joinSnapshots } from '../gossip/snapshots.ts';
 import { type Server } from './server.ts';
@@ -128,28 +136,99 @@ it('does not fork if a witness is reachable', () =>
     await expectRejection(await cluster.start('a', { witnesses }));
   }));
 
-it('does not fork if a gossip member is reachable', () =>
+/** Runs a gossip member that sends `head` to new peers. */
+async function withMember(
+  log: Verifier,
+  head: SignedSnapshot | undefined,
+  work: (address: string, member: Gossip) => Promise<void>,
+): Promise<void> {
+  const { privateKey } = generateKeyPairSync('ed25519');
+  const gossip = await openGossip({ ...anyPort, privateKey, host: '127.0.0.1', port: 0 });
+  try {
+    joinSnapshots(gossip, {
+      trust: { log },
+      primitives: NATIVE,
+      now: () => performance.now(),
+      receive: () => undefined,
+      heads: () => [head],
+    });
+    await work(`127.0.0.1:${portOf(gossip)}`, gossip);
+  } finally {
+    await gossip.close();
+  }
+}
+
+async function keyOf(cluster: TestCluster): Promise<Verifier> {
+  const text = await readFile(join(cluster.path, 'a', 'node.json'), 'utf8');
+  return parseVkey((JSON.parse(text) as { vkey: string }).vkey);
+}
+
+it.each(['the same key', 'a later key', 'a key that was retired since'])(
+  'does not fork if a gossip member has a snapshot of %s',
+  (signer) =>
+    withTestCluster(async (cluster) => {
+      const seen = await rollBackSingleNode(cluster);
+      const first = await keyOf(cluster);
+      const old = readPrivateKey(join(cluster.path, 'log_key.pem'), undefined);
+      const event = encodeUtf8(signRotation(first.name, old, keyOfSeed(2), 0));
+      const log = signer === 'the same key' ? first : keyAfter(first, openChain([{ version: 5, event }]));
+      const { text } = parseNote(seen.checkpoint);
+      const resigned = formatNote(text, [{ ...log, signature: sign(keyOfSeed(2), encodeUtf8(text)) }]);
+      const head = signer === 'a later key' ? { ...seen, checkpoint: resigned } : seen;
+      await withMember(log, head, async (address) =>
+        expectRejection(await cluster.start('a', { gossip: { ...anyPort, join: [address] } })),
+      );
+    }),
+);
+
+it('does not count a gossip peer that it was not told to join as a response', () =>
   withTestCluster(async (cluster) => {
-    const seen = await rollBackSingleNode(cluster);
-    const { vkey } = JSON.parse(await readFile(join(cluster.path, 'a', 'node.json'), 'utf8')) as {
-      vkey: string;
-    };
-    const log = parseVkey(vkey);
-    const { privateKey } = generateKeyPairSync('ed25519');
-    const gossip = await openGossip({ ...anyPort, privateKey, host: '127.0.0.1', port: 0 });
-    try {
-      joinSnapshots(gossip, {
-        trust: { log },
-        primitives: NATIVE,
-        now: () => performance.now(),
-        receive: () => undefined,
-        heads: () => [seen],
-      });
-      const join = [`127.0.0.1:${portOf(gossip)}`];
-      await expectRejection(await cluster.start('a', { gossip: { ...anyPort, join } }));
-    } finally {
-      await gossip.close();
-    }
+    await rollBackSingleNode(cluster);
+    let unreachable: readonly string[] = [];
+    const a = await cluster.start('a', {
+      gossip: { ...anyPort, join: [`127.0.0.1:${await freePort()}`] },
+      // A second source shortens the wait.
+      mirrors: [{ name: 'mirror', checkpoint: () => Promise.resolve(undefined) }],
+      onEvent(event) {
+        if (event.kind === 'sources-unreachable') unreachable = event.names;
+      },
+    });
+    await withMember(await keyOf(cluster), undefined, async (_address, member) => {
+      await member.dial(a.addresses.gossipAddr!);
+      await until('it proceeds', () => isReady(a));
+      expect(unreachable).toEqual(['gossip']);
+    });
+  }));
+
+it('stops a rolled-back cluster that received a gossip snapshot while it had no leader', () =>
+  withTestCluster(async (cluster) => {
+    const a = await cluster.start('a');
+    await add(a, 'one');
+    const b = await cluster.start('b', joining(a));
+    await until('both are voters', () => isReady(b) && a.node.cluster.members().every((one) => one.isVoter));
+    await cluster.stop(a, b);
+    await Promise.all(['a', 'b'].map(cluster.copy));
+    const later = await Promise.all([cluster.start('a'), cluster.start('b')]);
+    await until('it is added', async () => (await add(later[0], 'two')).status === 201);
+    const seen = later[0].node.reader.latest().signedSnapshot;
+    await cluster.stop(...later);
+    await Promise.all(['a', 'b'].map(cluster.restore));
+    const alone = await cluster.start('a', { gossip: { ...anyPort, join: [] } });
+    const { forkGuard } = alone.node.checkpoints;
+    const { checkCheckpoint } = forkGuard;
+    let [started, ended] = [0, 0];
+    Object.assign(forkGuard, {
+      checkCheckpoint(...args: Parameters<typeof checkCheckpoint>) {
+        started += 1;
+        return checkCheckpoint(...args).finally(() => (ended += 1));
+      },
+    });
+    await withMember(await keyOf(cluster), seen, async (_address, member) => {
+      await member.dial(alone.addresses.gossipAddr!);
+      await until('the checks have failed', () => started > 0 && ended === started);
+    });
+    await cluster.start('b');
+    await expectRejection(alone);
   }));
 
 it('resumes after a restart if no source has a newer checkpoint', () =>

@@ -1,13 +1,17 @@
 // Connects the server to gossip. It publishes the snapshots from its outbox, and relays what others
 // publish of the same log. Snapshots that others have seen are compared with the node's own state
 // (node/safety/fork-guard.ts). The node key identifies the server in gossip.
+import { setMaxListeners } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
 import { type Registry } from 'prom-client';
+import { QedError } from '../../base/errors.ts';
+import { sleep } from '../../base/sleep.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
+import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../gossip/metrics.ts';
 import { startMembership } from '../../gossip/members.ts';
 import { openGossip, portOf } from '../../gossip/open.ts';
@@ -18,6 +22,9 @@ import { type Node } from '../node.ts';
 /** Time allowed for a peer to send its latest snapshot, which normally takes 250 ms. */
 const HEAD_WAIT_MS = 1_500;
 const POLL_MS = 50;
+const RETRY_MS = 200;
+/** Maximum number of peers' snapshots whose check is being retried. */
+const RETRIED_MAX = 256;
 
 export interface ServerGossipOptions {
   readonly node: Node;
@@ -33,7 +40,10 @@ export interface ServerGossipOptions {
 export interface ServerGossip {
   readonly address: Address;
   readonly publish: (signedSnapshot: SignedSnapshot) => Promise<unknown>;
-  /** Resolves once a peer has connected and had time to send its latest snapshot. */
+  /**
+   * Resolves once a member in `join` has had time to send its latest snapshot, and that is checked.
+   * Other peers do not count, because anyone can connect.
+   */
   readonly waitForHeads: (signal: AbortSignal) => Promise<void>;
   readonly close: () => Promise<void>;
 }
@@ -48,12 +58,15 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
     trust: { log: signer.verifier },
     primitives: { hash: nativeHash, verify: nativeVerify },
   };
-  const unsubscribeHeads = subscribeHeads(gossip, {
-    ...verifying,
-    // Ignore errors: the snapshot will be republished or fetched from peers.
-    receive: ({ checkpoint }, author) =>
-      void node.checkpoints.forkGuard.checkCheckpoint(checkpoint, memberName(author)).catch(() => undefined),
-  });
+  const heads = createHeadChecks(node);
+  const unsubscribeHeads = subscribeHeads(gossip, { ...verifying, receive: heads.check });
+  /** The peer id at each address that has been dialled. */
+  const ids = new Map<string, string>();
+  function isJoined(): boolean {
+    const others = options.join.map((address) => ids.get(address)).filter((id) => id !== gossip.id);
+    // A node that only lists itself is the member that the others join.
+    return gossip.peers().some(({ id }) => others.length === 0 || others.includes(id));
+  }
   const snapshots = joinSnapshots(gossip, {
     ...verifying,
     now: () => performance.now(),
@@ -71,6 +84,8 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
     discover: () => node.cluster.gossipOfPeers(),
     announcement: () => ({ name: nodeId, vkeys: [signer.vkey], qedUrls: options.qedUrls }),
     onEvent(event) {
+      if ((event.kind === 'joined' || event.kind === 'self') && options.join.includes(event.address))
+        ids.set(event.address, event.kind === 'self' ? gossip.id : event.id);
       const line = describeMembersEvent(event);
       if (line) logger[line.level](line.text);
     },
@@ -81,15 +96,46 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
     address: { host, port: portOf(gossip) },
     publish: snapshots.publish,
     async waitForHeads(signal) {
-      while (gossip.peers().length === 0) await wait(POLL_MS, undefined, { signal });
+      while (!isJoined()) await wait(POLL_MS, undefined, { signal });
       await wait(HEAD_WAIT_MS, undefined, { signal });
+      while (heads.isPending()) await wait(POLL_MS, undefined, { signal });
     },
     async close() {
       unsubscribeHeads();
+      heads.close();
       members.close();
       snapshots.close();
       await gossip.close();
     },
+  };
+}
+
+/** A peer sends its snapshot only once, so a check that cannot run without a leader is retried. */
+function createHeadChecks({ checkpoints: { forkGuard } }: Node) {
+  const stop = new AbortController();
+  setMaxListeners(RETRIED_MAX, stop.signal);
+  const pending = new Set<string>();
+
+  async function check(head: SignedSnapshot, author: string, rotations: readonly LoggedRotation[]) {
+    const { checkpoint } = head;
+    const isRetried = pending.size < RETRIED_MAX && !pending.has(checkpoint);
+    if (isRetried) pending.add(checkpoint);
+    while (!stop.signal.aborted) {
+      try {
+        await forkGuard.checkCheckpoint(checkpoint, memberName(author), rotations);
+        break;
+      } catch (error) {
+        if (!isRetried || (error instanceof QedError && error.kind === 'verification')) break;
+        await sleep(RETRY_MS, stop.signal);
+      }
+    }
+    if (isRetried) pending.delete(checkpoint);
+  }
+
+  return {
+    check: (...args: Parameters<typeof check>): void => void check(...args),
+    isPending: () => pending.size > 0,
+    close: () => stop.abort(),
   };
 }
 

@@ -141,6 +141,10 @@ describe('when the key of the log was rotated', () => {
     expect(codeAt(at)).toBe('head-rollback');
   });
 
+  it('stops a node with pre-rotation data when a source has only a checkpoint of the old key', async () => {
+    expect(await open(4).heads.checkCheckpoint(noteOf(log, 5), 'the mirror', rotations)).toBe(false);
+  });
+
   it('stops a node with pre-rotation data when a source has the new key', async () => {
     const at = open(4);
     expect(await codeOfPromise(at.heads.checkCheckpoint(noteOf(next, 8), 'an unknown peer'))).toBe(

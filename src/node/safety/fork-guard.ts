@@ -154,7 +154,8 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
 
   return {
     async checkCheckpoint(checkpoint, from, rotations = []) {
-      const [relation, head] = await classify(() => open(checkpoint, rotations));
+      // A source can know a rotation before it has a checkpoint of the new key.
+      const [relation, head] = await classify(() => open(checkpoint, rotations) ?? open(checkpoint, []));
       if (isFound || relation === 'ours') return relation === 'ours';
       onEvent({ kind: 'conflicting-checkpoint', note: checkpoint, from });
       note(relation === 'ahead' ? head.size : 'other', from);
