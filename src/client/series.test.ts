@@ -14,6 +14,7 @@ import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { parsePolicy, type Policy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
+import { formatBoundCredential } from './bound-credential.ts';
 import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
@@ -144,9 +145,15 @@ describe('a series of logs', () => {
     );
     series.requests.length = 0;
     expect(await open({ ...by, findByName: true }).logs()).toHaveLength(3);
-    series.hosts.delete('example.org');
     const hosts = series.requests.filter(({ hasKey }) => hasKey).map(({ host }) => host);
     expect(new Set(hosts)).toEqual(new Set(['log1.example.org', 'log2.example.org']));
+
+    // The tenant of a bound credential applies even where its secret is not sent.
+    const apiKey = formatBoundCredential('secret', { name: 'acme', key: new Uint8Array(16) });
+    const bound = open({ ...by, apiKey, findByName: true });
+    expect((await bound.logs()).map(({ client }) => client.tenant)).toEqual(['acme', 'acme', 'acme']);
+    expect(await bound.membership({ event: 'in the third' })).toMatchObject({ exists: false });
+    series.hosts.delete('example.org');
   });
 });
 

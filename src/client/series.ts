@@ -28,6 +28,7 @@ import { isSameState, type HeadStore } from './verified-head.ts';
 import { type LoggedEvent } from './logged-event.ts';
 import { resolveEndpoints, fetchOrigin } from './endpoint-resolver.ts';
 import { successorMissing } from './successor.ts';
+import { readCredential } from './tenants.ts';
 import { fetchTransport } from './transport.ts';
 import { type LabelQuery } from './query.ts';
 import { portableHash } from '../crypto/hash.ts';
@@ -133,6 +134,8 @@ export function openSeries(options: SeriesOptions): Series {
     ...shared
   } = rejectUnknownOptions('openSeries', options, OPTIONS);
   const transport = options.transport ?? fetchTransport();
+  /** Applies to every log, also to one that does not get the bound credential. */
+  const { tenant } = readCredential(shared.apiKey, shared.tenant);
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
   const known: SeriesLog[] = [];
 
@@ -180,7 +183,7 @@ export function openSeries(options: SeriesOptions): Series {
     const vkey = formatVkey(log);
     const trusted: Trust = { log, policy: policyFor(policies, log.name) };
     const headStore = headStoreOf?.(vkey);
-    return createClient({ ...shared, endpoints, transport, trust: trusted, headStore, ...own });
+    return createClient({ ...shared, tenant, endpoints, transport, trust: trusted, headStore, ...own });
   }
 
   /** Throws unless the witness quorum or a majority of endpoints confirms the final state. */
