@@ -439,7 +439,13 @@ describe('discovered nodes', () => {
   });
 
   it.each<[string, string, unknown]>([
-    ['a node of this machine, named from elsewhere', 'http', { x: { nodeId: 'x', httpAddr: '127.0.0.1:1' } }],
+    ...['127.0.0.1', '0.0.0.0', '0', '[::]', '[::ffff:127.0.0.1]', '[::ffff:0:0]', 'x.localhost.'].map(
+      (host): [string, string, unknown] => [
+        `this machine: ${host}`,
+        'http',
+        { x: { httpAddr: `${host}:1` } },
+      ],
+    ),
     ['no address', 'http', { x: { nodeId: 'x', httpAddr: 'x.example' } }],
     ['a path', 'http', { x: { nodeId: 'x', httpAddr: 'x.example:1/path' } }],
     ['a user', 'http', { x: { nodeId: 'x', httpAddr: 'me@x.example:1' } }],

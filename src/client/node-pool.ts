@@ -136,8 +136,15 @@ function readShards(json: unknown): Shards | undefined {
 export function dialable(source: string, scheme: string, address: string): string | undefined {
   if (!/^(?:[A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$/.test(address)) return undefined;
   const url = `${source.startsWith('https:') ? 'https' : scheme}://${address}`;
-  if (!URL.canParse(url) || (isLoopback(url) && !isLoopback(source))) return undefined;
+  if (!URL.canParse(url) || (isThisMachine(url) && !isThisMachine(source))) return undefined;
   return url;
+}
+
+/** Unspecified and IPv4-mapped addresses as `URL` writes them, and the localhost domain. */
+const LOOPBACK_ALIAS = /^(?:0\.0\.0\.0|\[::(?:ffff:(?:0:0|7f\w\w:\w+))?\]|(?:.*\.)?localhost\.?)$/;
+
+function isThisMachine(url: string): boolean {
+  return isLoopback(url) || LOOPBACK_ALIAS.test(new URL(url).hostname);
 }
 
 export function isLoopback(url: string): boolean {
