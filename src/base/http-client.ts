@@ -65,7 +65,10 @@ export function requireSuccess(server: string, { status, bytes }: HttpResponse):
 }
 
 /** Opens one connection per request, unless `settings` has an agent. */
-export function directTransport(settings: https.RequestOptions = {}): HttpTransport {
+export function directTransport(
+  settings: https.RequestOptions = {},
+  read: typeof readLimited = readLimited,
+): HttpTransport {
   return async (method, url, headers, body, signal) => {
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
       (url.startsWith('https:') ? https : http)
@@ -76,7 +79,7 @@ export function directTransport(settings: https.RequestOptions = {}): HttpTransp
     const { localAddress } = response.socket;
     const tooLarge = (): QedError =>
       new QedError('server-failed', `the response from ${new URL(url).origin} is too large`);
-    const bytes = await readLimited(response, RESPONSE_BYTES_MAX, tooLarge);
+    const bytes = await read(response, RESPONSE_BYTES_MAX, tooLarge);
     // Without a Content-Length, an aborted body ends like a complete one.
     signal.throwIfAborted();
     return { status: response.statusCode ?? 0, bytes, localAddress };

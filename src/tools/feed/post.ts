@@ -21,7 +21,7 @@ export interface PostOptions {
 export function createPoster({ url, headers, timeoutMs, onError }: PostOptions): Deliver {
   if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw usage('the receiver is not an HTTP URL');
   const all = { 'content-type': 'application/x-ndjson', ...Object.fromEntries(headers.map(parseHeader)) };
-  const direct = directTransport();
+  const direct = directTransport({}, readFirstPart);
   const transport: HttpTransport = (method, to, _, body, signal) => direct(method, to, all, body, signal);
   return async function deliver(lines): Promise<void> {
     const body = `${lines.join('\n')}\n`;
@@ -43,6 +43,13 @@ export function createPoster({ url, headers, timeoutMs, onError }: PostOptions):
     await deliver(lines.slice(0, half));
     await deliver(lines.slice(half));
   };
+}
+
+/** Keeps the start for error messages. Reads on, because an aborted response is not a receipt. */
+async function readFirstPart(body: AsyncIterable<unknown>): Promise<Uint8Array> {
+  let first: Uint8Array | undefined;
+  for await (const part of body) if (part instanceof Uint8Array) first ??= part;
+  return first ?? new Uint8Array(0);
 }
 
 function isTemporary(status: number | undefined): boolean {
