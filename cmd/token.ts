@@ -30,7 +30,6 @@ const create: Command<typeof options> = {
   async run(flags, context) {
     const ttlSeconds = (parseDuration(flags.ttl) ?? Infinity) / 1000;
     if (ttlSeconds > TOKEN_SECONDS_MAX) throw usage('--ttl: expected a duration from 1s to 1h, such as 15m');
-    if (Array.isArray(flags.label)) throw usage('--label: a token has at most one label');
     const [consoleUrl] = readUrls(flags['console-url'], '--console-url');
     const { client, close } = await connect(flags, context);
     try {

@@ -6,6 +6,8 @@ import { checkNotEmpty, checkValues, type TypedNames } from './settings.ts';
 
 const WIDTH_MAX = 100;
 
+type DeclaredNames = TypedNames & Readonly<Record<'string' | 'array', readonly string[]>>;
+
 export function createParser(args: readonly string[]): Argv {
   const parser = yargs([...args]);
   disableHelpCache(parser);
@@ -19,9 +21,13 @@ export function createParser(args: readonly string[]): Argv {
       // The typings misdeclare the command's options as its aliases.
       .check((flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
-        const { boolean, number, string } = options as TypedNames & { readonly string: readonly string[] };
+        const { boolean, number, string, array } = options as DeclaredNames;
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
         checkNotEmpty(flags, string);
+        // yargs turns a repeated flag into a list, regardless of its declared type.
+        const repeated = string.find((name) => Array.isArray(flags[name]) && !array.includes(name));
+        if (repeated !== undefined)
+          throw new QedError('option-malformed', `--${repeated} is given more than once`);
         checkFiles(args, flags);
         return true;
       })

@@ -58,8 +58,16 @@ describe('settings', () => {
     await expect(parse([arg])).rejects.toThrow('only a switch');
   });
 
-  it('rejects a repeated number', async () => {
-    await expect(parse(['--max-age', '5', '--max-age', '1'])).rejects.toThrow('more than once');
+  it.each([
+    ['--max-age', '--max-age'],
+    ['--reason', '--reason'],
+    ['--reason', '-r'],
+  ])('rejects %s followed by %s', async (first, second) => {
+    await expect(parse([first, '5', second, '1'])).rejects.toThrow(`${first} is given more than once`);
+  });
+
+  it('accepts a repeated list', async () => {
+    expect(await parse(['--label', 'a', '--label', 'b'])).toMatchObject({ label: ['a', 'b'] });
   });
 
   it.each([

@@ -46,7 +46,7 @@ export function readJsonEvent(text: string, { event, file }: EventFlags): Uint8A
   if (event !== undefined || file !== undefined)
     throw usage('--json-event cannot be combined with --event or --file');
   try {
-    return encodeUtf8(canonicalJson(parseExactly(once(text, '--json-event'))));
+    return encodeUtf8(canonicalJson(parseExactly(text)));
   } catch (cause) {
     throw cause instanceof QedError && cause.code === 'option-malformed'
       ? cause
@@ -56,19 +56,13 @@ export function readJsonEvent(text: string, { event, file }: EventFlags): Uint8A
 
 async function readGiven({ event, file }: EventFlags, context: ProcessContext): Promise<Uint8Array> {
   if (event !== undefined && file !== undefined) throw usage('give --event or --file, not both');
-  if (event !== undefined) return new TextEncoder().encode(once(event, '--event'));
-  if (file !== undefined && file !== '-') return readBytes(once(file, '--file'), '--file');
+  if (event !== undefined) return new TextEncoder().encode(event);
+  if (file !== undefined && file !== '-') return readBytes(file, '--file');
   if (file === undefined && context.isStdinTerminal)
     throw usage('no event: use --event, --file or standard input');
   const parts: Uint8Array[] = [];
   for await (const part of context.stdin) parts.push(part);
   return Buffer.concat(parts);
-}
-
-/** yargs turns a repeated flag into an array, regardless of its declared type. */
-function once(value: string | readonly string[], flag: string): string {
-  if (typeof value === 'string') return value;
-  throw usage(`${flag} is given more than once`);
 }
 
 /** The digest of the event that the flags name. */
@@ -80,7 +74,7 @@ export async function readEventDigest(
   if (hex === undefined) return nativeHash.digest(await readEvent(flags, context));
   if (flags.event !== undefined || flags.file !== undefined)
     throw usage('give the event or its digest, not both');
-  const digest = decodeHex(once(hex, '--event-digest').toLowerCase(), 32);
+  const digest = decodeHex(hex.toLowerCase(), 32);
   if (digest === undefined) throw usage('--event-digest: not 64 hex digits');
   return digest;
 }
