@@ -513,7 +513,8 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
       // Everything before the invalid batch is verified, and nothing after it.
       expect(coverage.size).toBe(FROM);
       await looksOn(at);
-      expect(kinds(at)).toEqual(['tampering hyper tree hyper-mismatch']);
+      // The outage remains when the case is acknowledged.
+      expect(kinds(at)).toEqual(['tampering hyper tree hyper-mismatch', 'outage auditor undefined']);
     },
   );
 
@@ -589,7 +590,10 @@ it('proves a link that skips an event from before a restart (threat 28)', () =>
     const { coverage } = await start(at, { path });
     expect(conclusive(await raised(at, 'tampering'))).toBe('false-link');
     await looksOn(at);
-    expect([coverage.size, kinds(at)]).toEqual([4, ['tampering label index chain-broken']]);
+    expect([coverage.size, kinds(at)]).toEqual([
+      4,
+      ['tampering label index chain-broken', 'outage auditor undefined'],
+    ]);
   }));
 
 describe('invalid responses (threats 7 and 22)', () => {

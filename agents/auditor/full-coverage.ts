@@ -10,7 +10,7 @@ import {
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
-import { isRetiredBy } from '../../src/crypto/log-key.ts';
+import { endsWithKey } from '../../src/crypto/log-key.ts';
 import { QedError, assert } from '../../src/base/errors.ts';
 import { isHeldIn } from '../../src/archive/holds.ts';
 import { type Store } from '../../src/storage/store.ts';
@@ -187,7 +187,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
   /** The replay waits at a rotation, or a thief of the old key could get its sequel cosigned. */
   async function followedRotations(): Promise<ReadonlyMap<number, Uint8Array>> {
     const rotations = openRotations(await client.rotations(), primitives.verify);
-    if (isRetiredBy(log, rotations))
+    if (!endsWithKey(rotations, log))
       throw new QedError('busy', 'the log key was rotated, and the new key is not verified yet');
     return payloadsByVersion(rotations);
   }
@@ -281,6 +281,11 @@ export function openFullCoverage(options: FullOptions): Coverage {
     const message = `${log.name} signed an invalid batch: ${error.message}; later entries cannot be verified`;
     const alert = { subject: SUBJECTS[rule] ?? 'log rules', code: error.code, message };
     raise(evidence ? { ...alert, kind: 'tampering', evidence } : { ...alert, kind: 'inconsistent' });
+    // Acknowledging the case must not make a stopped auditor healthy.
+    if (evidence)
+      conditions.set('outage', 'auditor', {
+        message: `the replay of ${log.name} stopped at version ${version}`,
+      });
     return 'stopped';
   }
 

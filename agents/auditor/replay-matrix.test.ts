@@ -3,6 +3,9 @@ import { join } from 'node:path';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { concatAll, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { signRotation } from '../../src/crypto/signer.ts';
+import { KIND } from '../../src/protocol/entry-kinds.ts';
+import { SKEW_MS } from '../../src/protocol/limits.ts';
 import { encodeHeaderPage, encodePayloadPage } from '../../src/node/recovery/catch-up-protocol.ts';
 import { createCatchUpServer } from '../../src/node/recovery/catch-up-server.ts';
 import { catchUp } from '../../src/node/recovery/catch-up.ts';
@@ -19,7 +22,13 @@ import { tileBytes } from '../../src/trees/history/tlog-tiles.ts';
 import { forgedLog } from '../../testutils/adversarial/forgeries/forged-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest, applyRecord } from '../../testutils/fixtures/records.ts';
-import { batchOf, type SignedLog, NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
+import {
+  batchOf,
+  keyOfSeed,
+  type SignedLog,
+  NATIVE,
+  signedLog,
+} from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
@@ -306,6 +315,21 @@ describe('the take-over by a successor', () => {
     expect(await judge([retention()])).toContain('minimum age');
   });
 
+  it.each(['audit', 'agent'] as const)('is not confirmed by the %s if it is backdated', async (caller) => {
+    const { time } = old.signed.snapshot;
+    const logged = [first, ...config, retention()];
+    const judge = async (earlierMs: number) => {
+      const batches = [...logged.map((one) => ({ ...one, time: time - earlierMs })), { ...event, time }];
+      const forged = build({ batches });
+      if (caller === 'agent') return summary(await callers.agent(forged, { predecessor }));
+      return summary(
+        (await auditOf(forged, { predecessor })).checks.filter((one) => one.status !== 'verified'),
+      );
+    };
+    expect(await judge(SKEW_MS)).toBe('accepted');
+    expect(await judge(SKEW_MS + 1)).toMatch(/^busy.*dated before/);
+  });
+
   it.each([true, false])('is checked after a restart without new entries (%s)', async (isTakenOver) => {
     const forged = build({ batches: [first, ...(isTakenOver ? config : []), event] });
     const saved = {
@@ -357,6 +381,16 @@ describe('the take-over by a successor', () => {
   it('is reported as not checked without the predecessor', async () => {
     expect((await auditOf(build({ batches: [first, event] }))).notChecked.join()).toContain('--predecessor');
   });
+});
+
+it('does not accept a rotation between keys that the log never had', async () => {
+  const note = encodeUtf8(signRotation('example.org/log', keyOfSeed(7), keyOfSeed(8), 0));
+  const forged = build({
+    batches: [event, payloadRequest([note], { kind: KIND.rotation }), event],
+    rotations: [{ version: 1, event: note }],
+  });
+  expect((await auditOf(forged)).status).toBe('incomplete');
+  expect(summary(await callers.agent(forged))).toMatch(/^busy/);
 });
 
 describe('without a read key', () => {

@@ -74,6 +74,11 @@ export function isRetiredBy(key: Verifier, rotations: readonly LoggedRotation[])
   return !isSameKey(keyAfter(key, rotations), key);
 }
 
+/** True if no rotation exists, or the last one leads to this key. */
+export function endsWithKey(rotations: readonly LoggedRotation[], key: Verifier): boolean {
+  return isSameKey(rotations.at(-1)?.next ?? key, key);
+}
+
 /** The current vkey, followed by the known retired vkeys. */
 export function vkeysOf(log: Verifier): readonly string[] {
   return [log, ...(log.earlier ?? []).map(({ verifier }) => verifier)].map(formatVkey);

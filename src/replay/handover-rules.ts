@@ -3,16 +3,19 @@
 import { QedError } from '../base/errors.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
+import { SKEW_MS } from '../protocol/limits.ts';
 import { predecessorEvent, type Predecessor } from '../protocol/system-events/closing.ts';
 import { EMPTY_VIEW, systemEventOf, type LogView } from '../protocol/system-events/index.ts';
+import { minimumAgeAt } from '../protocol/system-events/retention.ts';
 import { planSystemEvent } from '../state/system-rows.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { differenceFrom, type Difference } from './config-difference.ts';
 import { readEvents, type ReplayedEvent } from './events.ts';
 import { type HeaderReader } from './log-source.ts';
-import { violation, type Violation } from './public-rules.ts';
+import { timeOf, violation, type Violation } from './public-rules.ts';
 import { type Tree } from './tile-reader.ts';
+import { readEntries } from './tile-source.ts';
 
 export interface ReadableLog {
   readonly tree: Tree;
@@ -35,7 +38,10 @@ export async function checkTakeOver(
   let config = EMPTY_VIEW;
   let difference: string | undefined;
   for await (const event of eventsOf(hash, log, () => true)) {
-    compare ??= differenceFrom(hash, await finalConfig(hash, await open(predecessorOf(event))));
+    compare ??= differenceFrom(
+      hash,
+      await configToTakeOver(hash, await open(predecessorOf(event)), event.time),
+    );
     // The next log takes over only what this one has, so a closing would drop the rest for good.
     if (event.kind === KIND.client || event.kind === KIND.closing) {
       const what = event.kind === KIND.client ? 'is a client event' : 'closes the log';
@@ -55,10 +61,23 @@ function predecessorOf({ kind, payload }: ReplayedEvent): Predecessor {
   throw new QedError('bad-request', 'a predecessor was given, but version 0 of the log names none');
 }
 
-async function finalConfig(hash: Hash, log: ReadableLog): Promise<LogView> {
+/** `start` is the time of the successor's version 0. */
+async function configToTakeOver(hash: Hash, log: ReadableLog, start: number): Promise<LogView> {
   let config = EMPTY_VIEW;
   for await (const event of eventsOf(hash, log, configures)) config = configAfter(hash, config, event);
-  return config;
+  if (config.policies.values().every((policy) => minimumAgeAt(policy, start) === 0)) return config;
+  // Backdating would skip the delay of a lower minimum age. It is not a violation, because the old
+  // log may be dated in the future.
+  const { tree } = log;
+  const end = timeOf({ entries: await readEntries(tree, tree.size - 1, tree.size) }) ?? Infinity;
+  if (start >= end - SKEW_MS) return config;
+  throw new QedError(
+    'busy',
+    "cannot confirm the take-over: it is dated before the predecessor's last entry",
+    {
+      hint: 'Check the clocks of both logs, and whether this log has lowered a minimum age.',
+    },
+  );
 }
 
 function configures(kind: number): boolean {

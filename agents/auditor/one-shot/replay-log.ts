@@ -3,7 +3,7 @@ import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
 import { type Tree } from '../../../src/replay/tile-reader.ts';
 import { concatAll, equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { type LoggedRotation } from '../../../src/crypto/log-key.ts';
+import { endsWithKey, type LoggedRotation } from '../../../src/crypto/log-key.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { decodeEntry, ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
 import { TILE_WIDTH } from '../../../src/trees/history/position.ts';
@@ -193,7 +193,7 @@ async function findUnerased(
   }
 }
 
-async function rotationsCheck({ rotations: reported, tree, hash }: ReplayLogOptions): Promise<Check> {
+async function rotationsCheck({ rotations: reported, log, tree, hash }: ReplayLogOptions): Promise<Check> {
   let unknown: LoggedRotation | undefined;
   for (const rotation of reported) {
     const { version, event } = rotation;
@@ -209,6 +209,10 @@ async function rotationsCheck({ rotations: reported, tree, hash }: ReplayLogOpti
       status: unknown.version < tree.size ? 'failed' : 'incomplete',
       message: `The key rotation listed for version ${unknown.version} is not among the audited entries.`,
     };
+  if (!endsWithKey(reported, log)) {
+    const message = 'The logged key rotations do not lead to the key that signed the checkpoint.';
+    return { name: 'rotations', status: 'incomplete', message };
+  }
   const versions = reported.map(({ version }) => version).join(', ');
   const message = `The log changed its key at version ${versions}, signed by the previous key.`;
   return { name: 'rotations', status: 'verified', message };
