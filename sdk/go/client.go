@@ -224,7 +224,8 @@ func notPinned(pinned Snapshot) error {
 	return fail("query-mismatch", "the page is not from the pinned snapshot of version %d", pinned.Version)
 }
 
-// Membership is a verified result of inclusion or absence.
+// Membership is a verified result of inclusion or absence. A presence does not prove the tenant,
+// because a default-tenant writer can log the same digest. Receipts and queries prove it.
 type Membership struct {
 	Exists bool
 	// Version and Time (log clock) identify the event's first occurrence. Both are zero if it is

@@ -174,16 +174,21 @@ func (c *Client) acceptErasures(ctx context.Context, proof *erasuresProof) error
 // List returns the events of all tenants and kinds in the versions from to to, inclusive, as far as
 // they exist. See Find for withheld payloads.
 func (c *Client) List(ctx context.Context, from, to int64) ([]LoggedEvent, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	return c.list(ctx, from, to, false)
+}
+
+func (c *Client) list(ctx context.Context, from, to int64, fresh bool) ([]LoggedEvent, error) {
 	if to = min(to, numberMax); from < 0 || from > to {
 		return nil, fail("bad-request", "%d to %d is not a range of versions", from, to)
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
 	var events []LoggedEvent
 	var pinned *SignedSnapshot
 	for from <= to {
 		limit := min(to-from+1, entriesMax)
 		query := get("/events?from=" + decimal(from) + "&limit=" + decimal(limit) + "&detail=payloads")
+		query.fresh = fresh
 		if pinned != nil {
 			query.path += "&at=" + decimal(pinned.Snapshot.Version)
 		}
@@ -210,7 +215,13 @@ func (c *Client) List(ctx context.Context, from, to int64) ([]LoggedEvent, error
 
 // Event returns the event at a version. See Find for withheld payloads.
 func (c *Client) Event(ctx context.Context, version int64) (*LoggedEvent, error) {
-	events, err := c.List(ctx, version, version)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	events, err := c.list(ctx, version, version, false)
+	if len(events) == 0 && err == nil {
+		// The node may only lag behind.
+		events, err = c.list(ctx, version, version, true)
+	}
 	if len(events) > 0 {
 		return &events[0], err
 	}

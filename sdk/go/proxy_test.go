@@ -172,3 +172,24 @@ func TestReadsPastWitnessOutage(t *testing.T) {
 	_, err = connect(t, config).SnapshotAt(ctx, 0)
 	must(t, err)
 }
+
+func TestEventFromLaggingNode(t *testing.T) {
+	config, ctx := liveConfig(t), context.Background()
+	writer := connect(t, config)
+	old, err := writer.Add(ctx, []byte("before the lag"))
+	must(t, err)
+	added, err := writer.Add(ctx, []byte("during the lag"))
+	must(t, err)
+	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
+		if request.URL.Path == "/events" && !request.URL.Query().Has("linearizable") {
+			request.URL.RawQuery += "&at=" + decimal(old.SignedSnapshot.Snapshot.Version)
+		}
+		return http.DefaultTransport.RoundTrip(request)
+	})
+	client := connect(t, config)
+	event, err := client.Event(ctx, added.Version)
+	must(t, err)
+	equal(t, event.EventDigest, added.EventDigest)
+	_, err = client.Event(ctx, 1<<40)
+	wantCode(t, err, "version-unknown")
+}

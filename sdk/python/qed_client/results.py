@@ -15,7 +15,11 @@ from .times import to_datetime
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """A verified result of inclusion or absence."""
+    """A verified result of inclusion or absence.
+
+    A presence does not prove the tenant, because a default-tenant writer can log the same digest.
+    Receipts and queries prove it.
+    """
 
     exists: bool
     """Whether the event was in the log at the requested version, by default the latest."""

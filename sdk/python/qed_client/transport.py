@@ -64,7 +64,8 @@ class Node:
             raise QedError("bad-request", message)
         self.endpoint = endpoint.rstrip("/")
         self._prefix = url.path.rstrip("/")
-        self._address = url.hostname, url.port
+        # Without a port, http.client would take the last group of an IPv6 address for one.
+        self._address = url.hostname, url.port or (443 if url.scheme == "https" else 80)
         self._ssl_context = ssl_context if url.scheme == "https" else None
         self._is_https = url.scheme == "https"
         self._idle: list[HTTPConnection] = []

@@ -36,6 +36,11 @@ class TransportTest(unittest.TestCase):
             with self.assertRaises(ConnectionResetError):
                 node.send("POST", "/events", b"", {"idempotency-key": "k"}, 60)
 
+    def test_connects_to_the_default_port_of_an_ipv6_address(self) -> None:
+        for scheme, port in (("http", 80), ("https", 443)):
+            connection = Node(f"{scheme}://[2001:db8::10]", None)._connection()
+            self.assertEqual((connection.host, connection.port), ("2001:db8::10", port))
+
     def test_rejects_malformed_endpoints_and_keys_without_printing_them(self) -> None:
         for endpoint, key in (
             ("http://user:secret@a.example", None),
