@@ -1,6 +1,9 @@
 // Console tests that need a log of their own. explorer.test.ts has those that share one.
 import { type Browser, type Page, type Route } from 'playwright-core';
 import { createClient, type Client } from '../../src/client/client.ts';
+import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
+import { addSignatures } from '../../src/crypto/note.ts';
+import { createCosigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { startBrowser, withholdPayloads } from './browser.ts';
 import {
@@ -11,6 +14,7 @@ import {
   builtConsole,
   waitForVerdict,
 } from './pages.ts';
+import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 
 const KILOBYTE = 1_000;
@@ -79,6 +83,19 @@ async function lookUp(page: Page, kind: string, text: string): Promise<void> {
 async function signIn(page: Page, key: string): Promise<void> {
   await page.getByLabel('API key').fill(key);
   await page.keyboard.press('Enter');
+}
+
+function changeInfo(page: Page, fields: object): Promise<unknown> {
+  return page.route('**/info', async (route: Route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, json: { ...((await response.json()) as object), ...fields } });
+  });
+}
+
+async function enterTrust(page: Page, url: string, text: string): Promise<void> {
+  await page.goto(`${url}/#/trust`);
+  await page.getByLabel('A different key').fill(text);
+  await page.getByRole('button', { name: 'Trust only this' }).click();
 }
 
 function inBrowser(browserPath: string): void {
@@ -265,18 +282,69 @@ function inBrowser(browserPath: string): void {
       await waitForVerdict(page, 'verified', /^2 events/);
     }));
 
-  it('warns if the key changed since the last visit', () =>
-    withLog(async ({ page, url, client }) => {
+  it('warns if the key changed, and offers to replace only a key that the node reported', () =>
+    withLog(async ({ page, url, vkey, client }) => {
       await client.add('one');
       await page.goto(url);
       await waitForVerdict(page, 'verified', /^1 event/);
-      const other = 'example.org/log+3c0a4d52+AQ==';
-      await page.route('**/info', async (route: Route) => {
-        const response = await route.fetch();
-        await route.fulfill({ response, json: { ...((await response.json()) as object), vkey: other } });
-      });
+      await changeInfo(page, { vkey: 'example.org/log+3c0a4d52+AQ==' });
       await page.reload();
-      await waitForText(page, 'The log key has changed');
+      const accept = page.getByRole('button', { name: 'Accept the new key' });
+      await accept.waitFor();
+      await enterTrust(page, url, vkey);
+      await waitForText(page, 'from the one you entered');
+      expect(await accept.count()).toBe(0);
+    }));
+
+  it('reports an entered key that it cannot store', () =>
+    withLog(async ({ page, url, vkey }) => {
+      await page.addInitScript('Storage.prototype.setItem = () => { throw new Error("full"); }');
+      await enterTrust(page, url, vkey);
+      await waitForText(page, 'so it is not in use');
+    }));
+
+  it('verifies only the cosignatures of its policy, and only on its own history', () =>
+    withLog(async ({ page, url, vkey, client }) => {
+      const witness = createCosigner('witness.example', keyOfSeed(9));
+      const cosign = async (log: Client) => {
+        const { checkpoint } = await log.snapshot();
+        return addSignatures(checkpoint, witness.cosign(openCheckpoint(checkpoint, log.trust!.log), 1_000));
+      };
+      async function show(): Promise<string> {
+        await page.goto(url);
+        await page.getByRole('button', { name: 'What this relies on' }).click();
+        const line = page.getByText(/^Cosigned by witness|^Verification failed/).first();
+        return line.innerText();
+      }
+      await client.add('one');
+      let body = await cosign(client);
+      await page.route('**/checkpoint', (route: Route) => route.fulfill({ body }));
+      await changeInfo(page, { nodeVkey: witness.vkey });
+      expect(await show()).toMatch(/not verified/);
+      await enterTrust(page, url, `witness w ${witness.vkey}\nquorum none`);
+      expect(await show()).toMatch(/^Cosigned by .* ago$/);
+      await withTestServer(async (fork) => {
+        const other = createClient({ endpoints: [fork.url], trust: vkey, apiKey: API_KEY, discover: false });
+        await other.add('another');
+        body = await cosign(other);
+      });
+      expect(await show()).toMatch(/^Verification failed/);
+    }));
+
+  it('shows no health that it cannot refresh, and lists tampering first', () =>
+    withLog(async ({ page, url }) => {
+      const alerts = Array.from({ length: 12 }, (_, time) => ({ kind: time ? 'lag' : 'tampering', time }));
+      await page.route('**/alerts', (route: Route) => route.fulfill({ json: { stores: [{ alerts }] } }));
+      await page.goto(`${url}/#/sign-in`);
+      await signIn(page, API_KEY);
+      await page.getByRole('link', { name: 'Nodes' }).click();
+      await waitForText(page, /^Lag/);
+      const tampering = await page.getByText(/^Tampering/).count();
+      // A paused node accepts requests and never responds.
+      await page.route(/\/(?:healthcheck|members)$/, () => undefined);
+      await page.locator('.note.good').first().waitFor({ state: 'detached' });
+      await waitForText(page, 'The node is not responding');
+      expect(tampering).toBe(1);
     }));
 
   it('does not believe that a log is empty after it has seen events', () =>

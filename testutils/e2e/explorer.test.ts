@@ -394,6 +394,10 @@ describeInBrowser((browserPath) => {
 
     await page.goto((await client.createViewerToken({ tenant, label: 'actor:ann' })).link);
     await waitForVerdict(page, 'verified', /^2 events for actor:ann, .*label rules were not checked$/);
+    await press(page, /^Export$/);
+    await press(page, /^CSV/);
+    expect(await page.locator('.export .note strong').innerText()).toMatch(/label rules were not checked$/);
+    await page.keyboard.press('Escape');
     expect(await page.getByRole('combobox').count()).toBe(0);
     await press(page, /open event/);
     await page.locator('.detail-badge').waitFor();

@@ -80,11 +80,18 @@ async function isRotatedTo(reportedVkey: string, client: Client, { log }: Trust)
 
 const OTHER_LOG: readonly string[] = ['note-unsigned', 'origin-mismatch'];
 
+/** A paused node accepts connections, but never responds. */
+const TIMEOUT_MS = 8_000;
+
 async function fetchText(url: string, apiKey: string): Promise<string> {
-  const response = await fetch(url, apiKey === '' ? {} : { headers: { 'api-key': apiKey } });
-  const text = await response.text();
+  const headers = apiKey === '' ? {} : { 'api-key': apiKey };
+  const [response, text] = await fetch(url, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) })
+    .then(async (received) => [received, await received.text()] as const)
+    .catch((cause: unknown) => {
+      throw new QedError('unreachable', 'the node is not responding', { cause });
+    });
   // /healthcheck reports failures in the body of a 503 response.
-  if (response.ok || response.status === 503) return text;
+  if (response.ok || (response.status === 503 && url.endsWith('/healthcheck'))) return text;
   if (response.status === 401) throw new QedError('unauthorized', 'API key required');
   if (response.status === 403) throw new QedError('forbidden', 'the API key does not allow this');
   if (response.status === 404)

@@ -1,22 +1,28 @@
 // The latest snapshot, its cosigners and the source of the trusted key.
-import { useMemo } from 'preact/hooks';
+import { QedError } from '../../base/errors.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
-import { Ago } from './components.tsx';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { Ago, ErrorNotice } from './components.tsx';
 import { type LogConnection } from './connect.ts';
 import { formatCount } from './format.ts';
 import { useNow, useQuery } from './hooks.tsx';
-import { readCosigner, readPublished } from './members.ts';
+import { readPublished, type CosignatureStatus } from './members.ts';
 
 const COSIGNED_EVERY = 5_000;
+
+/** A cosignature counts only if its checkpoint is in the history that this page has verified. */
+async function fetchCosignatures(log: LogConnection): Promise<readonly CosignatureStatus[]> {
+  const { size, root, vouching } = readPublished(await log.fetchText('/checkpoint'), log.trust);
+  const { snapshot } = await log.client.snapshot(size - 1);
+  if (snapshot.version !== size - 1) return [];
+  if (equalBytes(snapshot.historyDigest, root)) return vouching;
+  throw new QedError('consistency-mismatch', `the log signed two histories for version ${size - 1}`);
+}
 
 export function LogState({ log, newest }: { readonly log: LogConnection; readonly newest: SnapshotFound }) {
   const now = useNow();
   const { version, time } = newest.snapshot;
-  const keys = useMemo(() => readCosigner(log.info.all['nodeVkey']), [log]);
-  const { value: published } = useQuery(
-    async () => readPublished(await log.fetchText('/checkpoint'), log.trust, keys),
-    [log, Math.floor(now / COSIGNED_EVERY)],
-  );
+  const { value, error } = useQuery(() => fetchCosignatures(log), [log, Math.floor(now / COSIGNED_EVERY)]);
   return (
     <>
       <p>
@@ -25,11 +31,12 @@ export function LogState({ log, newest }: { readonly log: LogConnection; readonl
         {log.pinnedKey.by === 'person' ? 'You entered its key.' : 'Its key was pinned at your first visit.'}{' '}
         This page comes from the node that it verifies: see <a href="#/trust">the limits of these checks</a>.
       </p>
+      {error?.code === 'consistency-mismatch' && <ErrorNotice error={error} />}
       <ul class="checks">
-        {published?.vouching.slice(0, 5).map(({ name, time: cosigned, isChecked }) => (
+        {value?.slice(0, 5).map(({ name, time: cosigned, isChecked }) => (
           <li key={name} class={isChecked ? 'good' : 'plain'}>
             Cosigned by {shortName(name, log.info.origin)} <Ago time={cosigned} now={now} />
-            {!isChecked && ', not verified (unknown key)'}
+            {!isChecked && ', not verified (not in your policy)'}
           </li>
         ))}
       </ul>

@@ -159,14 +159,22 @@ function KeyMismatchWarning({
   readonly onAccept: (pinnedKey: PinnedKey) => void;
 }) {
   if (!isKeyMismatch) return null;
-  const since = formatOnDate(pinnedKey.since, Date.now());
+  // One click must not discard the user's key or policy because of an unsigned response.
+  if (pinnedKey.by === 'person') {
+    return (
+      <Note tone="warn" title="The log key has changed">
+        <p>
+          The node reports a different key from the one you entered. Contact the operator before you change it
+          under <a href="#/trust">Trust</a>.
+        </p>
+      </Note>
+    );
+  }
   return (
     <Note tone="warn" title="The log key has changed">
       <p>
-        {pinnedKey.by === 'person'
-          ? 'The node reports a different key from the one you entered.'
-          : `The node reports a different key from the one pinned ${since}.`}{' '}
-        If you created a new log, accept its key. Otherwise contact the operator before trusting this page.
+        The node reports a different key from the one pinned {formatOnDate(pinnedKey.since, Date.now())}. If
+        you created a new log, accept its key. Otherwise contact the operator before trusting this page.
       </p>
       <button type="button" onClick={() => onAccept({ vkey: info.vkey, by: 'node', since: Date.now() })}>
         Accept the new key

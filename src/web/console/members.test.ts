@@ -1,5 +1,6 @@
 // Cosignature status and operator advice.
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
+import { parsePolicy } from '../../crypto/policy.ts';
 import { createCosigner } from '../../crypto/signer.ts';
 import { addSignatures } from '../../crypto/note.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
@@ -24,7 +25,8 @@ const cosigned = nodes.reduce(
 );
 
 it('lists cosigners and marks unknown keys as unverified', () => {
-  expect(readPublished(cosigned, log.trust, [nodes[0]!.verifier])).toEqual({
+  const trust = { ...log.trust, policy: parsePolicy(`witness a ${nodes[0]!.vkey}\nquorum none\n`) };
+  expect(readPublished(cosigned, trust)).toMatchObject({
     size: 1,
     vouching: [
       { name: 'example.org/log/node2', time: 1_001_000, isChecked: false },
@@ -32,7 +34,7 @@ it('lists cosigners and marks unknown keys as unverified', () => {
     ],
   });
   const forged = cosigned.replace(/(node1 .{20})./, '$1x');
-  expect(codeOf(() => readPublished(forged, log.trust, [nodes[0]!.verifier]))).toBe('signature-invalid');
+  expect(codeOf(() => readPublished(forged, trust))).toBe('signature-invalid');
 });
 
 const member = (nodeId: string, change: Partial<Member> = {}): Member => ({
@@ -43,7 +45,6 @@ const member = (nodeId: string, change: Partial<Member> = {}): Member => ({
   isSelf: false,
   roundTripMs: 1,
   eventsBehind: 0,
-  cosigner: undefined,
   ...change,
 });
 
@@ -79,10 +80,10 @@ it('derives advice from the health check', () => {
 
 it('treats malformed responses as empty', () => {
   for (const json of [null, 1, [], {}, { members: 1, stores: 1 }]) {
-    expect(readMembers(json, 'x')).toEqual([]);
+    expect(readMembers(json)).toEqual([]);
     expect(readAlerts(json)).toEqual({ alerts: [], stores: 0, errors: [] });
   }
-  expect(readMembers({ members: [null] }, 'x')).toHaveLength(1);
+  expect(readMembers({ members: [null] })).toHaveLength(1);
   expect(readAlerts({ stores: [null, { name: 'a', error: 'gone', alerts: [null] }] }).errors).toEqual([
     'a: gone',
   ]);

@@ -4,9 +4,8 @@ import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { fieldsOf } from '../../base/json.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
 import { openCheckpoint, openCosignatures } from '../../crypto/checkpoint.ts';
-import { decodeHex, decodeJson, readU64 } from '../../crypto/encoding.ts';
+import { decodeJson, readU64 } from '../../crypto/encoding.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
-import { COSIGNER_KEY, createVerifier, parseVkey, type Verifier } from '../../crypto/vkey.ts';
 import { isErrorCode } from '../../base/errors.ts';
 
 export interface Member {
@@ -20,15 +19,13 @@ export interface Member {
   readonly roundTripMs: number | undefined;
   /** Replication lag, reported only by the leader. */
   readonly eventsBehind: number | undefined;
-  /** The key with which the node cosigns. */
-  readonly cosigner: Verifier | undefined;
 }
 
 const textOf = (json: unknown): string => (typeof json === 'string' ? json : '');
 const numberOf = (json: unknown): number | undefined => (typeof json === 'number' ? json : undefined);
 
 /** Parses the `GET /members` response, ignoring missing or malformed fields. */
-export function readMembers(json: unknown, origin: string): readonly Member[] {
+export function readMembers(json: unknown): readonly Member[] {
   const { nodeId: selfId, members } = fieldsOf(json);
   if (!Array.isArray(members)) return [];
   return members.map((one: unknown) => {
@@ -42,42 +39,32 @@ export function readMembers(json: unknown, origin: string): readonly Member[] {
       isSelf: nodeId === selfId,
       roundTripMs: numberOf(member['roundTripMs']),
       eventsBehind: numberOf(member['eventsBehind']),
-      cosigner: cosignerOf(`${origin}/${nodeId}`, textOf(member['nodeKey'])),
     };
   });
-}
-
-function cosignerOf(name: string, key: string): Verifier | undefined {
-  try {
-    return createVerifier(name, COSIGNER_KEY, decodeHex(key)!);
-  } catch {
-    return undefined;
-  }
 }
 
 export interface CosignatureStatus {
   readonly name: string;
   /** Unix milliseconds, by the cosigner's clock. */
   readonly time: number;
-  /** False if this page does not have its key. */
+  /** False if the policy does not have its key. */
   readonly isChecked: boolean;
 }
 
 export interface Published {
   readonly size: number;
+  readonly root: Uint8Array;
   /** Cosignatures, latest first. */
   readonly vouching: readonly CosignatureStatus[];
 }
 
 /**
- * Verifies the latest published checkpoint. Throws on an invalid signature. `keys` are the known
- * node and witness keys.
+ * Verifies the latest published checkpoint. Throws on an invalid signature. Only the policy supplies
+ * cosigner keys, because a node can report its own key under any name.
  */
-export function readPublished(note: string, { log, policy }: Trust, keys: readonly Verifier[]): Published {
-  const { size } = openCheckpoint(note, log);
-  const known = [...(policy?.witnesses ?? []).map(({ verifier }) => verifier), ...keys];
-  const isKey = (name: string, id: number) => (one: Verifier) => one.name === name && one.id === id;
-  const cosigners = known.filter((one, at) => known.findIndex(isKey(one.name, one.id)) === at);
+export function readPublished(note: string, { log, policy }: Trust): Published {
+  const { size, root } = openCheckpoint(note, log);
+  const cosigners = (policy?.witnesses ?? []).map(({ verifier }) => verifier);
   const checked = openCosignatures(note, cosigners).map(({ name, time }) => ({
     name,
     time: time * 1000,
@@ -85,19 +72,9 @@ export function readPublished(note: string, { log, policy }: Trust, keys: readon
   }));
   const others = parseNote(note)
     .signatures.filter(({ signature }) => signature.length === COSIGNATURE_BYTES)
-    .filter(({ name, id }) => !cosigners.some(isKey(name, id)))
+    .filter(({ name, id }) => !cosigners.some((one) => one.name === name && one.id === id))
     .map(({ name, signature }) => ({ name, time: (readU64(signature) ?? 0) * 1000, isChecked: false }));
-  return { size, vouching: [...checked, ...others].sort((one, other) => other.time - one.time) };
-}
-
-/** Parses the cosigner key from `GET /info`. Empty if it is invalid. */
-export function readCosigner(vkey: unknown): readonly Verifier[] {
-  try {
-    const verifier = parseVkey(textOf(vkey));
-    return verifier.type === COSIGNER_KEY ? [verifier] : [];
-  } catch {
-    return [];
-  }
+  return { size, root, vouching: [...checked, ...others].sort((one, other) => other.time - one.time) };
 }
 
 export interface Alert {
@@ -108,7 +85,7 @@ export interface Alert {
 }
 
 export interface Alerts {
-  /** The newest first. */
+  /** Tampering first, so that routine alerts cannot displace it; then the newest first. */
   readonly alerts: readonly Alert[];
   /** The number of alert stores queried. */
   readonly stores: number;
@@ -123,7 +100,9 @@ export function readAlerts(json: unknown): Alerts {
   const errors = list.flatMap(({ name, error }) =>
     error === undefined ? [] : [`${textOf(name)}: ${textOf(error)}`],
   );
-  return { alerts: alerts.sort((one, other) => other.time - one.time), stores: list.length, errors };
+  const rank = ({ kind }: Alert): number => (kind === 'tampering' ? 0 : 1);
+  alerts.sort((one, other) => rank(one) - rank(other) || other.time - one.time);
+  return { alerts, stores: list.length, errors };
 }
 
 function readAlert(json: unknown): Alert {

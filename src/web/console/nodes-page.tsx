@@ -23,19 +23,18 @@ export function NodesPage({ log }: { readonly log: LogConnection }) {
   return (
     <section>
       <h1>Nodes</h1>
-      {health.error && <ErrorNotice error={health.error} />}
-      {health.value && <AdviceNote {...health.value} />}
+      {health.error ? <ErrorNotice error={health.error} /> : health.value && <AdviceNote {...health.value} />}
       {error && <ErrorNotice error={error} />}
-      {members && (
+      {members && !error && (
         <>
           <AdviceNote {...adviseOnCluster(members)} />
           <Members members={members} />
           <p>
             <a href="#/watch">Watch cluster messages</a>
           </p>
-          <AgentAlerts log={log} />
         </>
       )}
+      {members && <AgentAlerts log={log} />}
     </section>
   );
 }
@@ -64,7 +63,9 @@ function AgentAlerts({ log }: { readonly log: LogConnection }) {
           {sentence(one)}
         </p>
       ))}
-      {value && value.stores > value.errors.length && value.alerts.length === 0 && <p>No alerts.</p>}
+      {value && !error && value.stores > value.errors.length && value.alerts.length === 0 && (
+        <p>No alerts.</p>
+      )}
       {value?.alerts.slice(0, ALERTS_SHOWN).map(({ kind, message, agent, time }) => (
         <Note
           key={`${time} ${message}`}
@@ -84,7 +85,7 @@ function AgentAlerts({ log }: { readonly log: LogConnection }) {
 function useMembers(log: LogConnection, generation: number): QueryState<readonly Member[]> {
   const [isRejected, setRejected] = useState(false);
   const current = useQuery(
-    async () => readMembers(JSON.parse(await log.fetchText('/members')), log.info.origin),
+    async () => readMembers(JSON.parse(await log.fetchText('/members'))),
     [log, isRejected ? 0 : generation],
   );
   useEffect(() => setRejected(needsKey(current.error)), [current.error]);

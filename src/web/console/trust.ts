@@ -34,16 +34,23 @@ export function chooseKey(storage: BrowserStorage, reportedVkey: string, now: nu
   const remembered = loadPinnedKey(storage);
   if (remembered) return remembered;
   const pinnedKey: PinnedKey = { vkey: reportedVkey, by: 'node', since: now };
-  pinKey(storage, pinnedKey);
+  try {
+    pinKey(storage, pinnedKey);
+  } catch {
+    // The page still works, and uses the node's key again on the next visit.
+  }
   return pinnedKey;
 }
 
-/** Best effort: browser storage may be full or disabled. */
+/** Throws if browser storage is full or disabled. */
 export function pinKey(storage: BrowserStorage, pinnedKey: PinnedKey): void {
   try {
     storage.setItem(CHOICE, JSON.stringify(pinnedKey));
-  } catch {
-    // The page still works, and uses the node's key again on the next visit.
+  } catch (cause) {
+    throw new QedError('store-failed', 'this browser cannot store the key or policy, so it is not in use', {
+      cause,
+      hint: 'Free or enable the storage of this site.',
+    });
   }
 }
 
@@ -115,7 +122,7 @@ export function createHeadStore(storage: BrowserStorage, vkey: string, name = HE
       try {
         storage.setItem(name, JSON.stringify({ vkey, head }));
       } catch {
-        // Best effort: see `pinKey`.
+        // Best effort: see `chooseKey`.
       }
     },
   };

@@ -1,6 +1,7 @@
 // The words of the verdict line. The status comes from the client's verdict or from its error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
+import { type ClientVerdict } from '../../client/checks.ts';
 import { RULES_UNCHECKED } from '../../client/query.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
@@ -13,6 +14,14 @@ export interface Summary {
   readonly status: VerdictStatus | 'pending';
   readonly title: string;
   readonly text: string;
+}
+
+/** What "none missing" does not cover. */
+export function limitsOf({ checks, unparsed = 0 }: ClientVerdict): readonly string[] {
+  return [
+    ...(unparsed > 0 ? [`at least ${formatCount(unparsed, 'non-JSON event')} not searched`] : []),
+    ...(checks.some(({ message }) => message.endsWith(RULES_UNCHECKED)) ? [RULES_UNCHECKED] : []),
+  ];
 }
 
 export function summarize(
@@ -54,9 +63,8 @@ export function summarize(
   const parts = [
     ...(rows.length === 0 ? [] : [`${rows.length === count ? 'all' : part} verified`]),
     `none missing up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
-    ...(unparsed > 0 ? [`at least ${formatCount(unparsed, 'non-JSON event')} not searched`] : []),
+    ...limitsOf({ ...verdict, unparsed }),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
-    ...(verdict.checks.some(({ message }) => message.endsWith(RULES_UNCHECKED)) ? [RULES_UNCHECKED] : []),
     ...(isLabelAbsent ? ['only exact labels were searched, not payloads'] : []),
   ];
   return { status: 'verified', title: total + subject, text: parts.join(', ') };

@@ -8,6 +8,7 @@ import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { asQedError } from '../../console/hooks.tsx';
 import { type ExplorerQuery } from '../query.ts';
+import { limitsOf } from '../summary.ts';
 import {
   exportCsv,
   exportVerifiable,
@@ -160,8 +161,9 @@ function Result({
       </Note>
     );
   }
+  const title = [`Exported ${formatCount(events, 'event')}, none missing`, ...limitsOf(verdict)].join(', ');
   return (
-    <Note tone="good" title={`Exported ${formatCount(events, 'event')}, none missing`}>
+    <Note tone="good" title={title}>
       <p>{name}</p>
       {isVerifiable && trust && (
         <>

@@ -6,6 +6,7 @@ import { formatCount, formatNumber, INCOMPLETE } from '../../console/format.ts';
 import { revealControls } from '../detail/payload-tokens.ts';
 import { formatInstant } from '../instant.ts';
 import { describe } from '../query.ts';
+import { limitsOf } from '../summary.ts';
 import { gapsOf, type ExportJob, type Report } from './exports.ts';
 
 const PAYLOAD_CHARS_MAX = 300;
@@ -41,6 +42,7 @@ function ReportPage(props: Props & { readonly onClose: () => void }) {
   const { client, query, columns, events, isTruncated, verdict, utc, onClose } = props;
   const isVerified = verdict.status === 'verified';
   const count = formatCount(events.length, 'event');
+  const complete = [count, 'verified', 'none missing', ...limitsOf(verdict)].join(', ');
   return (
     <main>
       <div class="report-actions">
@@ -68,7 +70,7 @@ function ReportPage(props: Props & { readonly onClose: () => void }) {
         <dt>Query</dt>
         <dd>{describe({ ...query, tenant: query.tenant ?? client.tenant })}</dd>
         <dt>Result</dt>
-        <dd>{isVerified && !isTruncated ? `${count}, verified, none missing` : `${count} listed`}</dd>
+        <dd>{isVerified && !isTruncated ? complete : `${count} listed`}</dd>
         <dt>Created</dt>
         <dd>{formatInstant(Date.now(), utc)}</dd>
       </dl>
