@@ -40,7 +40,9 @@ it.each(['running', 'restarted'])('rejects appends but serves proofs on %s nodes
     if (state === 'restarted') await stop(a);
 
     const oldKeys = [readPrivateKey(join(path, 'log_key.pem'))];
-    await recordSuccessorAfterLoss({ files, old: a.node.identity.signer.verifier, oldKeys, successor });
+    const old = a.node.identity.signer.verifier;
+    // The event of the join may not be archived yet.
+    await recordSuccessorAfterLoss({ files, old, oldKeys, successor, acceptsDataLoss: true });
     // With this interval, only the check at startup can detect it.
     if (state === 'restarted') servers.push(await start('a', { archive: { files, everyMs: 3_600_000 } }));
     for (const server of servers) {
