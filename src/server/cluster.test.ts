@@ -410,6 +410,17 @@ it('rebuilds only if a source is available and the data is not in use', () =>
     await expectAgreement([a, b], ['x']);
   }));
 
+it.each<[string, Partial<ServerOptions>]>([
+  ['a rebuild', { isRebuilt: true }],
+  ['a move to etcd', { engine: 'etcd', isMoved: true }],
+])('%s does not set aside other files in the directory of the WAL', (_, options) =>
+  withNodes(async (cluster) => {
+    await cluster.stop(await cluster.start('a'));
+    writeFileSync(join(cluster.path, 'a', 'raft', 'log_key-2.pem'), '');
+    await expect(cluster.start('a', options)).rejects.toThrow('log_key-2.pem is not part of the WAL');
+  }),
+);
+
 it('joins over TLS with a trusted certificate, and keeps retrying otherwise', () =>
   withNodes(async (cluster) => {
     const { authority, server } = await makeCertificates({ hosts: ['127.0.0.1'], days: 1, now: Date.now() });

@@ -8,7 +8,7 @@
 //   restored.json      a complete restore that has no cluster yet
 //   restoring.json     a restore in progress
 import { existsSync } from 'node:fs';
-import { lstat, mkdir, readFile, realpath, rename, rm } from 'node:fs/promises';
+import { lstat, mkdir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { writeFileAtomic } from '../../base/atomic-file.ts';
@@ -146,6 +146,21 @@ export async function writeRegistration(path: string, { life, id }: Registration
   if ((await readRegistration(path))?.life.id !== life.id)
     await rm(join(etcdFolder(path), COUNTERS_FILE), { force: true });
   await writeFileAtomic(file, text);
+}
+
+/**
+ * Throws unless the WAL's directory can be set aside. Operators delete what was set aside, so it
+ * must not contain anything else, such as a key or an archive.
+ */
+export async function checkOnlyWal(raftPath: string): Promise<void> {
+  const names = existsSync(raftPath) ? await readdir(raftPath) : [];
+  const foreign = names.find(
+    (name) => !/^(lock$|lost\+found$|\d{16}\.wal)/.test(name) && !name.startsWith(COUNTERS_FILE),
+  );
+  if (foreign === undefined) return;
+  throw new QedError('option-malformed', `cannot set ${raftPath} aside: ${foreign} is not part of the WAL`, {
+    hint: 'Move it to another directory, or check --raftpath.',
+  });
 }
 
 /** Renames the old engine's directory after a migration. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { RECORD_ROW_BYTES, recordId } from '../../state/applied-records.ts';
 import { decodeLogItem } from '../../state/record.ts';
-import { encodeHex, readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { encodeHex, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { type LastRecord } from '../../consensus/cluster-engine.ts';
@@ -123,6 +123,7 @@ async function register(
       if (!life && before && isMoved) throw notOnEtcd();
       const isFirst = canBootstrap && !life;
       if (isFirst && isEmpty) await checkNotMoved(target);
+      if (isFirst) checkCurrentKey(target, identity);
       if (isFirst && state.position === 0) context.checkBootstrap();
       const isEmbedded = engineOf(path) === 'embedded' && isMoved;
       if (isFirst && isEmbedded) await leaveEmbedded(context);
@@ -142,6 +143,15 @@ async function register(
     }
     await wait(PAUSE_MS, undefined, { signal: joinContext.signal });
   }
+}
+
+/** A retired key may be stolen, and would authenticate all records and members of a new epoch. */
+function checkCurrentKey({ mac }: EtcdTarget, { signer }: Identity): void {
+  const empty = new Uint8Array();
+  if (equalBytes(mac('log', empty), createByteMac(signer.currentKey())('log', empty))) return;
+  throw new QedError('engine-mismatch', 'cannot create the log in etcd: a retired key seals this prefix', {
+    hint: 'Use another --etcd-prefix on all nodes; see docs/guides/keys.md.',
+  });
 }
 
 /** The log continues elsewhere, so a new one would fork it. */

@@ -39,6 +39,7 @@ import { composeNode } from '../compose-node.ts';
 import { type Node, type NodeOptions } from '../node.ts';
 import {
   checkEngine,
+  checkOnlyWal,
   checkRestoreFinished,
   engineOf,
   isRestored,
@@ -104,6 +105,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     await makeDataDirectory(path);
     checkRestoreFinished(path);
     checkEngine(path, engine, isMoved);
+    if (options.isRebuilt || (engine === 'etcd' && engineOf(path) !== 'etcd')) await checkOnlyWal(raftPath);
     if (options.isRebuilt) await discardData(raftPath, options);
     checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
