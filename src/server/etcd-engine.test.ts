@@ -320,10 +320,19 @@ itHere('rotates the key on etcd, and needs the old key until the log is migrated
     const away = await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
     await untilAdded(away, 'four');
     await cluster.stop(away);
+    // The old prefix is sealed with the retired key, which must not authenticate new records.
+    await expect(cluster.start('a', { ...on, isMoved: true })).rejects.toThrow('retired key');
     rmSync(oldKey);
     const etcd = { ...on.etcd!, prefix: 'elsewhere' };
     const back = await cluster.start('a', { ...on, etcd, isMoved: true });
     await untilAdded(back, 'five');
     expect(back.node.identity.signer.vkey).toBe(vkey);
+
+    // A rebuild discards the rotations that lead from the deleted key to the current one.
+    const source = await cluster.start('d', { ...on, etcd, ...joining(back) });
+    await until('d catches up', () => isReady(source) && has(source, 'five'));
+    await cluster.stop(back);
+    const rebuilt = await cluster.start('a', { ...on, etcd, ...joining(source), isRebuilt: true });
+    await until('a catches up', () => isReady(rebuilt) && has(rebuilt, 'five'));
   }),
 );

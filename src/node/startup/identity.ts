@@ -157,6 +157,13 @@ export function saveIdentity(path: string, identity: Identity): void {
   writeNodeFile(filePath, fileOf(identity));
 }
 
+/** Replaces the stored log key of an existing node with the one that its cluster reported. */
+export function saveFirstKey(path: string, { signer }: Identity): void {
+  const filePath = join(path, 'node.json');
+  if (hasIdentity(path))
+    writeNodeFile(filePath, { ...readNodeFile(filePath), vkey: formatVkey(signer.first) });
+}
+
 /** Throws unless both have the same log key and origin. */
 export function checkLogKey(theirs: string, ours: string, url: string): void {
   if (theirs === ours) return;

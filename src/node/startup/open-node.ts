@@ -15,7 +15,7 @@ import { openStateMachine } from '../../state/open-state-machine.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
-import { openIdentity, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
+import { openIdentity, saveFirstKey, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
 import {
   findCluster,
   findClusterOrBootstrap,
@@ -209,10 +209,15 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
 async function discardData(raftPath: string, options: OpenNodeOptions): Promise<void> {
   const { path, join, now, engine, etcd, onEvent = () => undefined } = options;
   const { checkOthers, resetRegistration } = await loadEtcd();
-  if (engine === 'etcd' && etcd) await checkOthers(etcd, openIdentity(options));
-  else if (join) openIdentity({ ...options, cluster: await findCluster(join, createJoinContext(options)) });
-  else throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
+  const isOnEtcd = engine === 'etcd' && etcd;
+  if (!join && !isOnEtcd)
+    throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
+  const cluster = join && (await findCluster(join, createJoinContext(options)));
+  const identity = openIdentity({ ...options, cluster });
+  if (isOnEtcd) await checkOthers(etcd, identity);
   onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
+  // The rotations are gone with the database, and the node may no longer have its first key.
+  saveFirstKey(path, identity);
   await resetRegistration(path);
   await rm(resolve(path, RESTORED_FILE), { force: true });
   await clearMarkers(path);
