@@ -59,7 +59,7 @@ export interface Published {
 }
 
 /**
- * Verifies the latest published checkpoint. Throws on an invalid signature. Only the policy supplies
+ * Verifies the latest published checkpoint. Throws on an invalid signature. Only the policy has
  * cosigner keys, because a node can report its own key under any name.
  */
 export function readPublished(note: string, { log, policy }: Trust): Published {
