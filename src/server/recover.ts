@@ -25,7 +25,7 @@ import {
 } from '../node/startup/engine-migration.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
-import { clearMarkers, setMarker } from '../node/safety/marker-files.ts';
+import { clearMarkers, hasMarker, setMarker } from '../node/safety/marker-files.ts';
 import { resolveEtcdTarget } from '../node/startup/open-etcd.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -43,7 +43,6 @@ import {
 import { type ServerOptions } from './server.ts';
 import { TABLES } from '../features/tables.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
-import { loadKnownEnd } from '../node/recovery/known-end.ts';
 import { suspendKeys } from '../node/recovery/post-backup-events.ts';
 
 type NodeSettings = 'path' | 'raftPath' | 'logKeyPath' | 'passphrase' | 'origin' | 'nodeId' | 'memory';
@@ -87,12 +86,12 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   const restored = await readRestored(path);
   if (engineOf(path) === undefined && restored === undefined)
     throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`);
-  if (await loadKnownEnd(path))
+  if (hasMarker(path, 'superseded'))
     throw new QedError(
       'head-rollback',
-      `cannot recover ${path}: its successor file shows that the log has ended`,
+      `cannot recover ${path}: the log has ended, or has continued after the restored backup`,
       {
-        hint: 'Use this directory for reads only, and append to the successor.',
+        hint: 'Use this directory for reads only. If the log is open, qed archive restore --accept-fork continues it from a backup.',
       },
     );
   const store = await openLevelStore(join(path, 'db'));

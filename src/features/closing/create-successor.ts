@@ -27,6 +27,7 @@ import { clearMarkers, setMarker } from '../../node/safety/marker-files.ts';
 import { readFinalConfig, type FinalConfig } from './final-config.ts';
 import { CHECKPOINT, textOf } from '../../archive/signed-notes.ts';
 import {
+  checkRecords,
   largestIn,
   readAllRecords,
   readPending,
@@ -142,6 +143,7 @@ export async function recordSuccessorAfterLoss({
   if (known) return known;
   const last = await completeArchive(files, log);
   await checkLoss(files, log, last.size, acceptsDataLoss);
+  if (!acceptsDataLoss) await checkSingleHistory(files, log, last);
   const named = JSON.stringify({ note: signSuccession(oldKey, { successor, last }) });
   await files.put(SUCCESSOR, encodeUtf8(named), 'new');
   return (await readClosure(files, log))!;
@@ -157,7 +159,21 @@ export async function checkLoss(
   const largest = largestIn(await readAllRecords(files), await resolveCurrentKey(files, log));
   const shortfall = shortfallOf(files, largest, size);
   if (shortfall === undefined || isAccepted) return largest;
-  throw new QedError('option-malformed', `--accept-data-loss is required: ${shortfall}`, {
+  throw lossError(shortfall);
+}
+
+/** The successor does not cover the entries of another history either. */
+async function checkSingleHistory(files: Files, log: Verifier, checkpoint: Checkpoint): Promise<void> {
+  const tree = await openTree({ files, hash, checkpoint });
+  await checkRecords(files, await readAllRecords(files), log, tree).catch((error: unknown) => {
+    throw error instanceof QedError && error.code === 'consistency-mismatch'
+      ? lossError(error.message)
+      : error;
+  });
+}
+
+function lossError(reason: string): QedError {
+  return new QedError('option-malformed', `--accept-data-loss is required: ${reason}`, {
     hint: 'First look for a node, disk or archive that has the missing entries. See docs/guides/recovery.md.',
   });
 }

@@ -309,9 +309,24 @@ describe('after an archiver crashed before it replaced the checkpoint', () => {
     withTestCluster(async (cluster) => {
       const options = await crashed(cluster, [], [closing]);
       expect(await restore({ ...options, acceptsFork: true })).toMatchObject({ mode: 'superseded' });
+      await expect(recover(options)).rejects.toThrow('the log has ended');
       await expect(recordSuccessorAfterLoss(options)).rejects.toThrow('the log is closed');
       options.files.content.set(CHECKPOINT, options.files.content.get('next')!);
       await expect(recordSuccessorAfterLoss(options)).rejects.toThrow('the log is closed');
+    }));
+
+  it('names a successor after a fork only if the loss is accepted', () =>
+    withTestCluster(async (cluster) => {
+      const options = await crashed(cluster, [userRule], [hold]);
+      const fork = await filesOfLog(signedLog([...before, hold])).get(CHECKPOINT);
+      options.files.content.set('backups/fork', fork!.bytes);
+      await expect(recordSuccessorAfterLoss(options)).rejects.toThrow(
+        /--accept-data-loss is required: backups\/fork .* conflicting histories/,
+      );
+      expect(options.files.content.has('successor')).toBe(false);
+      expect(await recordSuccessorAfterLoss({ ...options, acceptsDataLoss: true })).toMatchObject({
+        size: 7,
+      });
     }));
 
   it('reports a checkpoint that is older than the end of the log', () =>
@@ -356,6 +371,23 @@ it('suspends all keys when qed recover makes a restored directory writable', () 
     expect(await restore(options)).toMatchObject({ mode: 'read-only', appended: 0, unapplied: [] });
     expect(await recover({ path, logKeyPath, nodeId: 'data' })).toMatchObject({ isRecovered: true, size: 5 });
     expect(keysOf((await cluster.start('data', { logKeyPath })).node)).toEqual(['suspended', 'suspended']);
+  }));
+
+it('does not recover a backup that lacks a later hold', () =>
+  withTestCluster(async (cluster) => {
+    const options = await archive(cluster, before, [retention({ hold: true })]);
+    await restore(options);
+    await expect(recover(options)).rejects.toThrow('has continued after the restored backup');
+    await restore({ ...options, checkpointPath: undefined });
+    expect(await recover(options)).toMatchObject({ isRecovered: true, size: 6 });
+  }));
+
+it('recovers a backup once it is restored with the fork accepted', () =>
+  withTestCluster(async (cluster) => {
+    const options = await archive(cluster, before, after);
+    await restore(options);
+    await restore({ ...options, acceptsFork: true });
+    expect(await recover(options)).toMatchObject({ isRecovered: true });
   }));
 
 it('suspends all keys when qed recover follows a start, and replicates that', () =>

@@ -183,7 +183,10 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     // The clients of a node that lacks a rotation could not verify the file.
     const lacksRotation = rotations.some(({ version }) => version >= size);
     await saveKnownEnd(path, mode === 'superseded' && !lacksRotation ? endFile?.bytes : undefined);
-    await (mode === 'closed' || mode === 'writable' ? clearMarkers(path) : setMarker(path, 'read-only'));
+    await clearMarkers(path);
+    if (mode === 'read-only' || mode === 'superseded') await setMarker(path, 'read-only');
+    // `qed recover` would not log the later events again. It may only waive the lost ones.
+    if (mode === 'superseded' && (hasEnded || isBackup)) await setMarker(path, 'superseded');
     await finish(path, { size, note });
     return {
       size,
