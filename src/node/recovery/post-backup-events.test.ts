@@ -14,6 +14,7 @@ import { isReady, joining, withTestCluster, type TestCluster } from '../../../te
 import { keyOfSeed, signedLog, type BatchInput } from '../../../testutils/fixtures/signed-log.ts';
 import { createArchiver } from '../../archive/archiver.ts';
 import { verifyBackup } from '../../archive/backups.ts';
+import { encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { formatPrivateKey } from '../../crypto/keys.ts';
 import { TABLES } from '../../features/tables.ts';
@@ -192,6 +193,15 @@ it('reports later events that it cannot read', () =>
     const options = await archive(cluster, before, after);
     options.files.content.delete('private/headers/000/5');
     expect((await restore(options)).unapplied).toEqual([expect.stringContaining('private/headers/000/5')]);
+  }));
+
+it('withholds a payload whose later erasure is unreadable', () =>
+  withTestCluster(async (cluster) => {
+    const options = await archive(cluster, before, after);
+    const { content } = options.files;
+    content.set('private/payloads/000/0', encodeChunk(PAYLOADS, [undefined, undefined, { erasedBy: 7 }]));
+    content.delete('private/headers/000/5');
+    expect((await restore(options)).payloads).toMatchObject({ erased: 0, withheld: 2 });
   }));
 
 it('logs later label rules again', () =>

@@ -91,13 +91,19 @@ async function collect(
   later.tenantAliases.set(encodeHex(id), { id, name: encodeHex(id), key: new Uint8Array(TENANT_KEY_BYTES) });
 }
 
-export function withoutErased(reader: PayloadReader, { erased }: LaterEvents): PayloadReader {
+/** A tombstone whose erasure after the backup of this `size` could not be read is withheld. */
+export function withoutErased(
+  reader: PayloadReader,
+  { erased, problems }: LaterEvents,
+  size: number,
+): PayloadReader {
   return {
     ...reader,
     items: async (from, to) =>
       (await reader.items(from, to)).map((item, i) => {
         const by = erased.get(from + i);
-        return by === undefined ? item : { erasedBy: by };
+        if (by !== undefined) return { erasedBy: by };
+        return problems.length > 0 && item && 'erasedBy' in item && item.erasedBy >= size ? undefined : item;
       }),
   };
 }

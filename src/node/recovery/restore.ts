@@ -131,7 +131,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     await checkEnd(files, endFile.end, await newestTree());
   const source = {
     ...archived,
-    payloads: given.skipsPayloads ? NO_PAYLOADS : withoutErased(archived.payloads, later),
+    payloads: given.skipsPayloads ? NO_PAYLOADS : withoutErased(archived.payloads, later, tree.size),
   };
   const options = { ...given, log, rotations, source, counts: emptyCounts(), now: given.now ?? Date.now };
   const wasComplete = await begin(path, options.log);
