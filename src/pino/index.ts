@@ -24,9 +24,9 @@ import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { createClient, type ClientOptions } from '../client/index-node.ts';
 import { isRejection } from '../client/classify-response.ts';
-import { decodeJson } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-openssl.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
+import { valuesOf } from './field-values.ts';
 import { openSpool, type Batch, type Spool } from './spool.ts';
 import { abandonedSpools, subdirectoryOf } from './subdirectory.ts';
 
@@ -74,6 +74,9 @@ export default function transport(options: PinoTransportOptions): Writable {
   rejectUnknownOptions('qed/pino', options, { ...OPTIONS, ...PINO_OPTIONS });
   checkTenantOption(options.tenant);
   const { limitBytes = LIMIT_BYTES, closeMs = CLOSE_MS, sendEvents = true } = options;
+  for (const [name, value] of Object.entries({ limitBytes, closeMs }))
+    if (typeof value !== 'number' || !(value >= 0))
+      throw new QedError('bad-request', `qed/pino: "${name}" must be a non-negative number`);
   const append = createAppend(options);
   // The application may change its working directory.
   const root = resolve(options.directory ?? DIRECTORY);
@@ -268,9 +271,11 @@ function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTrans
 
 /** An invalid tenant rejects the line, which must not reach the readers of another tenant. */
 function tenantIn(line: string, field: string): string | undefined {
-  const json = decodeJson(line);
-  if (json === undefined) throw new QedError('bad-request', 'the line is not JSON, so its tenant is unknown');
-  const value = fieldOf(json, field);
+  const values = valuesOf(line, field);
+  if (!values) throw new QedError('bad-request', 'the line is not JSON, so its tenant is unknown');
+  const [value, ...others] = values;
+  if (others.some((other) => other !== value))
+    throw new QedError('bad-request', `the line has more than one tenant in "${field}"`);
   if (value === undefined || typeof value === 'string') return value;
   if (Number.isSafeInteger(value)) return JSON.stringify(value);
   throw new QedError('bad-request', `the tenant in "${field}" is neither a string nor an integer`);
@@ -279,10 +284,10 @@ function tenantIn(line: string, field: string): string | undefined {
 /** The valid labels in the line's `labels` field. */
 function labelsOf(line: string, onOmitted: () => void): string[] {
   if (!line.includes('"labels"')) return [];
-  const field = fieldOf(decodeJson(line), 'labels') ?? [];
-  const given = new Set(itemsOf(field));
+  const fields = (valuesOf(line, 'labels') ?? []).filter((field) => field !== null);
+  const given = new Set(fields.flatMap((field) => itemsOf(field)));
   const labels = [...given].filter(isLabel).slice(0, LABELS_MAX);
-  if (!Array.isArray(field) || labels.length < given.size) onOmitted();
+  if (!fields.every((field) => Array.isArray(field)) || labels.length < given.size) onOmitted();
   return labels;
 }
 
@@ -303,5 +308,9 @@ function explain(error: unknown): string {
 
 /** Writes synchronously, because the thread may be exiting. Using the logger would recurse. */
 function warn(message: string): void {
-  writeSync(2, `qed/pino: ${message}.\n`);
+  try {
+    writeSync(2, `qed/pino: ${message}.\n`);
+  } catch {
+    // Stderr is closed or on a full disk. An error in this thread would end the application.
+  }
 }

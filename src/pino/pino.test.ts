@@ -1,11 +1,24 @@
 // End-to-end tests of the pino transport that kill the logger and the server, then spool unit
 // tests.
-import { existsSync, mkdirSync, readdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { createClient } from '../client/index.ts';
 import { nodeTransport } from '../client/transport-node.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
+import { programArgs } from '../../testutils/e2e/harness/programs.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
@@ -120,6 +133,30 @@ it('warns when it omits a label', () =>
     const options = JSON.stringify({ endpoints: ['http://127.0.0.1:1'], trust: 'none', directory });
     const program = start([options, '0', 'qed:reserved'], { program: 'pino-child' });
     expect(await program.waitForOutput(/logged (without) some labels/)).toEqual(['without']);
+  }));
+
+it('keeps delivering if it cannot write a warning', () =>
+  withTestServer(async ({ url, vkey, directory }) => {
+    const options = { endpoints: [url], trust: vkey, apiKey: API_KEY };
+    const args = [
+      ...programArgs('pino-child'),
+      JSON.stringify({ ...options, directory }),
+      '0',
+      'qed:reserved',
+    ];
+    const unwritable = openSync(devNull, 'r');
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', unwritable] });
+    closeSync(unwritable);
+    const exited = once(child, 'exit');
+    const client = createClient(options);
+    const isDelivered = () => client.event(50).then(Boolean, () => false);
+    try {
+      await until('lines are delivered', () => child.exitCode !== null || isDelivered());
+      expect(child.exitCode).toBeNull();
+    } finally {
+      child.kill('SIGKILL');
+      await exited;
+    }
   }));
 
 it('records the number of lines dropped while the spool was full', async () => {

@@ -162,6 +162,26 @@ it('rejects a line whose tenant field cannot be read', () =>
     expect(await textsOf(log)).toEqual([expect.stringContaining('was rejected')]);
   }, stored));
 
+// pino writes the fields of a child logger, and then those of the call, without merging them.
+it('rejects a line with two tenants, and combines repeated labels', () =>
+  withTestServer(async (log) => {
+    const line = '{"org":"acme","labels":["a"],"in":{"org":"globex"}, "org" : "acme","labels":["b"]}';
+    await run(log, `{"org":"acme","\\u006frg":"globex"}\n${line}\n`, { tenant: { field: 'org' } });
+    expect(await textsOf(log, 'globex')).toEqual([]);
+    expect(await textsOf(log)).toEqual([expect.stringContaining('was rejected')]);
+    const found = [];
+    for await (const event of createClient(optionsOf(log)).find([], { tenant: 'acme' })) found.push(event);
+    expect(found).toMatchObject([{ text: line, labels: expect.arrayContaining(['a', 'b']) as unknown }]);
+  }, stored));
+
+it.each([{ limitBytes: null }, { limitBytes: NaN }, { closeMs: '5s' }])('rejects %p', (invalid) =>
+  withTempDir((directory) => {
+    const options = { endpoints: ['http://127.0.0.1:1'], trust: 'none', directory, ...(invalid as object) };
+    expect(() => transport(options)).toThrow('must be a non-negative number');
+    return Promise.resolve();
+  }),
+);
+
 it.each([{ name: 'acme' }, { field: undefined }, { field: '' }, 7, null])('rejects the tenant %j', (tenant) =>
   withTempDir((directory) => {
     const options = { endpoints: ['http://127.0.0.1:1'], trust: 'none', directory, tenant: tenant as never };
