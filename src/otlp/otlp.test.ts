@@ -143,6 +143,12 @@ describe('a log record', () => {
     expect(eventsOf(readProtobuf, request)).toEqual([expect.stringContaining('expected the field')]);
   });
 
+  it('is rejected if a protobuf field would replace an earlier one', () => {
+    const record = concat(encode('LogRecord', paid), encode('LogRecord', { body: { stringValue: 'other' } }));
+    const request = writeProtobuf({ 1: writeProtobuf({ 2: writeProtobuf({ 2: record }) }) });
+    expect(eventsOf(readProtobuf, request)).toEqual([expect.stringContaining('LogRecord.body is repeated')]);
+  });
+
   it('may be absent, and their lists may be next to unknown fields', () => {
     const resourceLogs = [
       { resource: {}, scope_logs: null },

@@ -95,8 +95,11 @@ function readFields(
     const field = fields.get(Math.floor(tag / 8));
     const value = valueOf(field?.kind, tag % 8);
     if (!field || value === undefined) hasUnknownFields = true;
-    else if (!field.isRepeated) read[field.name] = value;
-    else if (Array.isArray(read[field.name])) (read[field.name] as unknown[]).push(value);
+    else if (!field.isRepeated) {
+      // Exporters never repeat such a field, and keeping only the last value would lose data.
+      if (field.name in read) throw malformed(`${message}.${field.name} is repeated`);
+      read[field.name] = value;
+    } else if (Array.isArray(read[field.name])) (read[field.name] as unknown[]).push(value);
     else read[field.name] = [value];
   }
   const missing = hasUnknownFields ? missingContent(message, read) : undefined;
