@@ -13,7 +13,7 @@ import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtur
 import { addClient } from '../client.ts';
 
 /** The fault applied to a request. A request whose response is lost still reaches the server. */
-type Fault = 'passed' | 'response lost' | 'request lost';
+type Fault = 'passed' | 'response lost' | 'request lost' | 'too large';
 
 /** Runs a proxy that applies these faults to successive appends, repeating the last one. */
 async function withRoad<Result>(
@@ -26,6 +26,7 @@ async function withRoad<Result>(
     const isAdd = incoming.url?.startsWith('/events') === true;
     const fault = isAdd ? faults[Math.min(adds++, faults.length - 1)]! : 'passed';
     if (fault === 'request lost') return void incoming.socket.destroy();
+    if (fault === 'too large') return void outgoing.writeHead(413).end();
     const { method, headers } = incoming;
     const passed = httpRequest(url + (incoming.url ?? ''), { method, headers }, (response) => {
       if (fault === 'response lost') {
@@ -54,11 +55,11 @@ const RESUMED = { more: ['--resume'] };
 function addBulk(
   log: TestServer,
   endpoint: string,
-  { timeout = endpoint === log.url ? '60' : '0.3', more = [] as string[], key = API_KEY } = {},
+  { timeout = endpoint === log.url ? '60' : '0.3', more = [] as string[], key = API_KEY, chunk = '5' } = {},
 ) {
   const file = join(log.directory, 'events.txt');
   // Otherwise the client would find the node behind the proxy.
-  const flags = ['--no-discover', '--chunk', '5', '--timeout', timeout, '-k', key, '--vkey', log.vkey];
+  const flags = ['--no-discover', '--chunk', chunk, '--timeout', timeout, '-k', key, '--vkey', log.vkey];
   return runClient(['add-bulk', '--file', file, '--endpoint', endpoint, ...flags, ...more]);
 }
 
@@ -117,6 +118,21 @@ it.each<[string, Fault[]]>([
     await expectEachOnce(log);
   });
 });
+
+it('resumes with smaller chunks after a proxy has rejected one as too large', () =>
+  withTestServer(async (log) => {
+    const progress = writeLines(log);
+    const run = (faults: Fault[], options: object) =>
+      withRoad(log.url, faults, (url) => addBulk(log, url, { timeout: '60', ...options }));
+    expect((await run(['passed', 'too large'], {})).err).toContain('too large');
+    await run(['passed', 'too large'], { ...RESUMED, chunk: '2' });
+    expect(JSON.parse(readFileSync(progress, 'utf8'))).toMatchObject({ events: 7 });
+    // A chunk that may be logged keeps its size.
+    await run(['response lost', 'too large'], RESUMED);
+    await run(['too large'], RESUMED);
+    expect((await addBulk(log, log.url, { ...RESUMED, chunk: '2' })).exitCode).toBe(0);
+    await expectEachOnce(log);
+  }));
 
 it('resumes when the last progress update was lost', async () => {
   await withTestServer(async (log) => {

@@ -74,8 +74,7 @@ export async function runBulk(
   let logged = 0;
   try {
     const tenant = tenantName(client.tenant) ?? null;
-    const progress =
-      before ?? newProgress(context.random(16), { vkey: vkey ?? null, tenant, sendEvents, chunkEvents });
+    const progress = before ?? newProgress(context.random(16), { vkey: vkey ?? null, tenant, sendEvents });
     if (progress.tenant !== tenant)
       throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
     if (client.trust) checkLog(progress, vkeysOf(client.trust.log));
@@ -89,6 +88,7 @@ export async function runBulk(
           bar.advance(count);
         },
       },
+      chunkEvents,
       now: context.now,
       resend: flags.resend,
     });

@@ -43,6 +43,7 @@ interface AppendOptions {
   readonly client: Client;
   readonly apiKey: string | undefined;
   readonly bar: ProgressBar;
+  readonly chunkEvents: number;
   readonly now: () => number;
   /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
   readonly resend: boolean;
@@ -51,7 +52,7 @@ interface AppendOptions {
 export async function appendLines(
   { reader, progressPath }: Source,
   before: Progress,
-  { client, apiKey, bar, now, resend }: AppendOptions,
+  { client, apiKey, bar, chunkEvents, now, resend }: AppendOptions,
 ): Promise<BulkResult> {
   const runningHash = createHash('sha256');
   await skipDone(reader, before, runningHash, bar);
@@ -64,7 +65,7 @@ export async function appendLines(
     if (progressPath !== undefined) writeProgress(progressPath, next);
   };
   for (;;) {
-    const chunk = await readChunk(reader, progress);
+    const chunk = await readChunk(reader, progress, chunkEvents);
     const pending = {
       events: chunk.events.length,
       digest: encodeHex(hash('sha256', chunk.digests, 'buffer')),
@@ -82,6 +83,13 @@ export async function appendLines(
     const after = progress.versionLast ?? (progress.sizeBefore ?? Infinity) - 1;
     const sentAt = progress.pending ? progress.sentAt : now();
     const sentBy = progress.pending && progress.sentBy !== sender ? '' : sender;
+    const mayResize = progress.pending === null || resend;
+    const onFailure = (error: unknown): never => {
+      // Nothing was logged, so a resumed run can send smaller chunks.
+      if (mayResize && error instanceof QedError && error.code === 'body-too-large')
+        saveProgress({ ...progress, pending: null });
+      throw error;
+    };
     saveProgress({ ...progress, pending, sentAt, sentBy });
     const idempotencyKey = chunkKey(progress.run, progress.events);
     const found =
@@ -97,7 +105,10 @@ export async function appendLines(
           });
     if (found) resumedAt += pending.events;
     const { versionFirst, versionLast, signedSnapshot, verdict } =
-      found ?? (await client.addBulk(payloads, { labels, tenants, idempotencyKey, keyCreatedAt: sentAt }));
+      found ??
+      (await client
+        .addBulk(payloads, { labels, tenants, idempotencyKey, keyCreatedAt: sentAt })
+        .catch(onFailure));
     const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
     runningHash.update(chunk.digests);
     saveProgress({
@@ -159,7 +170,8 @@ async function skipDone(
 
 async function readChunk(
   reader: EventReader,
-  { chunkEvents, pending }: Progress,
+  { pending }: Progress,
+  chunkEvents: number,
 ): Promise<{ events: InputEvent[]; digests: Uint8Array }> {
   const events: InputEvent[] = [];
   let [bytes, labels] = [0, 0];

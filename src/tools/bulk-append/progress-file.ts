@@ -1,7 +1,7 @@
 // Records add-bulk progress so that a run can resume without duplicates. It is a small JSON file
 // next to the input:
 //
-//   { "format": "qed-add-bulk/v1", "run", "vkey", "tenant", "sendEvents", "chunkEvents",
+//   { "format": "qed-add-bulk/v1", "run", "vkey", "tenant", "sendEvents",
 //     "events", "digest",                       the events that are done: number, hash of digests
 //     "pending": null | { "events", "digest" }  a chunk that was sent, but may not have been done
 //     "head": null | { "events", "digest" }     size and root of the log in the last receipt
@@ -34,7 +34,6 @@ export interface Progress extends Chunk {
   readonly vkey: string | null;
   readonly tenant: string | null;
   readonly sendEvents: boolean;
-  readonly chunkEvents: number;
   /** The size and history digest of the log in the last receipt. */
   readonly head: Chunk | null;
   readonly pending: Chunk | null;
@@ -52,7 +51,7 @@ export interface Progress extends Chunk {
 
 export function newProgress(
   random: Uint8Array,
-  target: Pick<Progress, 'vkey' | 'tenant' | 'sendEvents' | 'chunkEvents'>,
+  target: Pick<Progress, 'vkey' | 'tenant' | 'sendEvents'>,
 ): Progress {
   return {
     run: encodeHex(random.subarray(0, RUN_BYTES)),
@@ -93,7 +92,7 @@ export function readProgress(path: string): Progress {
     throw corruptError(path, cause);
   }
   const fields = fieldsOf(json);
-  const { run, vkey, tenant, sendEvents, chunkEvents, sentAt, sentBy } = fields;
+  const { run, vkey, tenant, sendEvents, sentAt, sentBy } = fields;
   const { sizeBefore, versionFirst, versionLast, incomplete } = fields;
   const isValid =
     fields['format'] === FORMAT &&
@@ -104,7 +103,6 @@ export function readProgress(path: string): Progress {
     typeof sendEvents === 'boolean' &&
     typeof sentBy === 'string' &&
     (incomplete === null || typeof incomplete === 'string') &&
-    isSize(chunkEvents) &&
     isSize(sentAt) &&
     (sizeBefore === null || isSize(sizeBefore)) &&
     (versionFirst === null || isSize(versionFirst)) &&
@@ -113,7 +111,7 @@ export function readProgress(path: string): Progress {
   const pending = fields['pending'] === null ? null : readChunk(fields['pending'], path);
   const head = fields['head'] === null ? null : readChunk(fields['head'], path);
   const done = { ...readChunk(fields, path), sizeBefore, versionFirst, versionLast, incomplete };
-  return { run, vkey, tenant, sendEvents, chunkEvents, head, pending, sentAt, sentBy, ...done };
+  return { run, vkey, tenant, sendEvents, head, pending, sentAt, sentBy, ...done };
 }
 
 function readChunk(json: unknown, path: string): Chunk {
