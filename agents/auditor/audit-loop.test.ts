@@ -814,6 +814,46 @@ it('does not replay past a rotation that it has not followed', async () => {
   await reaches(coverage, 3);
 });
 
+describe('a snapshot that a retired key has signed after its rotation', () => {
+  const real = rotatedLog(batches([1]), batches([1], { seed: 5 }));
+  const forged = rotatedLog(batches([1]), batches([1], { seed: 6 })).after;
+  const { snapshot, audit } = snapshotOf(2, forged);
+  const checkpoint = log.signer.signCheckpoint({ size: 3, root: snapshot.historyDigest });
+
+  it.each<[string, keyof LogClient, boolean]>([
+    ['awaits the replay', 'latest', false],
+    ['is being replayed', 'rotations', false],
+    ['awaits a proof', 'latest', true],
+  ])('is not verified if the key changes while it %s', async (_name, during, sample) => {
+    const listed = (await real.files.get('rotations'))!.bytes;
+    const key = createLogKey(log.trust.log);
+    const at = world({ log: forged, size: 3 });
+    at.rejection = (query) => (query === 'incremental' && !key.verifier.earlier ? 'busy' : undefined);
+    let isDue = false;
+    function respond<Result>(query: keyof LogClient, result: Result): Promise<Result> {
+      if (isDue && query === during) key.update(real.trust.log);
+      return Promise.resolve(result);
+    }
+    let latest: SignedSnapshot | undefined = snapshotOf(0, real.before);
+    at.lies = {
+      latest: () => respond('latest', latest).finally(() => (at.looks += 1)),
+      rotations: () => respond<unknown>('rotations', JSON.parse(new TextDecoder().decode(listed))),
+    };
+    const started = await start(at, { vkey: key.verifier, sample });
+    await reaches(started.coverage, 1);
+    latest = undefined;
+    started.audit.offer({ snapshot, audit, checkpoint }, 'gossip');
+    await looksOn(at);
+    isDue = true;
+    await until('a result', () => at.alerts.length > 0 || started.coverage.size > 1);
+    expect([kinds(at), started.coverage.size]).toEqual([['inconsistent retired key retired-key-misused'], 1]);
+    at.log = real.after;
+    latest = snapshotOf(2, real.after);
+    await reaches(started.coverage, 3);
+    expect(started.coverage.head).toEqual(latest);
+  });
+});
+
 describe('a restart', () => {
   const fork = snapshotOf(2, forkOf(0, [3]));
 

@@ -20,7 +20,7 @@ import { type Store } from '../../src/storage/store.ts';
 import { BACKLOG_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
-import { signatureOf } from '../runtime/snapshots/saved-signatures.ts';
+import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
 import { idOf, openUnsettled, UNSETTLED_MAX } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -279,7 +279,19 @@ export function startAudit(options: AuditOptions): Audit {
     return furthest;
   }
 
+  /** A snapshot whose key was retired while it waited must not extend the verified history. */
+  async function retire(one: Pending): Promise<void> {
+    const { signed } = one;
+    pending.delete(signed.snapshot.version);
+    if (signatureOf(signed, log, primitives) === 'retired') unproven.set(idOf(signed), one);
+    else {
+      raise(voidedAlert(log, signed.snapshot.version));
+      await unsettled.remove(signed);
+    }
+  }
+
   async function advance(one: Pending): Promise<void> {
+    if (!isOfCurrentKey(one.signed)) return retire(one);
     const step = await attempt('entries', () => coverage.advance(one.signed));
     isStopped = step === 'stopped';
     // A step that fails may have replayed part of its segment.

@@ -15,6 +15,7 @@ import { QedError, assert } from '../../src/base/errors.ts';
 import { isHeldIn } from '../../src/archive/holds.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
+import { signatureOf } from '../runtime/snapshots/saved-signatures.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verified-head.ts';
@@ -156,6 +157,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function startReplay(target: SignedSnapshot): Promise<NonNullable<typeof run>> {
     const { size } = headOf(target);
+    /** The snapshot that authenticates the current segment. */
+    let authority = target;
     const source: LogSource = {
       ...(await privateData.open(headOf(target))),
       size,
@@ -164,7 +167,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
         return { to: end.size, head: end };
       },
       entries: (from, to) => fetchEntries(client, limiter, from, to),
-      rotations: followedRotations,
+      rotations: () => followedRotations(authority),
     };
     const events = replay(source, replica, {
       segmentEntries: AUDIT_ENTRIES,
@@ -176,7 +179,11 @@ export function openFullCoverage(options: FullOptions): Coverage {
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {
-        if (!signed || (reached && reached.snapshot.version >= signed.snapshot.version)) return;
+        if (!signed) return;
+        requireCurrentKey(signed);
+        authority = signed;
+        const isLater = !reached || reached.snapshot.version < signed.snapshot.version;
+        if (!isLater && signatureOf(reached!, log, primitives) !== 'invalid') return;
         await saveVerifiedHead(state, signed);
         reached = signed;
       },
@@ -185,11 +192,18 @@ export function openFullCoverage(options: FullOptions): Coverage {
   }
 
   /** The replay waits at a rotation, or a thief of the old key could get its sequel cosigned. */
-  async function followedRotations(): Promise<ReadonlyMap<number, Uint8Array>> {
+  async function followedRotations(authority: SignedSnapshot): Promise<ReadonlyMap<number, Uint8Array>> {
     const rotations = openRotations(await client.rotations(), primitives.verify);
     if (!endsWithKey(rotations, log))
       throw new QedError('busy', 'the log key was rotated, and the new key is not verified yet');
+    requireCurrentKey(authority);
     return payloadsByVersion(rotations);
+  }
+
+  /** The key can change during a replay, or between two runs. */
+  function requireCurrentKey(signed: SignedSnapshot): void {
+    if (signatureOf(signed, log, primitives) !== 'current')
+      throw new QedError('busy', `the key that signed version ${signed.snapshot.version} was retired`);
   }
 
   async function covering(version: number): Promise<SignedSnapshot> {
