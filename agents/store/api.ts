@@ -5,11 +5,11 @@ import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
 import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
-import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { parseLine } from '../../src/gossip/snapshots.ts';
+import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
 import { type Access } from '../../src/http/auth.ts';
 import { validate } from '../../src/http/validation.ts';
 import { createApp, JSON_TYPE, sendJson, type App, type HttpLimits } from '../../src/http/create-server.ts';
@@ -114,6 +114,16 @@ function route(scope: 'read' | 'append', summary: string, schema: object = {}) {
   return { config: { scope }, schema: { tags: ['store'], summary, ...schema } };
 }
 
+function parseBounded(json: unknown): SignedSnapshot {
+  const signed = parseSignedSnapshot(json);
+  const bytes = Buffer.byteLength(formatLine(signed));
+  if (bytes <= SNAPSHOT_BYTES_MAX) return signed;
+  throw new QedError(
+    'body-too-large',
+    `the snapshot of version ${signed.snapshot.version} has ${bytes} bytes; the limit is ${SNAPSHOT_BYTES_MAX}`,
+  );
+}
+
 function batchRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics): void {
   app.post(
     '/batch',
@@ -127,7 +137,7 @@ function batchRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics
         batchBody,
         parseJson(bytesOf(request.body), { ...DEFAULT_JSON_LIMITS, valuesMax: BATCH_VALUES_MAX }),
       );
-      const { stored, known, conflicts } = await database.add(snapshots.map(parseSignedSnapshot), previous);
+      const { stored, known, conflicts } = await database.add(snapshots.map(parseBounded), previous);
       metrics.batches.inc();
       if (conflicts.length === 0) return sendJson(reply, JSON.stringify({ stored, known }));
       const hint = 'GET /conflicts lists both snapshots. The rest of the batch was stored.';

@@ -181,6 +181,14 @@ it('treats a snapshot with added cosignatures as a duplicate', async () => {
   });
 });
 
+it('rejects a snapshot that could make a page too large for monitors', async () => {
+  const store = await open();
+  const one = log.signedSnapshot(1);
+  const padded = { ...one, checkpoint: `${one.checkpoint}— x ${'A'.repeat(16_000)}\n` };
+  expect(await post(store, '/batch', { snapshots: [padded] })).toMatchObject({ status: 413 });
+  expect(store.database.stats().snapshots).toBe(0);
+});
+
 it('lists gaps until they are filled', async () => {
   const store = await open();
   await post(store, '/batch', batch([1], null));

@@ -66,7 +66,7 @@ const SEND_HEAD_DELAY_MS = 250;
  * Anyone can append signature lines, and stores keep the first copy. A page of 256 snapshots must
  * still fit in a request or response of 4 MiB.
  */
-const SNAPSHOT_BYTES_MAX = 16_000;
+export const SNAPSHOT_BYTES_MAX = 16_000;
 /** Number of versions cached. */
 const KNOWN_MAX = 4_096;
 /** Snapshots cached per version. Two are enough to prove a fork. */
