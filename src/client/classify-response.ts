@@ -41,6 +41,11 @@ const RETRY_AFTER_MAX_MS = 30_000;
 
 export function classifyResponse(response: ParsedResponse, url: string, isJson: boolean): AttemptResult {
   const { status } = response;
+  if (status === 202) {
+    const hint = 'The endpoint may be a gateway, which returns no proofs. Use a node.';
+    const error = new QedError('server-failed', `${url} accepted the request without a proof`, { hint });
+    return { kind: 'invalid', error, maybeDone: true };
+  }
   if (status >= 200 && status < 300) {
     const json = isJson ? (response.json ?? readJson(response)) : undefined;
     if (isJson && json === undefined)

@@ -310,6 +310,16 @@ describe('node selection', () => {
   });
 });
 
+it("does not report a gateway's acknowledgement as a failed verification", async () => {
+  const cluster = stubCluster();
+  cluster.fate = () => responding(jsonResponse(202, { range: 1 }));
+  await expect(clientOf(cluster).add('event')).rejects.toMatchObject({
+    code: 'outcome-unknown',
+    hint: expect.stringContaining('gateway') as unknown,
+  });
+  expect(cluster.requests).toHaveLength(1);
+});
+
 describe('a lagging node', () => {
   const laggard =
     (response: TransportResponse) =>
