@@ -6,7 +6,7 @@ import { type Mirror } from '../node/publish/publishing.ts';
 import { errorResponses } from '../http/schemas.ts';
 
 const TIMEOUT_MS = 3_000;
-/** Per store; the newest are returned. */
+/** Per store. Tampering comes first, so that routine alerts cannot displace it. */
 const ALERTS_MAX = 50;
 
 /** Omits the evidence, which can be large and is available from the store. */
@@ -18,12 +18,14 @@ const alert = z.object({
   agent: z.object({ name: z.string() }),
 });
 
+const storedAlert = z.object({ alert });
+
 const alertsResponse = z
   .strictObject({
     stores: z.array(
       z.strictObject({
         name: z.string(),
-        alerts: z.array(alert).describe('newest first; signatures are not verified'),
+        alerts: z.array(alert).describe('tampering first, then newest first; signatures are not verified'),
         error: z.string().optional().describe('why the request to the store failed'),
       }),
     ),
@@ -54,8 +56,9 @@ async function fetchAlerts({
 }: Mirror): Promise<z.output<typeof alertsResponse>['stores'][number]> {
   try {
     const found = (await alerts?.(AbortSignal.timeout(TIMEOUT_MS))) ?? [];
-    const readable = z.array(z.unknown()).parse(found).slice(-ALERTS_MAX).toReversed();
-    return { name, alerts: readable.flatMap((one) => readAlert(one)) };
+    const newestFirst = z.array(z.unknown()).parse(found).flatMap(readAlert).toReversed();
+    const rank = ({ kind }: z.output<typeof alert>): number => (kind === 'tampering' ? 0 : 1);
+    return { name, alerts: newestFirst.toSorted((a, b) => rank(a) - rank(b)).slice(0, ALERTS_MAX) };
   } catch (error) {
     return { name, alerts: [], error: reasonOf(error) };
   }
@@ -63,6 +66,6 @@ async function fetchAlerts({
 
 /** Stores accept any JSON as an alert, so malformed ones are skipped. */
 function readAlert(json: unknown): z.output<typeof alert>[] {
-  const read = z.object({ alert }).safeParse(json);
+  const read = storedAlert.safeParse(json);
   return read.success ? [read.data.alert] : [];
 }

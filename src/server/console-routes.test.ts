@@ -88,3 +88,20 @@ it('restricts members and alerts to admins, and reports failed stores', async ()
     });
   });
 });
+
+it('lists an old tampering alert despite newer and malformed alerts', async () => {
+  const alerts = ['tampering', ...Array<string>(60).fill('lag')].map((kind, time) => ({
+    alert: { kind, subject: 'log', message: '', agent: { name: 'auditor0' }, time },
+  }));
+  const stored = [...alerts, ...Array<string>(60).fill('no alert')];
+  const mirrors: readonly Mirror[] = [
+    { name: 'store', checkpoint: () => Promise.resolve(undefined), alerts: () => Promise.resolve(stored) },
+  ];
+  const access = () => ({ keys: [singleKey('secret')], readsNeedKey: false });
+  await withApi({ mirrors, access }, async (app) => {
+    const response = await app.inject({ url: '/alerts', headers: { 'api-key': 'secret' } });
+    const { stores } = response.json<{ stores: { alerts: { time: number }[] }[] }>();
+    const newest = Array.from({ length: 49 }, (_, i) => 60 - i);
+    expect(stores[0]!.alerts.map(({ time }) => time)).toEqual([0, ...newest]);
+  });
+});
