@@ -94,7 +94,18 @@ it('reports the unindexed events that it erases', () =>
     const others = Array.from({ length: 20 }, (_, at) => at);
     const version = await add(JSON.stringify(['alice', ...others]), 'acme', []);
     await add(JSON.stringify(others), 'acme', []);
-    expect((await erase()).out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
+    const { out, exitCode } = await erase();
+    expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
+    expect([exitCode, out]).toEqual([0, expect.stringContaining('Verified: the log serves no payload')]);
+  }));
+
+it('stays incomplete after erasing an unindexed event if an event precedes the rule', () =>
+  withLog(async ({ api, add, erase }) => {
+    await add('["alice"]', 'acme', []);
+    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
+    await add(JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]), 'acme', []);
+    const { out, exitCode } = await erase();
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('earlier matches may be missing')]);
   }));
 
 it('does not report an unindexed event as erased if its payload is only withheld', () =>

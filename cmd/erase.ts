@@ -12,6 +12,7 @@ import { urlOf } from '../src/http/listen.ts';
 import {
   countVersions,
   eraseLabel,
+  provesAllPayloads,
   mergeRanges,
   rangesOf,
   type EraseLabelResult,
@@ -163,7 +164,7 @@ function describeResult(
     `${flags['dry-run'] ? 'Would erase' : 'Erased'} ${payloads(erased)} of ${counted(events, 'event')} with this label.`,
     ...remaining.map(({ cause, ranges }) => `Incomplete: ${payloads(ranges)} not erased: ${cause}.`),
   ];
-  if (verdict.status !== 'verified') lines.push(formatVerdict(verdict));
+  if (!provesAllPayloads(verdict)) lines.push(formatVerdict(verdict));
   else if (remaining.length === 0 && !flags['dry-run'])
     lines.push('Verified: the log serves no payload with this label.');
   if (archived !== null && !flags['dry-run']) lines.push(archiveLine(archived, flags));

@@ -28,6 +28,8 @@ export interface Check extends CheckResult<CheckName> {
   readonly unparsed?: number;
   /** For a query by field: the first version that may match, but whose payload is withheld. */
   readonly withheldAt?: number;
+  /** For a query by field: it is incomplete only because events that may match are erased. */
+  readonly lacksOnlyErased?: true;
 }
 
 export interface ClientVerdict extends ScopedVerdict<Check> {

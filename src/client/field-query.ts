@@ -69,6 +69,7 @@ export class FieldQuery {
   #matchers: readonly ReturnType<typeof createMatcher>[] = [];
   #unparsed: number | undefined;
   #undecided = 0;
+  #undecidedErased = 0;
   #withheldAt: number | undefined;
 
   constructor(hash: Hash, clauses: Clauses, dateRules: readonly string[]) {
@@ -143,6 +144,7 @@ export class FieldQuery {
     if (open.length === 0) return true;
     if (!event.payload) {
       this.#undecided++;
+      if (event.status === 'erased') this.#undecidedErased++;
       if (event.status === 'withheld') this.#withheldAt ??= event.version;
       return false;
     }
@@ -155,9 +157,11 @@ export class FieldQuery {
     const gaps = [...this.#gaps];
     if (this.#undecided > 0)
       gaps.push(`unindexed events that may match but have no payload: ${this.#undecided}`);
+    const lacksOnlyErased = this.#gaps.length === 0 && this.#undecided === this.#undecidedErased;
     return {
       ...check,
       ...(gaps.length > 0 && { status: 'incomplete' }),
+      ...(gaps.length > 0 && lacksOnlyErased && { lacksOnlyErased }),
       ...(this.#unparsed !== undefined && { unparsed: this.#unparsed }),
       ...(this.#withheldAt !== undefined && { withheldAt: this.#withheldAt }),
       message: [check.message, ...gaps, ...this.#notes].join('; '),

@@ -86,7 +86,7 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   ];
   const events = after.matches.length + unlisted.length;
   return {
-    complete: events > 0 && left.length === 0 && archived !== false && verdict.status === 'verified',
+    complete: events > 0 && left.length === 0 && archived !== false && provesAllPayloads(verdict),
     events,
     erased: rangesOf(erased.map(({ version }) => version)),
     remaining: Array.from(new Set(causes), (cause) => ({
@@ -97,6 +97,11 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
     verdict,
     proof: isDryRun ? undefined : await prove(options, after),
   };
+}
+
+/** An erased unindexed event makes the query incomplete, but has no payload left to find. */
+export function provesAllPayloads({ checks }: ClientVerdict): boolean {
+  return checks.every((check: Check) => check.status === 'verified' || check.lacksOnlyErased === true);
 }
 
 const isGone = ({ payload }: Match): boolean => payload === 'erased' || payload === 'not-stored';
