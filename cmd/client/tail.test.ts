@@ -3,6 +3,8 @@ import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { httpRequest } from '../../src/base/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
+import { createClient } from '../../src/client/index.ts';
+import { RULES_UNCHECKED } from '../../src/client/query.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -76,6 +78,31 @@ it.each(['tail', 'tail --label none'])('%s detects a fork that happened while it
     );
   }),
 );
+
+it.each(['list', 'tail', 'export', 'find'])('%s --label says that it covers one tenant', (command) =>
+  withLog(async (qed) => {
+    await qed('add --event event-4 --label other --tenant acme');
+    expect((await qed(`${command} --label other`)).err).toContain('"other" in the default tenant');
+  }),
+);
+
+it('says that label rules were not checked with a label-bound token', () =>
+  withLog(async (_qed, cursor, { url, vkey }) => {
+    const admin = createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey });
+    const { token } = await admin.createViewerToken({ label: 'mod:1' });
+    for (const flags of [[], ['--json'], ['--cursor', cursor]]) {
+      const args = ['client', 'tail', '--label', 'mod:1', '-e', url, '-k', token, ...flags];
+      const { err, exitCode } = await runCommand(addClient, args, {
+        network: { transport: fetchTransport() },
+      });
+      expect([flags, exitCode, err.split(RULES_UNCHECKED).length - 1]).toEqual([flags, 0, 1]);
+    }
+    const stop = new AbortController();
+    const viewer = createClient({ endpoints: [url], apiKey: token, trust: vkey });
+    const onVerdict = (verdict: unknown) => stop.abort(JSON.stringify(verdict));
+    await viewer.follow({ label: 'mod:1', from: 4, signal: stop.signal, onVerdict }).next();
+    expect(stop.signal.reason).toContain(RULES_UNCHECKED);
+  }));
 
 it('reports events that precede the rule of a label', () =>
   withLog(async (qed, cursor, { url }) => {

@@ -3,7 +3,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { UNCHECKED, type Check, type ClientVerdict } from '../../src/client/checks.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/client/logged-event.ts';
-import { type Clauses } from '../../src/client/query.ts';
+import { isRulesUnchecked, type Clauses } from '../../src/client/query.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type RangeBound } from '../../src/client/list.ts';
 import { openCursor, type Cursor } from '../../src/tools/feed/cursor.ts';
@@ -82,9 +82,11 @@ async function show(client: Client, flags: Flags, context: ProcessContext): Prom
   const { last = LAST_DEFAULT } = flags;
   const [label, format] = [readLabels(flags), formatter(flags)];
   let verdict = UNCHECKED;
+  const report = verdictReporter(flags, context);
   function onVerdict(soFar: ClientVerdict): void {
     verdict = soFar;
-    exitWith(verdict, flags, context);
+    if (flags.json) report(verdict);
+    else exitWith(verdict, flags, context);
   }
   async function list(from: RangeBound, to?: number): Promise<void> {
     for await (const event of client.list({ label, from, to, onVerdict })) context.out(format(event));
@@ -96,7 +98,7 @@ async function show(client: Client, flags: Flags, context: ProcessContext): Prom
     if (last > 0 && next > 0) await list(await startOf(client, label, next, last), next - 1);
   } else if (!flags.follow) await list(next);
   if (!flags.follow) return;
-  const reporters = { onVerdict: verdictReporter(flags, context), ...errorReporter(context) };
+  const reporters = { onVerdict: report, ...errorReporter(context) };
   for await (const event of client.follow({ label, from: next, ...reporters })) context.out(format(event));
 }
 
@@ -190,7 +192,8 @@ function verdictReporter(flags: Flags, context: ProcessContext): (verdict: Clien
   return (verdict) => {
     const { status, unparsed = 0 } = verdict;
     const isNew = status !== (last?.status ?? 'verified') || (unparsed > 0 && unparsed !== last?.unparsed);
-    if (flags.verify && isNew) context.err(formatVerdict(verdict));
+    const hasCaveat = !last && verdict.checks.some(isRulesUnchecked);
+    if (flags.verify && (isNew || hasCaveat)) context.err(formatVerdict(verdict));
     last = verdict;
     exitWith(verdict, flags, context);
   };

@@ -15,6 +15,7 @@ import {
 } from './list.ts';
 import { asLogged, countsCheck, type LoggedEvent } from './logged-event.ts';
 import { queryPages, type QueryOptions, type QueryPage } from './query-pages.ts';
+import { isRulesUnchecked } from './query.ts';
 import { type Session } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
@@ -81,13 +82,17 @@ export async function* followSelected(
   const { signal, onError } = options;
   const report = createPageReporter(session, options);
   let { from } = options;
+  let isFirst = true;
   while (!isAborted(signal)) {
     try {
       from ??= await startVersion(session, undefined);
       for await (const page of selectedPages(session, { ...options, from })) {
         if (isAborted(signal)) return;
-        const { status, unparsed = 0 } = page.run.check();
-        if (page.events.length > 0 || status === 'incomplete' || unparsed > 0) report(page);
+        const check = page.run.check();
+        const { status, unparsed = 0 } = check;
+        const hasCaveat = status === 'incomplete' || unparsed > 0 || (isFirst && isRulesUnchecked(check));
+        if (page.events.length > 0 || hasCaveat) report(page);
+        if (!page.run.next) isFirst = false;
         for (const one of page.events) yield asLogged(one, session.trust !== undefined);
         if (!page.run.next && isClosed(page.pinned.signedSnapshot.snapshot)) return;
         from = resumeAfter(page, from);

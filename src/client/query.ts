@@ -33,6 +33,8 @@ export { type Clauses };
 
 export const RULES_UNCHECKED = 'label rules were not checked';
 
+export const isRulesUnchecked = ({ message }: Check): boolean => message.endsWith(RULES_UNCHECKED);
+
 /** A label, `qed:<type>` for system events, or clauses. `[]` selects all events of the tenant. */
 export type LabelQuery = string | readonly Clause[];
 export type Clause = readonly string[] | DateRange;
@@ -266,7 +268,9 @@ export class QueryRun {
 
   #labelCheck(): Check {
     const { clauses, tenant, limit } = this.#query;
-    const subject = describeQuery(clauses) + (tenant ? ` in tenant ${JSON.stringify(tenant.name)}` : '');
+    const owner = tenant ? `tenant ${JSON.stringify(tenant.name)}` : 'the default tenant';
+    const subject =
+      clauses.length === 0 ? owner : describeQuery(clauses) + (hasTenant(clauses) ? ` in ${owner}` : '');
     if (limit > 0) return passed('label', `all events of ${subject} ${describeInterval(this.span())}`);
     return passed(
       'label',

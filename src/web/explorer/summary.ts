@@ -2,7 +2,7 @@
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { type ClientVerdict } from '../../client/checks.ts';
-import { RULES_UNCHECKED } from '../../client/query.ts';
+import { isRulesUnchecked, RULES_UNCHECKED } from '../../client/query.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
@@ -20,7 +20,7 @@ export interface Summary {
 export function limitsOf({ checks, unparsed = 0 }: ClientVerdict): readonly string[] {
   return [
     ...(unparsed > 0 ? [`at least ${formatCount(unparsed, 'non-JSON event')} not searched`] : []),
-    ...(checks.some(({ message }) => message.endsWith(RULES_UNCHECKED)) ? [RULES_UNCHECKED] : []),
+    ...(checks.some(isRulesUnchecked) ? [RULES_UNCHECKED] : []),
   ];
 }
 
