@@ -120,7 +120,7 @@ function clientOf(at: World): LogClient {
         .map((version) => covering(version)),
     incremental: (start: number, end: number) => at.log.incremental(start, end),
     membership: (eventDigest: Uint8Array) => at.log.membership(eventDigest),
-    eventDigest: (version: number) => at.log.balloon.entry(version).eventDigest,
+    entry: (from: number) => at.log.list({ from, limit: 1, detail: 'entries' }),
     tile(name: TileName) {
       at.tiles.push(`${name.level}/${name.index}`);
       const end = (name.index + 1) * 256 - 256 + name.width;
@@ -141,7 +141,7 @@ function clientOf(at: World): LogClient {
     published: (from, limit) => response('published', () => truth.published(from, limit)),
     incremental: (start, end) => response('incremental', () => truth.incremental(start, end)),
     membership: (digest) => response('membership', () => truth.membership(digest)),
-    eventDigest: (version) => response('eventDigest', () => truth.eventDigest(version)),
+    entry: (version) => response('entry', () => truth.entry(version)),
     tile: (name) => response('tile', () => truth.tile(name)),
     rotations: () => response('rotations', () => ({ rotations: [] })),
     failover: () => void (at.turns += 1),
@@ -190,7 +190,8 @@ async function start(
     now,
   });
   const watch = { log: vkey, primitives: NATIVE, raise, conditions, now };
-  const parts = { ...watch, client, prove, state, below };
+  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log', true);
+  const parts = { ...watch, client, prove, state, below, onSigned };
   const limiter = createRateLimiter({ widthMax: 4, slowMs: 1_000, now, sleep: () => Promise.resolve() });
   const coverage = sample
     ? openSampledCoverage({ ...parts, restMs: 5 })
@@ -203,7 +204,6 @@ async function start(
         signal: new AbortController().signal,
         keepsFiles,
         archived,
-        onSigned: (signed) => audit.offer(signed, 'log'),
       });
   const audit = startAudit({
     ...parts,
@@ -999,6 +999,48 @@ describe('membership probes', () => {
       if (step < 5) at.skewMs += 5_000;
     }
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
+  });
+
+  it.each<[string, (digest: Uint8Array) => unknown]>([
+    ['an old snapshot', (digest) => signedLog(batches([1], { shared: 99 })).membership(digest)],
+    ['an error', () => Promise.reject(new QedError('busy', 'not now'))],
+  ])('repeat a query that the log evades with %s', async (_name, evade) => {
+    const at = world();
+    let hidden: Uint8Array | undefined;
+    let evaded = 0;
+    at.lies = {
+      membership(digest) {
+        const truth = log.membership(digest);
+        if (truth.exists) hidden ??= digest;
+        if (!hidden || !equalBytes(hidden, digest)) return Promise.resolve(truth);
+        evaded += 1;
+        at.skewMs += 5_000;
+        return Promise.resolve(evade(digest));
+      },
+    };
+    const ends = await client(at, { sample: true });
+    await until('a result', () => evaded > 5 || ends.has('presence verified'));
+    expect(ends.has('presence verified')).toBe(false);
+    expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
+  });
+
+  it('do not let the log choose the event', async () => {
+    const at = world();
+    const entry = () => Promise.resolve(log.list({ from: 0, limit: 1, detail: 'entries' }));
+    at.lies = { entry };
+    await client(at, { sample: true });
+    expect(await raised(at, 'inconsistent', 'log: presence probes')).toMatchObject({
+      code: 'query-mismatch',
+    });
+  });
+
+  it('have their snapshots compared despite the rate limit of sampling', async () => {
+    const at = world();
+    const { audit, coverage } = await start(at, { sample: true });
+    await reaches(coverage, last + 1);
+    audit.offer(snapshotOf(0), 'log');
+    audit.offer(snapshotOf(2, forkOf(0, [3])), 'log', true);
+    conclusive(await raised(at, 'tampering'));
   });
 
   it('report a deeply nested response without keeping it', async () => {

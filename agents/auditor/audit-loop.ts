@@ -68,8 +68,8 @@ export interface AuditOptions extends WatchContext {
 }
 
 export interface Audit {
-  /** Submits a snapshot whose signature was verified. */
-  readonly offer: (signed: SignedSnapshot, origin: SnapshotOrigin) => void;
+  /** Submits a snapshot whose signature was verified. Sampling never skips a required one. */
+  readonly offer: (signed: SignedSnapshot, origin: SnapshotOrigin, isRequired?: boolean) => void;
   /** True if a page of snapshots can be offered without displacing others. */
   readonly hasRoom: () => boolean;
   /** Records a heartbeat from the log. */
@@ -102,6 +102,7 @@ interface Pending {
   readonly origin: SnapshotOrigin;
   readonly seenAt: number;
   retryAt: number;
+  isRequired?: boolean;
 }
 
 const PENDING_MAX = 1_024;
@@ -197,6 +198,7 @@ export function startAudit(options: AuditOptions): Audit {
       await unsettled.add(one.signed);
       return evictPending();
     }
+    if (one.isRequired) known.isRequired = true;
     if (!contradict(known.signed, one.signed)) return;
     raise(conflictAlert(log, { known: known.signed, other: one.signed }));
     await unsettled.remove(one.signed);
@@ -227,7 +229,8 @@ export function startAudit(options: AuditOptions): Audit {
 
   async function compareNow(one: Pending): Promise<void> {
     // Sampling must not skip a snapshot that has failed before.
-    if ((await attempt('proofs', () => compare(one, one.retryAt > 0))) !== undefined) return;
+    const isRetry = one.retryAt > 0 || one.isRequired === true;
+    if ((await attempt('proofs', () => compare(one, isRetry))) !== undefined) return;
     if (unproven.size < PENDING_MAX || unproven.has(idOf(one.signed))) {
       unproven.set(idOf(one.signed), one);
       return unsettled.add(one.signed);
@@ -438,11 +441,11 @@ export function startAudit(options: AuditOptions): Audit {
   const stopWatchdog = repeat(timing.pollMs, () => Promise.resolve().then(watchBacklog));
 
   return {
-    offer(signed, origin) {
+    offer(signed, origin, isRequired = false) {
       if (stop.signal.aborted) return;
       if (inbox.length >= PENDING_MAX) drops.add(1);
       else {
-        inbox.push(pendingOf(signed, origin));
+        inbox.push({ ...pendingOf(signed, origin), isRequired });
         // Saved at once, because the log can keep the loop busy.
         const replayed = coverage.rootAt(signed.snapshot.version + 1);
         if (!replayed || !equalBytes(replayed, signed.snapshot.historyDigest))

@@ -187,7 +187,7 @@ async function start(
     now,
     sleep: (ms) => sleep(ms, signal),
   });
-  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
+  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log', true);
   const coverage = await openCoverage(agent, options, watch, { client, limiter, signal, onSigned });
   const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
   const prove = createConsistencyCheck(log, client, primitives);
@@ -264,7 +264,7 @@ async function openCoverage(
   const { state, logger } = agent;
   const prove = createConsistencyCheck(watch.log, client, watch.primitives);
   const parts = { ...watch, client, prove, state, below: (below: number) => randomInt(below) };
-  if (isSample) return openSampledCoverage(parts);
+  if (isSample) return openSampledCoverage({ ...parts, onSigned });
   if (publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
   else if (skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
   const replica = await openReplica({

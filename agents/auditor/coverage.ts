@@ -41,6 +41,8 @@ export interface Picked {
   readonly eventDigest: Uint8Array;
   /** The event was logged at or before this version. */
   readonly version: number;
+  /** A proof must be for this version or a later one. */
+  readonly asOf: number;
   /** True if this is the first version of the event. */
   readonly isFirst: boolean;
 }

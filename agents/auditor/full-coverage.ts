@@ -322,7 +322,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     pick() {
       if (replica.distinct === 0 || stopped !== undefined) return Promise.resolve(undefined);
       const { key, version } = replica.eventNear(Uint8Array.from({ length: 32 }, () => options.below(256)));
-      return Promise.resolve({ eventDigest: key, version, isFirst: true });
+      return Promise.resolve({ eventDigest: key, version, asOf: version, isFirst: true });
     },
     stats: () => ({
       coverage: options.publicOnly ? 'public' : options.skipsPayloads ? 'headers' : 'full',

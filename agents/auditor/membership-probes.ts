@@ -14,7 +14,7 @@ export type ProbeKind = 'presence' | 'absence';
 export type ProbeOutcome = 'verified' | 'refused';
 
 export interface ProbeOptions extends Pick<WatchContext, 'log' | 'primitives' | 'raise'> {
-  readonly client: Pick<LogClient, 'membership'>;
+  readonly client: Pick<LogClient, 'membership' | 'failover'>;
   readonly coverage: Pick<Coverage, 'pick' | 'size'>;
   readonly audit: Pick<Audit, 'attempt' | 'offer'>;
   readonly random: (length: number) => Uint8Array;
@@ -40,6 +40,8 @@ function isShallow(json: unknown, depthMax: number): boolean {
 
 export function startProbes(options: ProbeOptions): Probes {
   const { log, client, coverage, audit, primitives, raise } = options;
+  /** Repeated until the log responds, so that it cannot evade the probes of one event. */
+  let outstanding: Picked | undefined;
 
   async function put(kind: ProbeKind): Promise<void> {
     // An empty log has no signed state, so it can prove nothing.
@@ -47,19 +49,23 @@ export function startProbes(options: ProbeOptions): Probes {
     // Each kind has its own alert, so that absence proofs cannot hide withheld presence proofs.
     const end = await audit.attempt(`${kind} probes`, async () => {
       const picked =
-        kind === 'presence' ? await coverage.pick() : { eventDigest: options.random(DIGEST_BYTES) };
+        kind === 'presence'
+          ? (outstanding ??= await coverage.pick())
+          : { eventDigest: options.random(DIGEST_BYTES) };
       if (picked === undefined) return undefined;
       const response = await client.membership(picked.eventDigest);
       return verifyResponse(response, picked);
     });
-    if (end !== undefined) options.onEnd(kind, end);
+    if (end === undefined) return;
+    if (kind === 'presence') outstanding = undefined;
+    options.onEnd(kind, end);
   }
 
   function verifyResponse(response: unknown, picked: Picked | Pick<Picked, 'eventDigest'>): ProbeOutcome {
     const { eventDigest } = picked;
     try {
       const found = verifyMembership(response, { eventDigest }, { log }, primitives);
-      audit.offer(parseMembership(response).signedSnapshot, 'log');
+      audit.offer(parseMembership(response).signedSnapshot, 'log', 'version' in picked);
       return checkFound(found, picked);
     } catch (error) {
       if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
@@ -73,10 +79,7 @@ export function startProbes(options: ProbeOptions): Probes {
     }
   }
 
-  /**
-   * Checks a verified result against the expected one. A snapshot older than the event passes,
-   * because the node may be lagging.
-   */
+  /** Checks a verified result against the expected one. Throws if the node is lagging. */
   function checkFound(
     { version, snapshot }: Pick<VerifiedMembership, 'version' | 'snapshot'>,
     picked: Picked | Pick<Picked, 'eventDigest'>,
@@ -86,9 +89,12 @@ export function startProbes(options: ProbeOptions): Probes {
       raiseAbout('query-mismatch', 'it proves membership of a random digest');
       return 'refused';
     }
+    if (snapshot.version < picked.asOf) {
+      client.failover();
+      throw new QedError('version-unknown', `the node has not reached version ${picked.asOf}`);
+    }
     const isThere = version !== null && version <= picked.version;
-    if (snapshot.version < picked.version || (isThere && (!picked.isFirst || version === picked.version)))
-      return 'verified';
+    if (isThere && (!picked.isFirst || version === picked.version)) return 'verified';
     const claim = version === null ? 'is absent' : `was first logged at version ${version}`;
     raiseAbout('query-mismatch', `it proves that an event ${claim}, which is at version ${picked.version}`);
     return 'refused';

@@ -139,7 +139,7 @@ async function openAgent(
       published: unexpected,
       incremental: unexpected,
       membership: unexpected,
-      eventDigest: unexpected,
+      entry: unexpected,
     },
     limiter: createRateLimiter({
       widthMax: 1,

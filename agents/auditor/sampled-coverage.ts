@@ -4,6 +4,8 @@
 // Detects rewritten history and split views. Detects an invalid hyper tree only if a probe happens
 // to hit an affected event.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { parseList, verifyList } from '../../src/protocol/proofs/list-proof.ts';
+import { QedError } from '../../src/base/errors.ts';
 import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Store } from '../../src/storage/store.ts';
@@ -19,6 +21,8 @@ export interface SampleOptions extends Omit<WatchContext, 'conditions'> {
   readonly prove: ConsistencyCheck;
   readonly state: Store;
   readonly below: (below: number) => number;
+  /** Submits the snapshot that proves a picked event for a comparison. */
+  readonly onSigned: (signed: SignedSnapshot) => void;
   /** Time between two proofs. */
   readonly restMs?: number;
 }
@@ -29,6 +33,8 @@ export function openSampledCoverage(options: SampleOptions): Coverage {
   const { log, client, prove, state, primitives, now, restMs = REST_MS } = options;
   let head = readVerifiedHead(state, log, primitives);
   let comparedAt = -Infinity;
+  /** Kept until the log proves its entry, so that the log cannot choose what is probed. */
+  let drawn: number | undefined;
 
   /** Undefined if the snapshot and the head belong to one history. */
   async function join(signed: SignedSnapshot): Promise<Evidence | undefined> {
@@ -39,9 +45,18 @@ export function openSampledCoverage(options: SampleOptions): Coverage {
 
   async function pick(): Promise<Picked | undefined> {
     if (head === undefined) return undefined;
-    const version = options.below(head.snapshot.version + 1);
-    const eventDigest = await client.eventDigest(version);
-    return { eventDigest, version, isFirst: false };
+    const asOf = head.snapshot.version;
+    const version = (drawn ??= options.below(asOf + 1));
+    const json = await client.entry(version);
+    const query = { from: version, limit: 1, detail: 'entries' } as const;
+    const [entry] = verifyList(json, query, { log }, primitives).entries;
+    options.onSigned(parseList(json).signedSnapshot);
+    if (!entry) {
+      client.failover();
+      throw new QedError('version-unknown', `the node has not reached version ${version}`);
+    }
+    drawn = undefined;
+    return { eventDigest: entry.eventDigest, version, asOf, isFirst: false };
   }
 
   return {

@@ -2,7 +2,6 @@
 // here.
 //
 // `classifyFailure` distinguishes a missing response from an invalid one.
-import { parseList } from '../../../src/protocol/proofs/list-proof.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { QedError } from '../../../src/base/errors.ts';
@@ -21,8 +20,8 @@ export interface LogClient {
   /** A proof, exactly as the log has sent it. */
   readonly incremental: (start: number, end: number) => Promise<unknown>;
   readonly membership: (eventDigest: Uint8Array) => Promise<unknown>;
-  /** The event digest at a version, unverified. Needs no permission to read payloads. */
-  readonly eventDigest: (version: number) => Promise<Uint8Array>;
+  /** A list proof of one entry. Needs no permission to read payloads. */
+  readonly entry: (version: number) => Promise<unknown>;
   /** The key rotations, as JSON. */
   readonly rotations: () => Promise<unknown>;
   readonly tile: (name: TileName) => Promise<Uint8Array>;
@@ -33,8 +32,7 @@ export interface LogClient {
 /** Reads that fail instead of returning the state of a lagging node. */
 export interface LinearizableReads {
   readonly latest: LogClient['latest'];
-  /** A list proof of one entry, exactly as the log has sent it. */
-  readonly entry: (version: number) => Promise<unknown>;
+  readonly entry: LogClient['entry'];
 }
 
 /** Request timeout, including failover. */
@@ -90,11 +88,7 @@ export function createLogClient(
       }),
     incremental: (start, end) => json(post('/proofs/incremental', { start, end })),
     membership: (eventDigest) => json(post('/proofs/membership', { eventDigest: encodeHex(eventDigest) })),
-    async eventDigest(version) {
-      const [entry] = parseList(await json(get(entryPath(version)))).proof.entries;
-      if (entry) return entry.eventDigest;
-      throw new QedError('version-unknown', `the node has not reached version ${version}`);
-    },
+    entry: (version) => json(get(entryPath(version))),
     rotations: () => json(get('/rotations')),
     tile: async (name) => (await bytes(get(`/${formatTilePath(name)}`))).bytes,
     files: {
