@@ -7,6 +7,7 @@ import { trackDrops } from '../runtime/alerts/conditions.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { classifyFailure } from '../runtime/log/log-client.ts';
 import { isConclusive } from '../runtime/snapshots/check-consistency.ts';
+import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
 import { idOf, openUnsettled, UNSETTLED_MAX, type SavedSnapshot } from '../runtime/snapshots/unsettled.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
@@ -70,6 +71,12 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       unproven.delete(idOf(signed));
       // Without conclusive evidence, the alert ends with this run, so the next one checks again.
       return isConclusive(result.evidence) ? unsettled.remove(signed) : unsettled.add(signed);
+    }
+    const isRetired = result.kind === 'unproven' && result.error.code === 'key-retired';
+    if (isRetired && signatureOf(signed, log, options.primitives) === 'invalid') {
+      raise(voidedAlert(log, version));
+      unproven.delete(idOf(signed));
+      return unsettled.remove(signed);
     }
     // The size is signed, so it needs no proof.
     watermarks.record(version + 1);
