@@ -60,7 +60,8 @@ function execute(name: string, deployed: readonly Workload[], report: (line: str
       findProgram('prometheus') === undefined ? undefined : await startPrometheus(directory, resolveTarget);
     try {
       await new Promise((resolve) => setTimeout(resolve, QUIET_MS));
-      const early = [...((await prometheus?.alerts()) ?? [])];
+      // The disk forecast extrapolates from seconds here, and includes other programs' writes.
+      const early = [...((await prometheus?.alerts()) ?? [])].filter((one) => one !== 'QedDiskNearlyFull');
       if (early.length > 0) throw new Error(`unexpected Prometheus alerts: ${early.join(', ')}`);
       await Promise.all(nodes.map((one) => one.process.kill('SIGKILL')));
       const isFiring = async (): Promise<boolean> => (await prometheus?.alerts())?.has('QedDown') ?? true;
