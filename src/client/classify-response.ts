@@ -35,6 +35,7 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** A rate limit applies to the caller, so the delay also holds for other nodes. */
   readonly isRateLimit?: boolean;
+  readonly isTimeout?: boolean;
 }
 
 const RETRY_AFTER_MAX_MS = 30_000;
@@ -166,7 +167,7 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
         cause,
         hint: corsHint(url) ?? 'Check that the server is running, or add other nodes as endpoints.',
       });
-  return { kind: 'lost', error, maybeDone: code === undefined || !NEVER_SENT.has(code) };
+  return { kind: 'lost', error, maybeDone: code === undefined || !NEVER_SENT.has(code), isTimeout: timedOut };
 }
 
 /** Browsers do not distinguish a network failure from a CORS rejection. */

@@ -308,6 +308,15 @@ describe('node selection', () => {
     // At most three requests in a second, for at most five seconds.
     expect(cluster.requests.length).toBeLessThanOrEqual(15);
   });
+
+  it('reports the earlier failure if the deadline cuts the last attempt short', async () => {
+    const cluster = stubCluster();
+    const client = clientOf(cluster, { endpoints: [A], discover: false, deadlineMs: 1_000 });
+    const expired: Fate = () => Promise.reject(networkError('CERT_HAS_EXPIRED'));
+    cluster.fate = () => (cluster.requests.length === 1 ? expired : silence);
+    await expect(client.info()).rejects.toThrow('CERT_HAS_EXPIRED');
+    await expect(client.info()).rejects.toThrow('timed out');
+  });
 });
 
 it("does not report a gateway's acknowledgement as a failed verification", async () => {

@@ -87,6 +87,7 @@ export function createCaller(options: CallerOptions): Caller {
   async function send(first: ApiRequest, until: number, isJson: boolean): Promise<AttemptSuccess> {
     let request = first;
     let maybeDone = false;
+    let error: QedError | undefined;
     let queue: readonly KnownNode[] = [];
     let failures: readonly Failure[] = [];
     discover('when old');
@@ -94,25 +95,23 @@ export function createCaller(options: CallerOptions): Caller {
       if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
       const [node, ...others] = queue;
       const roundTimeoutMs = nodes.count > 1 ? attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round : attemptMs;
-      const result = await tryNode(
-        node!,
-        request,
-        Math.min(roundTimeoutMs, attemptMs, until - now()),
-        isJson,
-      );
+      const [timeoutMs, remainingMs] = [Math.min(roundTimeoutMs, attemptMs), until - now()];
+      const result = await tryNode(node!, request, Math.min(timeoutMs, remainingMs), isJson);
       if (result.kind === 'success') return result;
+      // An attempt that the deadline cut short must not hide why the earlier ones failed.
+      if (!error || !(result.isTimeout === true && remainingMs < timeoutMs)) error = result.error;
       queue = others;
       if (result.isRateLimit === true) [queue, failures] = [[], []];
       if (result.kind === 'invalid' && mayLag(result.error, request)) {
         request = { ...request, linearizable: true };
-        queue = [];
+        [queue, error] = [[], undefined];
         continue;
       }
       maybeDone ||= request.isWrite === true && result.maybeDone;
       const wait = queue.length > 0 ? 0 : waitMs([...failures, result], round, options.jitter);
       const isLast = request.once === true || request.signal?.aborted === true;
       const isOver = result.kind === 'invalid' || isLast || now() + wait >= until;
-      if (isOver || wait === Infinity) throw maybeDone ? outcomeUnknown(result.error, request) : result.error;
+      if (isOver || wait === Infinity) throw maybeDone ? outcomeUnknown(error, request) : error;
       discover('soon');
       failures = queue.length > 0 ? [...failures, result] : [];
       if (queue.length > 0) continue;

@@ -90,7 +90,7 @@ const OPTIONS: OptionNames<GatewayOptions> = {
 
 export type GatewayEvent =
   | DeliveryEvent
-  /** Delivery is failing and will be retried. */
+  /** Delivery has started failing, or fails for another reason. It will be retried. */
   | { readonly kind: 'delivery-failed'; readonly error: unknown }
   | { readonly kind: 'recovered' }
   /** The log contradicts a state that it signed. Delivery continues with its new history. */
@@ -284,10 +284,11 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       } catch (error) {
         if (isClosing()) return;
         // A single lost response is not reported, because the next step queries the outcome.
-        if (!deliveryFailure && !(failures === 0 && isLostResponse(error))) {
-          deliveryFailure = { since, error };
-          onEvent({ kind: 'delivery-failed', error });
-        } else if (deliveryFailure) deliveryFailure = { since: deliveryFailure.since, error };
+        if (deliveryFailure || failures > 0 || !isLostResponse(error)) {
+          const isNew = !deliveryFailure || reasonOf(deliveryFailure.error) !== reasonOf(error);
+          deliveryFailure = { since: deliveryFailure?.since ?? since, error };
+          if (isNew) onEvent({ kind: 'delivery-failed', error });
+        }
         await sleep(backoffMs(failures++, BACKOFF, Math.random), closing.signal);
       }
     }
