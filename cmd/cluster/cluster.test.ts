@@ -55,7 +55,7 @@ function cluster(...args: readonly string[]): Promise<RunResult> {
 
 async function ok(...args: readonly string[]): Promise<unknown> {
   const { out, err, exitCode } = await cluster(...args, '--json');
-  expect({ exitCode, err: exitCode === 0 ? '' : err + out }).toEqual({ exitCode: 0, err: '' });
+  if (exitCode !== 0) throw new Error(`exit code ${exitCode}: ${out.replace(/\s+/g, ' ')}\n${err}`);
   return JSON.parse(out);
 }
 

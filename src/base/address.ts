@@ -20,3 +20,10 @@ export function boundPort(server: Server): number | undefined {
   const address = server.address();
   return typeof address === 'object' ? address?.port : undefined;
 }
+
+/**
+ * The ranges for random ports, as [first, end). They are disjoint, because a local cluster does not
+ * hold the ports of its stopped nodes. Both are below the ephemeral range, so that no outgoing
+ * connection takes a port before it is used. Browsers and fetch block port 10080.
+ */
+export const PORT_RANGES = { listeners: [10_081, 20_000], localClusters: [20_000, 28_000] } as const;

@@ -6,7 +6,7 @@ import { networkInterfaces } from 'node:os';
 import type { FastifyInstance } from 'fastify';
 import { fieldOf } from '../base/json.ts';
 import { QedError } from '../base/errors.ts';
-import { boundPort, tryParseAddress, type Address } from '../base/address.ts';
+import { boundPort, PORT_RANGES, tryParseAddress, type Address } from '../base/address.ts';
 
 export type { Address };
 
@@ -55,11 +55,6 @@ export interface ReservedPort {
 /** The time after which a connection to a reserved port is closed. */
 const CLOSE_DELAY_MS = 200;
 
-/**
- * The range of random ports. It is below the ephemeral range, where an outgoing connection could
- * take the port after `release`. Browsers and fetch block port 10080.
- */
-const ANY_PORT = [10_081, 30_000] as const;
 const TRIES = 100;
 
 /**
@@ -74,7 +69,7 @@ export async function reserve({ address, flag, allowPortFallback }: ListenConfig
     socket.setTimeout(CLOSE_DELAY_MS, () => socket.destroy());
   });
   const listenAt = async ({ host, port }: Address, tries = TRIES): Promise<void> => {
-    server.listen(port === 0 ? randomInt(...ANY_PORT) : port, host);
+    server.listen(port === 0 ? randomInt(...PORT_RANGES.listeners) : port, host);
     await once(server, 'listening').catch((error: unknown) => {
       if (port !== 0 || tries === 0 || fieldOf(error, 'code') !== 'EADDRINUSE') throw error;
       return listenAt({ host, port }, tries - 1);

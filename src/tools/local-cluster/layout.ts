@@ -14,6 +14,7 @@ import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { extname, join, resolve } from 'node:path';
 import { z } from 'zod';
+import { PORT_RANGES } from '../../base/address.ts';
 import { writeFileAtomicSync } from '../../base/atomic-file.ts';
 import { createKeyFiles } from '../../crypto/keys.ts';
 import { LOG_KEY } from '../../crypto/vkey.ts';
@@ -27,8 +28,7 @@ export type Part = (typeof PARTS)[number];
 export const NODES_MAX = 9;
 /** Distance between the first ports of two nodes. */
 const STRIDE = 10;
-/** Below the ephemeral range, so that an outgoing connection cannot take a stopped node's port. */
-const PORTS = { first: 20_000, last: 30_000 };
+const [FIRST_PORT, END_PORT] = PORT_RANGES.localClusters;
 const TRIES = 50;
 const FOLDERS = ['data', 'logs', 'pids', 'keys'];
 /** What `removeCluster` deletes besides the configuration. */
@@ -143,7 +143,7 @@ export async function createCluster({
     throw usage(`--dir: ${foreign} already exists, and qed cluster clean would delete it`, {
       hint: 'Move it, or name another directory.',
     });
-  if (firstPort === undefined && hosts !== undefined) firstPort = PORTS.first;
+  if (firstPort === undefined && hosts !== undefined) firstPort = FIRST_PORT;
   else firstPort = await findPorts(count, firstPort);
   const nodes = Array.from({ length: count }, (_, at) => nodeAt(at, firstPort, hosts?.[at] ?? HOST));
   const etcd = Array.from({ length: etcdMembers }, (_, at) =>
@@ -199,7 +199,7 @@ function nodeAt(at: number, firstPort: number, host: string): ClusterNode {
 async function findPorts(count: number, wanted: number | undefined): Promise<number> {
   const width = count * STRIDE;
   for (let tries = 0; tries < TRIES; tries++) {
-    const first = wanted ?? PORTS.first + randomInt((PORTS.last - PORTS.first - width) / STRIDE) * STRIDE;
+    const first = wanted ?? FIRST_PORT + randomInt((END_PORT - FIRST_PORT - width) / STRIDE) * STRIDE;
     const taken = await takenPort([
       ...Array.from({ length: count }, (_, at) => [
         nodeAt(at, first, HOST),
