@@ -16,6 +16,8 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { restore } from '../node/recovery/restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { findOpenEpoch } from '../consensus/etcd/registration.ts';
+import { createByteMac } from '../node/startup/join-mac.ts';
 import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { rotateKey } from '../features/rotation/service.ts';
@@ -334,5 +336,29 @@ itHere('rotates the key on etcd, and needs the old key until the log is migrated
     await cluster.stop(back);
     const rebuilt = await cluster.start('a', { ...on, etcd, ...joining(source), isRebuilt: true });
     await until('a catches up', () => isReady(rebuilt) && has(rebuilt, 'five'));
+  }),
+);
+
+itHere('authenticates a recovered log with the current key, although the etcd snapshot has the old one', () =>
+  withEtcd(async (cluster, etcd, on) => {
+    const a = await cluster.start('a', on);
+    await untilAdded(a, 'one');
+    const restoreSnapshot = etcd.snapshot();
+    const { origin, signer } = a.node.identity;
+    const retired = { etcd: on.etcd!, origin, mac: createByteMac(signer.currentKey()) };
+    await rotateKey(a.node, { until: 0 });
+    expect(await rotateKey(a.node, { until: 0 })).toMatchObject({ kind: 'rotated' });
+    await cluster.stop(a);
+    await restoreSnapshot();
+
+    const logKeyPath = join(cluster.path, 'log_key.pem');
+    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath });
+    expect(await codeOfPromise(findOpenEpoch(retired))).toBe('node-mismatch');
+    const [again, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    await untilAdded(b, 'two');
+    await cluster.stop(again, b);
+    rmSync(logKeyPath);
+    const [last] = [await cluster.start('a', on), await cluster.start('b', on)];
+    await untilAdded(last, 'three');
   }),
 );

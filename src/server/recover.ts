@@ -25,6 +25,7 @@ import {
 } from '../node/startup/engine-migration.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
+import { createByteMac } from '../node/startup/join-mac.ts';
 import { clearMarkers, hasMarker, setMarker } from '../node/safety/marker-files.ts';
 import { resolveEtcdTarget } from '../node/startup/open-etcd.ts';
 import { type StateMachine } from '../state/state-machine.ts';
@@ -255,6 +256,8 @@ async function withoutWal(
   if (!etcd) throw new QedError('option-malformed', `cannot recover ${path}: --etcd-endpoints is required`);
   const place = await resolveEtcdTarget(etcd, identity, AbortSignal.timeout(TIMEOUT_MS));
   const found = await inspectEtcd(place);
+  // A retired key may be stolen, so it must not authenticate the new cluster.
+  const renewed = { ...place, mac: createByteMac(identity.signer.currentKey()) };
   function objection(): string | undefined {
     if (!found?.life) return undefined;
     const { life, members, last } = found;
@@ -280,6 +283,6 @@ async function withoutWal(
     checks: [check],
     // The node registers at its next start. Old members cannot write under the new id.
     forceNewCluster: async (base) =>
-      writeRegistration(path, { life: await replaceEpoch(place, found, base), id: 0 }),
+      writeRegistration(path, { life: await replaceEpoch(renewed, found, base), id: 0 }),
   };
 }

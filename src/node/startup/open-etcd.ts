@@ -70,8 +70,8 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
 }
 
 /**
- * Values in etcd are authenticated with the key that was current at bootstrap. Nodes need that key
- * file for as long as the log is on etcd, even after a rotation.
+ * Values in etcd are authenticated with the key that was current at the bootstrap or the last
+ * recovery. Nodes need that key file for as long as the log is on etcd, even after a rotation.
  */
 export async function resolveEtcdTarget(
   etcd: EtcdConfig,
