@@ -76,6 +76,8 @@ export interface Archived {
   readonly payloads: PayloadCounts;
   /** Set if the log has signed more, or may have, or if withheld payloads were not retried. */
   readonly shortfall: string | undefined;
+  /** Set if payloads that are due for deletion were kept. */
+  readonly deferredExpiry?: string | undefined;
 }
 
 export interface Archiver {
@@ -175,7 +177,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     }
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
     const skipped = await privateFiles.maintain(tree, result.size, payloads);
-    return { ...result, payloads, shortfall: shortfall ?? skipped };
+    return { ...result, payloads, shortfall: shortfall ?? skipped.refetch, deferredExpiry: skipped.expiry };
   }
 
   /** The last entry of a closed log shows its end. No entry shows any other end. */
@@ -465,7 +467,7 @@ function openWith(key: Verifier, note: string, where: Files): Checkpoint {
   }
 }
 
-type Synced = Omit<Archived, 'payloads' | 'shortfall'>;
+type Synced = Omit<Archived, 'payloads' | 'shortfall' | 'deferredExpiry'>;
 
 interface Pass {
   readonly note: string;

@@ -10,6 +10,8 @@ export interface CopyResult {
   readonly payloads: PayloadCounts;
   /** Why the copy may not be the whole log. */
   readonly shortfall?: string | undefined;
+  /** Why the copy keeps expired payloads. */
+  readonly deferredExpiry?: string | undefined;
   /** The name of the backup, if any. */
   readonly name?: string | null | undefined;
 }
@@ -21,7 +23,7 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 };
 
 export function copyVerdict(
-  { from, size, payloads, name, shortfall }: CopyResult,
+  { from, size, payloads, name, shortfall, deferredExpiry }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
@@ -29,9 +31,8 @@ export function copyVerdict(
   const verdict = decideVerdict<CheckResult>(scope === 'payloads' ? ['entries', 'payloads'] : ['entries'], [
     { name: 'entries', status: 'verified', message },
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
-    ...(shortfall === undefined
-      ? []
-      : [{ name: 'newest', status: 'incomplete', message: `${shortfall}.` } as const]),
+    ...incompleteIf('newest', shortfall),
+    ...incompleteIf('expiry', deferredExpiry),
     ...additional,
   ]);
   const notChecked = [
@@ -41,4 +42,8 @@ export function copyVerdict(
     `whether the log has more than ${size} entries`,
   ];
   return { ...verdict, notChecked };
+}
+
+function incompleteIf(name: string, reason: string | undefined): CheckResult[] {
+  return reason === undefined ? [] : [{ name, status: 'incomplete', message: `${reason}.` }];
 }

@@ -12,7 +12,7 @@ import { createArchiver, type ArchiverOptions } from './archiver.ts';
 import { verifyBackup } from './backups.ts';
 import { chunkPath, encodeChunk, PAYLOADS } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
-import { SYNC_STATE } from './sync-state.ts';
+import { SYNC_STATE, updateState } from './sync-state.ts';
 
 const [START, lifetimeMs] = [1_000_000, 10_000];
 const DUE = START + lifetimeMs + SKEW_MS;
@@ -67,11 +67,13 @@ async function storedAfterGrowth(later: (typeof batches)[number], faults: Record
     const text = fault(note, growing.signedSnapshot(growing.balloon.size - 2).checkpoint);
     return text === undefined ? undefined : { bytes: encodeUtf8(text), tag: '' };
   }
-  await archiver(files, 0, {
+  const archived = await archiver(files, 0, {
     source: { ...filesOfLog(growing), get },
     now: () => (isCopied() ? DUE : START),
   }).advance();
-  return storedIn(files);
+  const stored = await storedIn(files);
+  expect(archived!.deferredExpiry !== undefined).toBe(stored.length > 0);
+  return stored;
 }
 
 type Fault = (newest: string, copied: string) => string | undefined;
@@ -127,6 +129,33 @@ it.each([
   );
   await archiver(files, published).advance();
   expect(await storedIn(files)).toEqual(stored);
+});
+
+it('reports expired payloads that it keeps because the log is idle', async () => {
+  const files = memoryFiles();
+  expect((await archiver(files, 3, { now: () => DUE - 1 }).advance())?.deferredExpiry).toBeUndefined();
+  expect((await archiver(files, 3).advance())?.deferredExpiry).toContain('may lack a hold');
+  expect((await archiver(files, 4).advance())?.deferredExpiry).toBeUndefined();
+});
+
+it('reports held payloads as withheld after a forged state has let them expire', async () => {
+  const held = signedLog([...batches.slice(0, 4), payloadRequest(['last'])], {
+    timeOf: (index) => (index <= 4 ? START : DUE),
+  });
+  const files = memoryFiles();
+  await archiver(files, 0, { source: filesOfLog(held, 4), now: () => START }).advance();
+  await updateState(files, ({ holds }) => {
+    holds.clear();
+    return Promise.resolve();
+  });
+  await archiver(files, 0, { source: filesOfLog(held) }).advance();
+  expect(await storedIn(files)).toEqual([]);
+  const { payloads } = await verifyBackup(location(files), undefined, () => undefined);
+  expect(payloads).toMatchObject({ expired: 0, withheld: 2 });
+  const repairing = archiver(files, 0, { source: filesOfLog(held) });
+  await repairing.repair();
+  await repairing.advance();
+  expect(await storedIn(files)).toEqual([2, 3]);
 });
 
 it('expires the payloads of an idle log after the state was lost', async () => {

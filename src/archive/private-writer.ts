@@ -38,6 +38,13 @@ export interface PrivateWriterOptions {
  */
 type OpenRecorded = () => Promise<Tree>;
 
+interface Skipped {
+  /** Why withheld payloads could not be refetched. */
+  readonly refetch?: string | undefined;
+  /** Why expired payloads could not be deleted. */
+  readonly expiry?: string | undefined;
+}
+
 export interface PrivateWriter {
   /**
    * Copies from the archive's size `from`, or earlier if the private files end earlier. `repairs`
@@ -50,11 +57,8 @@ export interface PrivateWriter {
     repairs: boolean,
     openRecorded?: OpenRecorded,
   ) => Promise<void>;
-  /**
-   * Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. Resolves
-   * with the reason if withheld payloads could not be refetched.
-   */
-  readonly maintain: (tree: Tree, from: number, counts: PayloadCounts) => Promise<string | undefined>;
+  /** Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. */
+  readonly maintain: (tree: Tree, from: number, counts: PayloadCounts) => Promise<Skipped>;
   /** Copies all again, but keeps true tombstones. Resolves with the written paths. */
   readonly repair: (tree: Tree, openRecorded: OpenRecorded) => Promise<readonly string[]>;
 }
@@ -111,9 +115,8 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         counts[status] += copied[status];
     },
     async maintain(tree, from, counts) {
-      const started = performance.now();
-      if (started < pausedUntil || retriesOf(known).length + dueGroups(known, now()).length === 0)
-        return undefined;
+      const [started, time] = [performance.now(), now()];
+      if (started < pausedUntil || retriesOf(known).length + dueGroups(known, time).length === 0) return {};
       const isOver = () => isContinuous === true && performance.now() > started + MAINTENANCE_MS;
       await update(tree, async (context) => {
         // The state was lost while the log was idle.
@@ -124,9 +127,16 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         await expire(context, options, createPolicyCheck(tree, { files: source, log: log(), hash }), isOver);
       });
       if (isContinuous) pausedUntil = started + (1 + PAUSE_FACTOR) * (performance.now() - started);
-      return known.size > tree.size && retriesOf(known).length > 0
-        ? `${files.name} lacks payloads, which cannot be fetched from ${source.name} because it lags`
-        : undefined;
+      return {
+        refetch:
+          known.size > tree.size && retriesOf(known).length > 0
+            ? `${files.name} lacks payloads, which cannot be fetched from ${source.name} because it lags`
+            : undefined,
+        expiry:
+          !isOver() && dueGroups(known, time).length > 0
+            ? `${files.name} keeps expired payloads until a later event is archived, because it may lack a hold`
+            : undefined,
+      };
     },
     async repair(tree, openRecorded) {
       const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
@@ -227,7 +237,7 @@ function publicOnly(files: Files): PrivateWriter {
           },
         );
     },
-    maintain: () => Promise.resolve(undefined),
+    maintain: () => Promise.resolve({}),
     repair: () => Promise.resolve([]),
   };
 }

@@ -13,7 +13,7 @@ export interface SyncLoopOptions {
   /** Returns false while another node is responsible for archiving. */
   readonly isWanted?: () => boolean;
   readonly onArchived: (archived: Archived) => void;
-  /** Called once for each new reason why the archive may not be the whole log. */
+  /** Called once for each new reason why a sync was incomplete. */
   readonly onShortfall?: (shortfall: string) => void;
   /** The step is retried, with backoff after a verification error. */
   readonly onFailure: (error: unknown) => void;
@@ -39,8 +39,9 @@ export function startSyncLoop(options: SyncLoopOptions): SyncLoop {
     try {
       const archived = isWanted() ? await archiver.advance() : undefined;
       failures = 0;
-      if (archived?.shortfall !== undefined && archived.shortfall !== reported) {
-        reported = archived.shortfall;
+      const reason = archived?.shortfall ?? archived?.deferredExpiry;
+      if (reason !== undefined && reason !== reported) {
+        reported = reason;
         options.onShortfall?.(reported);
       }
       if (archived === undefined || archived.from === archived.size) return Math.min(POLL_MS, everyMs);
