@@ -1,6 +1,6 @@
 // Archives a growing log and restores it after total disk loss, killing both commands at random
 // times. The archive must never expose a checkpoint whose files are missing.
-import { cp, rm } from 'node:fs/promises';
+import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
@@ -168,6 +168,23 @@ describe(`archives, seed ${seed}`, () => {
       }));
   } else
     it.skip(`survive killed archivers and restores in an object store: ${noObjectStore}`, () => undefined);
+
+  it('are followed until a clean shutdown, although the first sync was incomplete', () =>
+    withProcessDir(async (path) => {
+      const log = await logAt(path);
+      const source = join(path, 'source');
+      const node = await log.start(`--archive ${source}`);
+      await log.add(['one']);
+      await node.kill('SIGTERM');
+      await writeFile(join(source, 'next'), 'corrupt');
+      const sync = `archive sync --from ${source} --to ${join(path, 'copy')} --vkey ${log.vkeyPath}`;
+      const follower = processes.start(`${sync} --follow`);
+      await found('the loop runs', () =>
+        Promise.resolve(/^incomplete: /m.exec(follower.output()) ?? undefined),
+      );
+      await follower.kill('SIGTERM');
+      expect(await follower.ended).toBe(0);
+    }));
 
   it('prevent a rolled-back node from signing a fork', () =>
     withProcessDir(async (path) => {

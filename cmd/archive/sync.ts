@@ -97,7 +97,10 @@ export const sync: Command<typeof options> = {
         });
       } else if (flags.follow) context.err(`waiting for the first event of ${flags.from}`);
       else throw new QedError('log-empty', `cannot archive ${flags.from}: it has no checkpoint or no events`);
-      if (flags.follow) await follow(archiver, everyMs, context);
+      if (!flags.follow) return;
+      await follow(archiver, everyMs, context);
+      // The verdict of the first sync is out of date.
+      context.exit(0);
     } finally {
       bar.stop();
       await Promise.all([source.close(), files.close()]);
