@@ -6,6 +6,8 @@ import { filesOfLog, memoryFiles, type MemoryFiles } from '../../../testutils/fa
 import { rotatedLog, retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { keyOfSeed, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { erasureOf, secret } from '../../../testutils/fixtures/replay-inputs.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
@@ -319,3 +321,19 @@ it('makes qed recover require a backup that is newer than the checkpoint', async
   const heads = await archiveCheck(files, trust.log).run(new AbortController().signal);
   expect(heads.at(-1)).toMatchObject({ size: 3 });
 });
+
+it('counts a payload as withheld, and not also as erased, if its erasure is not restored', () =>
+  inDirectory(async (options) => {
+    const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2), payloadRequest(['last'])];
+    const archive = (count: number) => archiverOf(signedLog(all.slice(0, count)), files).advance();
+    const files = memoryFiles();
+    await archive(2);
+    const checkpoint = files.content.get('checkpoint')!;
+    for (const count of [3, 4]) await archive(count);
+    files.content.set('checkpoint', checkpoint);
+    files.content.delete('private/headers/000/4');
+    expect(await restore({ ...options, files })).toMatchObject({
+      size: 3,
+      payloads: { present: 1, erased: 0, expired: 0, withheld: 1 },
+    });
+  }));

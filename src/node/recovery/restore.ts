@@ -12,6 +12,7 @@ import { renameDurably, writeFileAtomic } from '../../base/atomic-file.ts';
 import { isClosed } from '../../protocol/system-events/closing.ts';
 import { type LogEnd } from '../../protocol/proofs/succession.ts';
 import { hyperOnDisk, type BalloonEvent } from '../../state/hyper-disk/open-hyper.ts';
+import { decodeHeader } from '../../protocol/header.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
@@ -174,7 +175,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     if (last) await checkEnd(files, last, newer ?? tree);
     const end = last?.size === state.balloon.size ? last : undefined;
     await state.finishImport(state.balloon.appliedIndex, []);
-    raiseWithheld(options.counts, await countOwed(state, later, options.now()));
+    await recountOwed(options.counts, state, later, options.now());
     const signed = Math.max(size, target.laterSize, pending.size, last?.size ?? 0);
     const hasEnded = last !== undefined || later.events.some(({ kind }) => kind === KIND.closing);
     const mode = modeOf(state, hasEnded || (signed > size && !(isBackup && options.acceptsFork)), options);
@@ -304,20 +305,32 @@ async function importWithheld(
   }
 }
 
-/** Counts the missing payloads that are neither erased nor free to expire. */
-async function countOwed(
+/** Counts as withheld the missing payloads that are neither erased nor free to expire. */
+async function recountOwed(
+  counts: PayloadCounts,
   state: StateMachine,
   { erased, events }: LaterEvents,
   time: number,
-): Promise<number> {
+): Promise<void> {
   // Later holds apply to the payloads of a backup too.
   const latest = { entries: state.entries, view: events.reduce(withPolicy, state.view) };
-  for (let from = 0, count = 0; ;) {
+  let [owed, unexpired] = [0, 0];
+  for (let from = 0; ;) {
     const versions = await state.payloads.withheld(from, IMPORT_ENTRIES);
-    if (versions.length === 0) return count;
-    count += versions.filter((version) => !erased.has(version) && isOwed(latest, version, time)).length;
+    if (versions.length === 0) break;
+    for (const version of versions) {
+      if (erased.has(version) || !isOwed(latest, version, time)) continue;
+      const { expiresAt } = decodeHeader(state.entries.header(version))!;
+      owed += 1;
+      if (expiresAt === 0 || expiresAt > time) unexpired += 1;
+    }
     from = versions.at(-1)! + 1;
   }
+  // These were counted as erased, but their erasure is under a `next` that was not restored.
+  const unerased = Math.min(counts.erased, Math.max(0, unexpired - counts.withheld));
+  counts.erased -= unerased;
+  counts.withheld += unerased;
+  raiseWithheld(counts, owed);
 }
 
 /**
