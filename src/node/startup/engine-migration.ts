@@ -11,7 +11,7 @@ import { existsSync } from 'node:fs';
 import { lstat, mkdir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { writeFileAtomic } from '../../base/atomic-file.ts';
+import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
 import { timeoutSignal } from '../../base/clock.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { type Engine } from '../../consensus/engine.ts';
@@ -148,15 +148,19 @@ export async function writeRegistration(path: string, { life, id }: Registration
   await writeFileAtomic(file, text);
 }
 
+const isWalFile = (name: string): boolean =>
+  /^(lock$|\d{16}\.wal)/.test(name) || name.startsWith(COUNTERS_FILE);
+
+const isInWalDirectory = (name: string): boolean =>
+  isWalFile(name) || /^(lost\+found$|(set-aside|moved)-\d{4}-)/.test(name);
+
 /**
  * Throws unless the WAL's directory can be set aside. Operators delete what was set aside, so it
  * must not contain anything else, such as a key or an archive.
  */
 export async function checkOnlyWal(raftPath: string): Promise<void> {
   const names = existsSync(raftPath) ? await readdir(raftPath) : [];
-  const foreign = names.find(
-    (name) => !/^(lock$|lost\+found$|\d{16}\.wal)/.test(name) && !name.startsWith(COUNTERS_FILE),
-  );
+  const foreign = names.find((name) => !isInWalDirectory(name));
   if (foreign === undefined) return;
   throw new QedError('option-malformed', `cannot set ${raftPath} aside: ${foreign} is not part of the WAL`, {
     hint: 'Move it to another directory, or check --raftpath.',
@@ -170,22 +174,40 @@ export async function setAsideEngine(folder: string, now: number): Promise<void>
 
 /**
  * Renames a directory, and returns its new name. A symbolic link stays and gets an empty target, so
- * that new data is written to the same disk.
+ * that new data is written to the same disk. A WAL on a mount point moves to a subdirectory.
  */
 export async function setAsideDirectory(directory: string, label: string, now: number): Promise<string> {
   try {
     const isLink = (await lstat(directory)).isSymbolicLink();
     const target = isLink ? await realpath(directory) : directory;
-    const renamed = `${target}.${label}-${new Date(now).toISOString().replace(/[:.]/g, '-')}`;
-    await rename(target, renamed);
+    const name = `${label}-${new Date(now).toISOString().replace(/[:.]/g, '-')}`;
+    try {
+      await rename(target, `${target}.${name}`);
+    } catch (error) {
+      // The parent of a mount point is often not writable, and that error takes precedence.
+      if (!['EBUSY', 'EACCES', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      if (!(await readdir(target)).every(isInWalDirectory)) throw error;
+      return await moveWal(target, join(target, name));
+    }
     if (isLink) await nodeDisk.makeDirectory(target);
-    return renamed;
+    return `${target}.${name}`;
   } catch (cause) {
     throw new QedError('store-failed', `cannot set ${directory} aside: ${reasonOf(cause)}`, {
       hint: 'Its parent must be writable. If it is a mount point, move its files to a subdirectory and use that.',
       cause,
     });
   }
+}
+
+/** Oldest segment first, so that an interruption leaves the latest votes and records in place. */
+async function moveWal(from: string, to: string): Promise<string> {
+  const names = (await readdir(from)).filter(isWalFile).sort();
+  await nodeDisk.makeDirectory(to);
+  for (const name of names) {
+    await rename(join(from, name), join(to, name));
+    await syncDirectory(from);
+  }
+  return to;
 }
 
 const TIMEOUT_MS = 30_000;
