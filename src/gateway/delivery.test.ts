@@ -181,6 +181,22 @@ describe('a gateway switches to a new range without loss', () => {
     },
   );
 
+  it.each(['open', 'closed'])(
+    'if a running copy wins the race with an identical event: %s log',
+    async (how) => {
+      const { log, gateway, random } = await atWork();
+      const copy = await start(copyOf(gateway.disk), log, random);
+      await deliverAll(copy);
+      for (const one of [gateway, copy]) await take(one, 'same');
+      while (await gateway.delivery.step());
+      if (how === 'closed') log.successor = new FakeLog('next');
+      await stepAnyway(copy);
+      await deliverAll(copy);
+      const digests = seriesOf(log).flatMap((one) => one.digests());
+      expect(digests.filter((digest) => digest === digestOf('same'))).toHaveLength(2);
+    },
+  );
+
   it('if the log was rolled back: it reports this and delivers the spooled events', async () => {
     const { log, gateway } = await atWork();
     // Rolls back to just after the claim.

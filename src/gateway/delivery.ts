@@ -102,7 +102,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   let eventsMax = BATCH_EVENTS_MAX;
   let hasArchive = true;
   let locatedAt = -Infinity;
-  /** Later events were never sent. An identical one in the log is from a copy of the spool. */
+  /** No request can have logged later events. An identical one is from a copy of the spool. */
   let sentEnd = spool.next.offset;
 
   const secret = (): Uint8Array => decodeHex(spool.state.secret)!;
@@ -295,12 +295,15 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   async function send(range: number): Promise<boolean> {
     const at = positionIn(range);
     const events = await readBatch(eventsMax);
+    const sentBefore = sentEnd;
     sentEnd = Math.max(sentEnd, at.offset + events.length);
     try {
       await confirm(await log.send(events, at));
       eventsMax = Math.min(2 * eventsMax, BATCH_EVENTS_MAX);
       return true;
     } catch (error) {
+      // Nothing was appended. If an earlier attempt may have been, the error is `outcome-unknown`.
+      if (hasCode(error, 'offset-mismatch', 'log-closed')) sentEnd = sentBefore;
       if (hasCode(error, 'receipt-mismatch', 'proof-malformed'))
         await spool.save({ disputedEnd: at.offset + events.length });
       // After any error: a proxy may also drop the connection of a request that is too large.
