@@ -38,12 +38,16 @@ const ENVELOPE_MEMBERS = ['Records', 'kind', 'apiVersion', 'metadata', 'items'].
 /** Receives each record in order. Throws if `end` is INVALID. */
 type Emit = (start: number, end: number) => void;
 
-/** Throws for the first invalid or oversized record, numbered from `before` + 1. */
+/**
+ * Throws for the first invalid record, numbered from `before` + 1. Without `truncate`, an oversized
+ * record is invalid.
+ */
 export function splitRecords(
   bytes: Uint8Array,
   format: RecordFormat,
   recordsMax = Infinity,
   before = 0,
+  truncate?: (record: Uint8Array) => Uint8Array,
 ): Uint8Array[] {
   const records: Uint8Array[] = [];
   const emit: Emit = (start, end) => {
@@ -51,12 +55,14 @@ export function splitRecords(
     if (end === INVALID) throw new QedError('bad-request', `record ${number}: invalid JSON`);
     if (number > recordsMax)
       throw new QedError('batch-too-large', `record ${number}: the limit is ${recordsMax} records`);
-    if (end - start > EVENT_BYTES_MAX)
+    const record = bytes.subarray(start, end);
+    if (record.length <= EVENT_BYTES_MAX) records.push(record);
+    else if (truncate) records.push(truncate(record));
+    else
       throw new QedError(
         'body-too-large',
         `record ${number}: ${end - start} bytes; the limit is ${EVENT_BYTES_MAX}`,
       );
-    records.push(bytes.subarray(start, end));
   };
   if (format === 'auto') checkNotBinary(bytes);
   const afterBom = Math.max(0, scanLiteral(bytes, 0, BOM));

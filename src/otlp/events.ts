@@ -7,6 +7,7 @@
 //
 // Protobuf and JSON encodings of a record produce the same event.
 import { canonicalJson } from '../crypto/canonical.ts';
+import { encodeBase64 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Message, type ReadMessage } from './messages.ts';
 
@@ -52,30 +53,46 @@ export function openExport(read: ReadMessage, input: unknown): readonly Group[] 
   );
 }
 
-/** Yields an event or an error for each record. */
-export function* readEvents(groups: readonly Group[]): Generator<string | QedError> {
+/**
+ * Yields an event for each record, even an invalid one: an attacker may control its values, and
+ * exporters never resend a rejected record.
+ */
+export function* readEvents(groups: readonly Group[]): Generator<{ event: string; error?: string }> {
   for (const group of groups) {
     for (const record of group.records) {
       try {
-        yield eventOf(group, record);
+        yield { event: eventOf(group, record) };
       } catch (error) {
         if (!(error instanceof QedError)) throw error;
-        yield error;
+        // An error message can quote invalid Unicode.
+        const invalid = { error: error.message.replaceAll(/\p{Cs}/gu, '\ufffd'), ...encodingOf(record) };
+        yield { event: withOrigin({ 'qed:invalid': invalid }, group), error: invalid.error };
       }
     }
   }
 }
 
-function eventOf({ read, resource, scope }: Group, record: unknown): string {
-  const { body, ...fields } = read('LogRecord', record);
-  const own = plainMessage(fields);
-  const event = {
-    ...own,
-    ...(body ? { body: plainValue(body) } : {}),
+function encodingOf(record: unknown): Json {
+  if (record instanceof Uint8Array) return { protobuf: encodeBase64(record) };
+  try {
+    return { json: JSON.stringify(record) };
+  } catch {
+    // Thousands of levels overflow the stack.
+    return {};
+  }
+}
+
+function eventOf(group: Group, record: unknown): string {
+  const { body, ...fields } = group.read('LogRecord', record);
+  return withOrigin({ ...plainMessage(fields), ...(body ? { body: plainValue(body) } : {}) }, group);
+}
+
+function withOrigin(fields: Json, { resource, scope }: Group): string {
+  return canonicalJson({
+    ...fields,
     ...(isEmpty(resource) ? {} : { resource }),
     ...(isEmpty(scope) ? {} : { scope }),
-  };
-  return canonicalJson(event);
+  });
 }
 
 /**

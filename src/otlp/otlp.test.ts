@@ -55,9 +55,7 @@ function varint(value: bigint): Uint8Array {
 }
 
 function eventsOf(read: typeof readJson, input: unknown): unknown[] {
-  return [...readEvents(openExport(read, input))].map((one) =>
-    one instanceof QedError ? one.message : { event: one },
-  );
+  return [...readEvents(openExport(read, input))].map(({ event, error }) => error ?? { event });
 }
 
 function exported(record: object, resource: object = {}, scope: object = {}) {

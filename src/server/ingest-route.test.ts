@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { administrators } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
@@ -42,6 +43,30 @@ it.each<[string | undefined, string, string[]]>([
     expect([response.statusCode, response.json()]).toEqual([200, { accepted: records.length }]);
   const rows = await api.node.reader.payloads(Array.from({ length: size() }, (_, at) => at));
   expect(rows.map((row) => Buffer.from(row!.payload).toString('latin1'))).toEqual([...records, ...records]);
+});
+
+it('truncates an oversized record, and keeps its short members', async () => {
+  const long = 'x'.repeat(EVENT_BYTES_MAX);
+  const event = JSON.stringify({ requestURI: `/api/v1/secrets?${long}`, user: { username: 'mallory' } });
+  const wide = `{${'"a":1,'.repeat(EVENT_BYTES_MAX / 4)}"b":1}`;
+  const response = await post(`{"kind":"EventList","items":[{},${event},${wide},"${long}"]}`);
+  expect(response.json()).toEqual({ accepted: 4 });
+  const markOf = (text: string) => ({
+    bytes: text.length,
+    sha256: createHash('sha256').update(text).digest('hex'),
+  });
+  const rows = await api.node.reader.payloads([0, 1, 2, 3]);
+  expect(rows.map((row): unknown => JSON.parse(Buffer.from(row!.payload).toString()))).toEqual([
+    {},
+    {
+      requestURI: expect.stringMatching(/^"\/api\/v1\/secrets\?x+$/) as string,
+      user: { username: 'mallory' },
+      'qed:truncated': markOf(event),
+    },
+    { prefix: wide.slice(0, 16_384), 'qed:truncated': markOf(wide) },
+    { prefix: `"${long}`.slice(0, 16_384), 'qed:truncated': markOf(`"${long}"`) },
+  ]);
+  expect(await statusOf(`{${long}\n`, {}, 'format=text')).toBe(200);
 });
 
 it('logs nothing from an invalid request', async () => {

@@ -3,10 +3,12 @@
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
 import { errorBody, JSON_TYPE, NDJSON, sendJson, type App } from '../http/create-server.ts';
 import { errorResponses, octets } from '../http/schemas.ts';
 import { validate } from '../http/validation.ts';
 import { RECORD_FORMATS, splitRecords, type RecordFormat } from '../ingest/split.ts';
+import { truncateRecord } from '../ingest/truncate.ts';
 import {
   acceptGzip,
   createAppendRecords,
@@ -52,7 +54,9 @@ export function ingestRoute(app: App, add: AddPart): void {
     { config: { scope: 'append' }, bodyLimit: SHIPPED_BYTES_MAX, schema },
     async (request, reply) => {
       const { body, format } = parseRequest(request);
-      const records = splitRecords(body, format, RECORDS_MAX);
+      const records = splitRecords(body, format, RECORDS_MAX, 0, (record) =>
+        truncateRecord(record, nativeHash),
+      );
       await append(request, { body, format, records });
       return sendJson(reply, JSON.stringify({ accepted: records.length }));
     },

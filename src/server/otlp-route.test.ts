@@ -187,24 +187,29 @@ describe('POST /v1/logs', () => {
     ]);
   });
 
-  it('rejects only the record that is nested too deeply', async () => {
+  it('logs only the error for a record that is too deep to serialize', async () => {
     const deep = `${'{"arrayValue":{"values":['.repeat(20_000)}${']}}'.repeat(20_000)}`;
     const body = exportOf([said('a'), { body: 'deep' }]).replace('"deep"', deep);
     const response = await inject(body, { 'content-type': JSON_TYPE });
-    expect(response.json()).toMatchObject({ partialSuccess: { rejectedLogRecords: '1' } });
-    expect(await storedEvents()).toEqual([{ body: 'a' }]);
+    expect(response.json()).toEqual({ partialSuccess: { errorMessage: expect.any(String) as string } });
+    expect(await storedEvents()).toMatchObject([
+      { body: 'a' },
+      { 'qed:invalid': { error: expect.stringContaining('nesting') as string } },
+    ]);
   });
 
-  it('reports rejected records and logs the rest', async () => {
-    const records = [said('a'), said('x'.repeat(1024 * 1024)), said('b'), { severityText: 1 }];
+  it('logs oversized and invalid records in their place', async () => {
+    const records = [said('a'), said('x'.repeat(1024 * 1024)), said('b\ud800'), { severityText: 1 }];
     const response = await inject(exportOf(records), { 'content-type': JSON_TYPE });
     expect(response.json()).toEqual({
-      partialSuccess: {
-        rejectedLogRecords: '2',
-        errorMessage: expect.stringContaining('the limit is') as string,
-      },
+      partialSuccess: { errorMessage: expect.stringContaining('truncated') as string },
     });
-    expect((await storedEvents()).map(({ body }) => body)).toEqual(['a', 'b']);
+    expect(await storedEvents()).toMatchObject([
+      { body: 'a' },
+      { body: expect.stringMatching(/^"x+$/) as string, 'qed:truncated': {} },
+      { 'qed:invalid': { json: JSON.stringify(records[2]) } },
+      { 'qed:invalid': { json: '{"severityText":1}' } },
+    ]);
   });
 
   it('accepts an empty export', async () => {
@@ -276,8 +281,9 @@ describe('POST /v1/logs', () => {
   });
 });
 
-it('returns the rejected record count in protobuf', async () => {
+it('logs the bytes of an invalid protobuf record, and returns a warning', async () => {
   const record = writeProtobuf({ 3: Uint8Array.of(255) });
   const response = await inject(writeProtobuf({ 1: writeProtobuf({ 2: writeProtobuf({ 2: record }) }) }));
-  expect(encodeHex(new Uint8Array(response.rawPayload))).toMatch(/^0a..080112/);
+  expect(encodeHex(new Uint8Array(response.rawPayload))).toMatch(/^0a..12/);
+  expect(await storedEvents()).toMatchObject([{ 'qed:invalid': { protobuf: 'GgH/' } }]);
 });

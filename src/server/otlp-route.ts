@@ -1,8 +1,9 @@
 // The OTLP/HTTP receiver: POST /v1/logs, as protobuf or JSON, optionally gzipped. Each log record
 // becomes one event (otlp/events.ts).
 import { type FastifyError, type FastifyReply, type FastifyRequest } from 'fastify';
-import { QedError } from '../base/errors.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
 import { JSON_TYPE, sendJson, type App } from '../http/create-server.ts';
+import { truncateRecord } from '../ingest/truncate.ts';
 import { openExport, readEvents } from '../otlp/events.ts';
 import { readJson } from '../otlp/json.ts';
 import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
@@ -21,13 +22,6 @@ import {
 const PROTOBUF = 'application/x-protobuf';
 /** The reader limits the depth of each record, so that one value cannot fail the whole request. */
 const JSON_LIMITS: JsonLimits = { depthMax: Infinity, valuesMax: 2_000_000 };
-
-interface Outcome {
-  /** The number of permanently rejected records. */
-  readonly rejected: number;
-  /** The first error. */
-  readonly message: string | undefined;
-}
 
 export function otlpRoute(app: App, add: AddPart): void {
   const append = createAppendRecords(add);
@@ -52,43 +46,41 @@ export function otlpRoute(app: App, add: AddPart): void {
     async (request, reply) => {
       checkMedia(request.mediaType, [PROTOBUF, JSON_TYPE]);
       const body = bytesOf(request.body);
-      const { rejected, message } = await addExport(append, body, request);
+      const message = await addExport(append, body, request);
       if (request.mediaType === JSON_TYPE) {
-        const partialSuccess = { rejectedLogRecords: String(rejected), errorMessage: message };
+        const partialSuccess = { errorMessage: message };
         return sendJson(reply, JSON.stringify(message === undefined ? {} : { partialSuccess }));
       }
-      const partialSuccess = message === undefined ? {} : { 1: writeProtobuf({ 1: rejected, 2: message }) };
+      const partialSuccess = message === undefined ? {} : { 1: writeProtobuf({ 2: message }) };
       return reply.header('content-type', PROTOBUF).send(writeProtobuf(partialSuccess));
     },
   );
 }
 
-async function addExport(append: AppendRecords, body: Uint8Array, request: FastifyRequest): Promise<Outcome> {
+/** Returns a warning about the first record that was not logged in its normal form. */
+async function addExport(
+  append: AppendRecords,
+  body: Uint8Array,
+  request: FastifyRequest,
+): Promise<string | undefined> {
   const { mediaType } = request;
   const groups =
     mediaType === JSON_TYPE
       ? openExport(readJson, parseJson(body, JSON_LIMITS))
       : openExport(readProtobuf, body);
-  let rejected = 0;
-  let message: string | undefined;
+  let warning: string | undefined;
 
-  function* validEvents(): Generator<string> {
-    for (const read of readEvents(groups)) {
-      const error = read instanceof QedError ? read.message : tooLong(Buffer.byteLength(read));
-      if (read instanceof QedError || error !== undefined) {
-        rejected += 1;
-        message ??= error;
-      } else yield read;
+  function* events(): Generator<string | Uint8Array> {
+    for (const { event, error } of readEvents(groups)) {
+      if (error !== undefined) warning ??= `a log record was logged as qed:invalid: ${error}`;
+      const isOversized = Buffer.byteLength(event) > EVENT_BYTES_MAX;
+      if (isOversized) warning ??= `a log record was truncated: the limit is ${EVENT_BYTES_MAX} bytes`;
+      yield isOversized ? truncateRecord(Buffer.from(event), nativeHash) : event;
     }
   }
 
-  await append(request, { body, format: mediaType, records: validEvents() });
-  return { rejected, message };
-}
-
-function tooLong(bytes: number): string | undefined {
-  if (bytes <= EVENT_BYTES_MAX) return undefined;
-  return `a log record produces an event of ${bytes} bytes; the limit is ${EVENT_BYTES_MAX}`;
+  await append(request, { body, format: mediaType, records: events() });
+  return warning;
 }
 
 function sendOtlpError(error: FastifyError, request: FastifyRequest, reply: FastifyReply): void {

@@ -1,0 +1,48 @@
+// Truncates a record that exceeds the event size limit. Rejecting it would let whoever controls one
+// of its values keep it out of the log, because shippers drop rejected records.
+import { concatAll, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { type Hash } from '../crypto/hash.ts';
+import { INVALID, skipSpace } from '../protocol/label-rules/scanner.ts';
+import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
+import { COMMA, OPEN_OBJECT, scanName, scanValue } from './json-extent.ts';
+
+const VALUE_BYTES_MAX = 16 * 1024;
+const MEMBERS_MAX = 1_000;
+const [OPEN, SEPARATOR] = [Uint8Array.of(OPEN_OBJECT), Uint8Array.of(COMMA)];
+
+/** Returns a JSON object with the size and digest of the record, and a part of its content. */
+export function truncateRecord(record: Uint8Array, hash: Hash): Uint8Array {
+  const original = { bytes: record.length, sha256: encodeHex(hash.digest(record)) };
+  const end = encodeUtf8(`"qed:truncated":${JSON.stringify(original)}}`);
+  const members = truncateMembers(record);
+  const event = members && concatAll([OPEN, ...members, end]);
+  if (event && event.length <= EVENT_BYTES_MAX) return event;
+  return concatAll([encodeUtf8('{"prefix":'), prefixOf(record), SEPARATOR, end]);
+}
+
+/** Short members stay as they are, so that label rules still apply to them. */
+function truncateMembers(record: Uint8Array): Uint8Array[] | undefined {
+  let at = skipSpace(record, 0);
+  if (record[at] !== OPEN_OBJECT) return undefined;
+  const parts: Uint8Array[] = [];
+  for (let count = 0; count < MEMBERS_MAX; count++) {
+    const nameAt = skipSpace(record, at + 1);
+    const valueAt = scanName(record, nameAt);
+    const end = scanValue(record, valueAt);
+    if (end === INVALID) break;
+    const value = record.subarray(valueAt, end);
+    parts.push(
+      record.subarray(nameAt, valueAt),
+      value.length > VALUE_BYTES_MAX ? prefixOf(value) : value,
+      SEPARATOR,
+    );
+    at = skipSpace(record, end);
+    if (record[at] !== COMMA) return skipSpace(record, at + 1) === record.length ? parts : undefined;
+  }
+  return undefined;
+}
+
+/** The first bytes as a JSON string. Invalid UTF-8 is replaced. */
+function prefixOf(bytes: Uint8Array): Uint8Array {
+  return encodeUtf8(JSON.stringify(new TextDecoder().decode(bytes.subarray(0, VALUE_BYTES_MAX))));
+}
