@@ -190,7 +190,8 @@ function createDeliveryWorker(append: Append, spool: Spool, directory: string): 
         if (tries > 0) warn('delivery resumed');
         return;
       } catch (error) {
-        if (error instanceof QedError && error.code === 'receipt-mismatch') {
+        // The batch may be logged. Retries would duplicate it whenever its idempotency key expires.
+        if (error instanceof QedError && error.kind === 'verification') {
           isStopped = true;
           warn(`${explain(error)}. Delivery is stopped at ${join(directory, batch.name)}`);
           return;

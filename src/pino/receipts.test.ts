@@ -5,6 +5,8 @@ import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtur
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Transport } from '../client/index.ts';
+import { createLogSigner } from '../crypto/signer.ts';
+import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import transport, { type PinoTransportOptions } from './index.ts';
 import { subdirectoryOf } from './subdirectory.ts';
 
@@ -81,6 +83,19 @@ it('stops at a failed receipt, and resumes once the batch has a new name', () =>
     renameSync(path, path.replace(/ab\.ndjson$/, 'abf.ndjson'));
     await run(log, '');
     expect(await textsOf(log)).toContain('theft');
+  }, stored));
+
+it('does not resend a batch whose receipt is signed by another key', () =>
+  withTestServer(async (log) => {
+    const { vkey: trust } = createLogSigner(log.vkey.split('+')[0]!, keyOfSeed(77));
+    let requests = 0;
+    // A second request would end the run too, so that the test fails instead of timing out.
+    await new Promise<void>((resolve) => {
+      intercept((body) => (++requests > 1 && resolve(), body));
+      void run(log, 'a\n', { trust }).then(resolve);
+    });
+    expect(requests).toBe(1);
+    expect(readdirSync(join(log.directory, subdirectoryOf({ ...optionsOf(log), trust })))).toHaveLength(1);
   }, stored));
 
 it('recovers a lost receipt with the persisted key, and logs an identical line again', () =>
