@@ -12,7 +12,7 @@ import { closedOf } from '../runtime/log-closure.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
-import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
+import { signatureOf, voidedAlert, withoutPadding } from '../runtime/snapshots/saved-signatures.ts';
 import { classifyFailure, createLogClient } from '../runtime/log/log-client.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
@@ -158,7 +158,7 @@ async function withValidSignatures(
       .catch((error: unknown) => void classifyFailure(error));
     const isSame = served?.snapshot.version === version && !contradict(served, signed);
     if (isSame && signatureOf(served, log, primitives) === 'current')
-      valid.push({ version, line: formatLine(served) });
+      valid.push({ version, line: formatLine(withoutPadding(served, log)) });
     else alert(voidedAlert(log, version));
   }
   return valid;

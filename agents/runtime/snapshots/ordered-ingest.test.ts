@@ -10,6 +10,7 @@ import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
 import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
+import { formatSignature } from '../../../src/crypto/note.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
 
 const log = logOf(600);
@@ -88,6 +89,16 @@ it('backfills earlier snapshots in order', async () => {
   await has(journal, 600);
   expect(await inJournal(journal)).toEqual(at.published);
   expect(journal.complete).toBe(599);
+});
+
+it('removes the signature lines that pad a listed snapshot', async () => {
+  const signed = snapshotOf(3);
+  const padding = formatSignature({ name: log.trust.log.name, id: 1, signature: new Uint8Array(20_000) });
+  const published = () => Promise.resolve([{ ...signed, checkpoint: signed.checkpoint + padding }]);
+  const journal = await openJournal(openMemoryStore(), 10_000);
+  start(world(), journal, 10_000, { source: { urls: ['http://log'], published } });
+  await has(journal, 1);
+  expect(journal.head?.checkpoint === signed.checkpoint).toBe(true);
 });
 
 it('queries the log only when gossip may have left a gap', async () => {

@@ -17,7 +17,7 @@ import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { mergeNotes } from '../../../src/crypto/note.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { type Contradiction } from './snapshot-index.ts';
-import { signatureOf } from './saved-signatures.ts';
+import { signatureOf, withoutPadding } from './saved-signatures.ts';
 import { type Journal } from './journal.ts';
 import { type SnapshotSource } from '../log/snapshot-source.ts';
 
@@ -79,7 +79,8 @@ export function startIngester(options: IngesterOptions): Ingester {
     from: 'gossip' | 'log',
     complete: number | undefined,
   ): Promise<void> {
-    const { added, contradictions } = await journal.add(list, complete);
+    const bounded = list.map((one) => withoutPadding(one, trust.log));
+    const { added, contradictions } = await journal.add(bounded, complete);
     if (added.length > 0) onAdded(added, from);
     contradictions.forEach(options.onContradiction);
   }
