@@ -59,6 +59,14 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
   const parts: WitnessOptions = {
     ...options,
     log: () => trustResolver.log?.verifier,
+    async approve(checkpoint) {
+      const verdict = (await options.approve?.(checkpoint)) ?? 'yes';
+      // The checkpoint may be signed by the holder of a retired key.
+      const isKeyUnproven = ['rotation', 'rotations'].some((subject) =>
+        conditions.isFiring('outage', subject),
+      );
+      return verdict === 'yes' && isKeyUnproven ? 'later' : verdict;
+    },
     onConflict(evidence, version) {
       const { log } = trustResolver;
       if (log) options.agent.alert(forkAlert(log.verifier, evidence, [version]));

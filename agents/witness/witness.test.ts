@@ -1,6 +1,8 @@
 // Protocol conformance: exact responses, concurrent requests, and a crash between persisting and
 // responding.
 import pino from 'pino';
+import { Registry } from 'prom-client';
+import { fieldOf } from '../../src/base/json.ts';
 import { sign } from '../../src/crypto/ed25519-node.ts';
 import { addSignatures, formatNote } from '../../src/crypto/note.ts';
 import { openCosignatures } from '../../src/crypto/checkpoint.ts';
@@ -29,8 +31,9 @@ import {
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { closing } from '../../testutils/fixtures/replay-inputs.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
-import { buildWitness } from './serve.ts';
+import { buildWitness, serveWitness, type ServeWitnessOptions } from './serve.ts';
 import { openWitness, type Approve, type Witness } from './witness.ts';
 
 const log = logOf(20);
@@ -362,6 +365,31 @@ it('implements the tlog-witness HTTP protocol', async () => {
   expect(parseVkey(vkey.trim())).toEqual(cosigner.verifier);
   expect(statuses).toEqual([200, 409, 409]);
   await app.close();
+});
+
+it.each(['rotation', 'rotations'])('does not cosign while the alert %s is open', async (subject) => {
+  const conditions = watchConditions({ raise: () => undefined, clear: () => undefined, now: () => 0 });
+  const agent = {
+    ...silent,
+    identity: { verifier: cosigner.verifier, privateKey: keyOfSeed(9) },
+    trustResolver: { log: { verifier: log.trust.log } },
+    state: openMemoryStore(),
+    primitives: NATIVE,
+    registry: new Registry(),
+    conditions,
+  } as unknown as ServeWitnessOptions['agent'];
+  const wanted = { address: { host: '127.0.0.1', port: 0 }, flag: '--witness', allowPortFallback: false };
+  const served = await serveWitness({ agent, wanted, replays: true, head: () => undefined, now: Date.now });
+  const url = `http://${String(fieldOf(served.status()['witness'], 'address'))}/add-checkpoint`;
+  const post = async () => (await fetch(url, { method: 'POST', body: Buffer.from(grow(0, 5)) })).status;
+  try {
+    conditions.set('outage', subject, { message: 'unproven' });
+    expect(await post()).toBe(503);
+    conditions.set('outage', subject);
+    expect(await post()).toBe(200);
+  } finally {
+    await served.close();
+  }
 });
 
 it('gives the witness client a quorum at each size and after either side restarts', async () => {

@@ -126,7 +126,7 @@ export interface RoleOptions {
   /** The successor log to switch to when this one is closed. */
   readonly next: ClosureOptions['next'];
   readonly policy?: Policy | undefined;
-  /** True for agents that audit the log without replaying it. */
+  /** True for agents that do not replay the log. */
   readonly provesRotations?: boolean;
 }
 

@@ -55,7 +55,7 @@ async function run(flags: Flags, following: Flags | undefined): Promise<string |
   const endpoints = readUrls(flags.endpoints, '--endpoints');
   const qedUrls = readUrls(flags.qedUrls, '--qedUrls');
   const next = following && { urls: readUrls(following.qedUrls, '--qedUrls'), policies: [] };
-  return runAgent(flags, { role: 'publisher', port: PORT, qedUrls, next }, (agent) =>
+  return runAgent(flags, { role: 'publisher', port: PORT, qedUrls, next, provesRotations: true }, (agent) =>
     startPublisher(agent, { endpoints, sinks, storeKey: flags['store-key'], keep: readKeep(flags) }),
   );
 }

@@ -20,7 +20,7 @@ export interface HeadWatcherOptions {
   };
   /** The latest snapshot that the agent has verified. */
   readonly head: () => SignedSnapshot | undefined;
-  /** True for agents that audit the log without replaying it. */
+  /** True for agents that do not replay the log. */
   readonly provesRotations: boolean;
   readonly everyMs?: number;
 }
