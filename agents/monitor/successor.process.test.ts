@@ -60,6 +60,35 @@ function listing({ app, node }: TestApi, older: readonly SignedSnapshot[] = []):
   };
 }
 
+/** An agent abandons a poll after this time. */
+const POLL_TIMEOUT_MS = 5_000;
+
+/**
+ * Keeps a poll in flight while the agent decides to switch. If the poll times out first, the agent
+ * searches again after a successful one, and the sequence is repeated.
+ */
+function pollDuringDecision(hasDecided: () => boolean) {
+  let isSearching = false;
+  let heldSince: number | undefined;
+  return {
+    /** Delays only the last request of the search, so that the poll is held briefly. */
+    onSearch: async (path: string): Promise<void> => {
+      if (path !== '/snapshots/latest' || hasDecided()) return;
+      isSearching = true;
+      await until('a poll', () => heldSince !== undefined || hasDecided());
+    },
+    /** Resolves with true if this request is the poll that ends after the decision. */
+    isLastPoll: async (path: string): Promise<boolean> => {
+      if (path !== '/snapshots/latest' || !isSearching) return false;
+      const since = (heldSince ??= performance.now());
+      await until('the decision', () => hasDecided() || performance.now() - since > POLL_TIMEOUT_MS);
+      if (hasDecided()) return true;
+      if (heldSince === since) [isSearching, heldSince] = [false, undefined];
+      return false;
+    },
+  };
+}
+
 it.each([false, true])('switches unless the last response is a fork (%s)', (isForked) =>
   withTempDir(async (directory) => {
     const series = await openTestSeries();
@@ -67,19 +96,12 @@ it.each([false, true])('switches unless the last response is a fork (%s)', (isFo
     opened.push(series.close, liar.close);
     const [old, next] = [series.logs[0]!, await series.rollOver()];
     await closeLog(liar.node, createLogSigner('example.org/2', keyOfSeed(9)).verifier);
-    let stage: 'watching' | 'searching' | 'polling' = 'watching';
     const says = (text: string) => monitor.output().includes(text);
-    const oldUrl = await serve(async (path) => {
-      if (stage === 'watching' || path !== '/snapshots/latest') return listing(old);
-      stage = 'polling';
-      await until('the decision', () => says('Continuing with'));
-      return injectTransport((isForked ? liar : old).app);
-    });
-    const nextUrl = await serve(async () => {
-      if (stage === 'watching') stage = 'searching';
-      await until('a poll', () => stage === 'polling');
-      return injectTransport(next.app);
-    });
+    const { onSearch, isLastPoll } = pollDuringDecision(() => says('Continuing with'));
+    const oldUrl = await serve(async (path) =>
+      (await isLastPoll(path)) ? injectTransport((isForked ? liar : old).app) : listing(old),
+    );
+    const nextUrl = await serve((path) => onSearch(path).then(() => injectTransport(next.app)));
     const [state, config] = [join(directory, 'old'), join(directory, 'next.json')];
     const addresses = { bind: '127.0.0.1:0', 'metrics-addr': '127.0.0.1:0' };
     writeFileSync(config, JSON.stringify({ ...addresses, endpoints: nextUrl, log: 'info' }));
@@ -106,8 +128,8 @@ async function openClosed(directory: string) {
   await old.add('two');
   await other.logs[0]!.add('another');
   const next = await series.rollOver();
-  const hooks = { onSearch: () => Promise.resolve() };
-  const nextUrl = await serve(() => hooks.onSearch().then(() => injectTransport(next.app)));
+  const hooks = { onSearch: (_path: string) => Promise.resolve() };
+  const nextUrl = await serve((path) => hooks.onSearch(path).then(() => injectTransport(next.app)));
   const config = join(directory, 'next.json');
   const addresses = { bind: '127.0.0.1:0', 'metrics-addr': '127.0.0.1:0' };
   function run(role: string, url: string, flags = '') {
@@ -184,19 +206,13 @@ it('stops on a SIGTERM during the switch', () =>
 it('fails without --state if the last response is not proven', () =>
   withTempDir(async (directory) => {
     const { old, run, hooks, fork } = await openClosed(directory);
-    let stage: 'watching' | 'searching' | 'polling' = 'watching';
+    const hasDecided = (): boolean => agent.says(/Continuing with/);
+    const { onSearch, isLastPoll } = pollDuringDecision(hasDecided);
     const url = await serve(async (path) => {
-      if (stage === 'polling' && path.includes('incremental') && agent.says(/Continuing with/))
-        return respond(503);
-      if (stage !== 'searching' || path !== '/snapshots/latest') return listing(old);
-      stage = 'polling';
-      await until('the decision', () => agent.says(/Continuing with/));
-      return respond(200, formatSignedSnapshot(fork));
+      if (path.includes('incremental') && hasDecided()) return respond(503);
+      return (await isLastPoll(path)) ? respond(200, formatSignedSnapshot(fork)) : listing(old);
     });
-    hooks.onSearch = () => {
-      if (stage === 'watching') stage = 'searching';
-      return until('a poll', () => stage === 'polling');
-    };
+    hooks.onSearch = onSearch;
     const agent = run('monitor', url, '--every 0.1');
     await until('the outcome', () => !agent.isRunning() || agent.says(/watching[^]*watching/));
     expect([agent.isRunning(), agent.says(/without --state/)]).toEqual([false, true]);
