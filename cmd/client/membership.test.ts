@@ -3,13 +3,20 @@ import { join } from 'node:path';
 import { createClient } from '../../src/client/client.ts';
 import { concat, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { blind, eventDigestOf } from '../../src/protocol/tenant.ts';
+import { blind, eventDigestOf, type TenantKey } from '../../src/protocol/tenant.ts';
 import { ForgedHyperTree, forgeries } from '../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
+import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 import { addClient } from '../client.ts';
+
+const CAVEAT = 'that the event was logged in this tenant';
+
+/** A default-tenant event that has the digest of the tenant's event. */
+const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>
+  concat(encodeUtf8('qed blinding v2\0'), key, nativeHash.digest(encodeUtf8(event)));
 
 it("finds the displayed digest of a tenant's event, but only in that tenant", () =>
   withTestServer(async ({ url, vkey, directory }) => {
@@ -48,13 +55,12 @@ it('does not report a displayed digest as absent', () =>
     await client.add('first', { tenant: 'acme' });
     const tenant = await client.tenantKey('acme');
     // The operator logs the same digest in the default tenant first.
-    await client.add(
-      concat(encodeUtf8('qed blinding v2\0'), tenant.key, nativeHash.digest(encodeUtf8('paid'))),
-    );
+    await client.add(blindingInput('paid', tenant));
     await client.add('paid', { tenant: 'acme' });
     const blinded = eventDigestOf(nativeHash, encodeUtf8('paid'), tenant);
     const query = ['--digest', encodeHex(blinded), '--tenant', 'acme'];
-    expect(await run('membership', ...query)).toMatchObject({ exists: true });
+    const online = await runClient(['membership', ...query, '-e', url, '--vkey', vkey, '-k', API_KEY]);
+    expect([online.exitCode, online.err]).toEqual([2, expect.stringContaining('outside tenant "acme"')]);
 
     const file = join(directory, 'absence.json');
     await run('membership', '--digest', encodeHex(blind(nativeHash, blinded, tenant)), '--save', file);
@@ -62,16 +68,35 @@ it('does not report a displayed digest as absent', () =>
     expect(await runClient(offline)).toMatchObject({ exitCode: 64, out: '' });
   }));
 
-it('says that a presence does not prove the tenant', () =>
+it("does not accept a tenant's digest that was logged in another tenant", () =>
+  withTestServer(async ({ url, vkey }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.add('first', { tenant: 'acme' });
+    const tenant = await client.tenantKey('acme');
+    const { version } = await client.add(blindingInput('paid', tenant));
+    const query = ['--event', 'paid', '--tenant', 'acme', '-e', url, '--vkey', vkey, '-k', API_KEY];
+    for (const command of ['membership', 'series']) {
+      const { exitCode, err } = await runClient([command, ...query]);
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('outside tenant "acme"')]);
+    }
+    // The earlier entry must not backdate the event.
+    await client.add('paid', { tenant });
+    const backdated = client.membership({ event: 'paid', version }, { tenant });
+    expect(await codeOfPromise(backdated)).toBe('tenant-unproven');
+
+    const { verdict } = await client.membership('first', { tenant });
+    expect(verdict.checks.at(-1)).toMatchObject({ name: 'tenant', status: 'verified' });
+    expect(verdict.notChecked).not.toContain(CAVEAT);
+  }));
+
+it('says that the tenant was not checked without a query of its events', () =>
   withTestServer(async ({ url, vkey, directory }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.add('first', { tenant: 'acme' });
     const tenant = await client.tenantKey('acme');
-    const digest = nativeHash.digest(encodeUtf8('never'));
-    await client.add(concat(encodeUtf8('qed blinding v2\0'), tenant.key, digest));
-    const caveat = 'that the event was logged in this tenant';
-    expect((await client.memberships(['never'], { tenant })).verdict.notChecked).toContain(caveat);
-    expect((await client.membership('absent', { tenant })).verdict.notChecked).not.toContain(caveat);
+    await client.add(blindingInput('never', tenant));
+    expect((await client.memberships(['never'], { tenant })).verdict.notChecked).toContain(CAVEAT);
+    expect((await client.membership('absent', { tenant })).verdict.notChecked).not.toContain(CAVEAT);
 
     const [file, tlog] = [join(directory, 'proof.json'), join(directory, 'proof.tlog')];
     const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
@@ -81,7 +106,7 @@ it('says that a presence does not prove the tenant', () =>
       ['verify', file],
       ['verify', tlog],
     ])
-      expect((await runClient([...command, ...query, '-e', url, '--vkey', vkey])).out).toContain(caveat);
+      expect((await runClient([...command, ...query, '-e', url, '--vkey', vkey])).out).toContain(CAVEAT);
   }));
 
 it('saves no proof that contradicts the receipt of the added event', () =>

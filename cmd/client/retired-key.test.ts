@@ -136,6 +136,11 @@ it('compares a file with the stored head', () =>
       expect((await verify(real[0]!)).out).not.toContain('stored head');
       await run(log, 'add', '--event', 'later', ...pins);
       expect((await verify(real[0]!)).out).toMatch(/Not checked: .*stored head/);
+      for (const file of [...real, ...forged])
+        expect(JSON.parse((await verify([...file, '--json'])).out)).toHaveProperty(
+          'verdict.notChecked',
+          expect.arrayContaining(['consistency with the stored head']),
+        );
 
       // A client that has only ever used the new key stores no rotation.
       const [next] = await rotate(log, 2);

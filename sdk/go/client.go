@@ -224,10 +224,13 @@ func notPinned(pinned Snapshot) error {
 	return fail("query-mismatch", "the page is not from the pinned snapshot of version %d", pinned.Version)
 }
 
-// Membership is a verified result of inclusion or absence. A presence does not prove the tenant,
-// because a default-tenant writer can log the same digest. Receipts and queries prove it.
+// Membership is a verified result of inclusion or absence.
 type Membership struct {
 	Exists bool
+	// TenantUnchecked reports that the digest is in the log, but is not proven to be in the named
+	// tenant: a default-tenant writer can log any digest. Only Client.Membership checks the tenant,
+	// and only if the credential can read the tenant's events.
+	TenantUnchecked bool
 	// Version and Time (log clock) identify the event's first occurrence. Both are zero if it is
 	// absent.
 	Version        int64
@@ -255,7 +258,10 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	if err != nil {
 		return nil, err
 	}
-	found, err := membershipOf(proof, digest, signed)
+	found, err := membershipOf(proof, digest, signed, tenant)
+	if err == nil && found.TenantUnchecked {
+		err = c.checkTenant(ctx, found)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -269,13 +275,31 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	return found, nil
 }
 
-func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot) (*Membership, error) {
+// checkTenant verifies that the entry is in the tenant's chain, if the credential can read it.
+func (c *Client) checkTenant(ctx context.Context, found *Membership) error {
+	options := FindOptions{From: found.Version, Before: found.Version + 1, DigestsOnly: true, Tenant: c.tenant}
+	own, err := c.queryLabels(ctx, nil, options)
+	if code := CodeOf(err); code == "unauthorized" || code == "forbidden" {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if len(own.Events) == 0 {
+		return fail("tenant-unproven", "the digest was first logged outside tenant %q, at version %d", c.tenant.Name, found.Version)
+	}
+	found.TenantUnchecked = false
+	return nil
+}
+
+func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot, tenant keyedTenant) (*Membership, error) {
 	if err := checkMembership(proof, digest, signed.Snapshot); err != nil {
 		return nil, err
 	}
 	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed}
 	if proof.exists {
 		found.Version, found.Time = *proof.version, time.UnixMilli(proof.entry.Time)
+		found.TenantUnchecked = tenant.name != ""
 	}
 	return found, nil
 }
@@ -325,6 +349,7 @@ func (c *Client) someMemberships(ctx context.Context, events [][]byte) ([]Member
 		found[i] = Membership{EventDigest: digest, SignedSnapshot: signed}
 		if entry, exists := logged[digest]; exists {
 			found[i].Exists, found[i].Version, found[i].Time = true, entry.version, time.UnixMilli(entry.Time)
+			found[i].TenantUnchecked = tenant.name != ""
 		}
 	}
 	return found, nil

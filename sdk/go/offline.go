@@ -133,7 +133,7 @@ func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
 	if err := f.accept(signed); err != nil {
 		return nil, err
 	}
-	found, err := membershipOf(parsed, tenant.blind(hash(event)), signed)
+	found, err := membershipOf(parsed, tenant.blind(hash(event)), signed, tenant)
 	if err == nil {
 		found.Proof = proof
 	}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -113,5 +114,41 @@ func TestViewerToken(t *testing.T) {
 	})}
 	if _, err := connect(t, config).CreateViewerToken(ctx, ViewerTokenOptions{}); CodeOf(err) != "proof-malformed" {
 		t.Errorf("link parameters from the server: %v", err)
+	}
+}
+
+func TestMembershipChecksTheTenant(t *testing.T) {
+	log := strings.Fields(os.Getenv("QED_TENANTS"))
+	if len(log) == 0 {
+		t.Skip("QED_TENANTS is not set")
+	}
+	ctx, own, foreign := context.Background(), []byte("own"), []byte("foreign")
+	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2]}
+	writer := connect(t, config)
+	_, err := writer.Add(ctx, own, WithTenant(Tenant{Name: "go-member"}))
+	must(t, err)
+	key, err := writer.TenantKey(ctx, "go-member")
+	must(t, err)
+	digest := hash(foreign)
+	_, err = writer.Add(ctx, slices.Concat([]byte("qed blinding v2\x00"), key, digest[:]))
+	must(t, err)
+
+	config.Tenant = Tenant{"go-member", key}
+	reader := connect(t, config)
+	if found, err := reader.Membership(ctx, own); err != nil || !found.Exists || found.TenantUnchecked {
+		t.Errorf("own event: %+v, %v", found, err)
+	}
+	if _, err := reader.Membership(ctx, foreign); CodeOf(err) != "tenant-unproven" {
+		t.Errorf("foreign event: %v", err)
+	}
+	many, err := reader.Memberships(ctx, [][]byte{foreign})
+	must(t, err)
+	config.APIKey = ""
+	public, err := connect(t, config).Membership(ctx, foreign)
+	must(t, err)
+	saved, err := Verifier{VKey: log[1], Tenant: config.Tenant}.Membership(public.Proof, foreign)
+	must(t, err)
+	if !many[0].TenantUnchecked || !public.TenantUnchecked || !saved.TenantUnchecked {
+		t.Errorf("unchecked: %v %v %v", many[0].TenantUnchecked, public.TenantUnchecked, saved.TenantUnchecked)
 	}
 }

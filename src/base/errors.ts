@@ -76,6 +76,7 @@ const rows = {
   'key-retired': { kind: 'caller', status: 422 },
   'header-missing': { kind: 'unavailable', status: 503 },
   'tenant-key-missing': { kind: 'caller', status: 400 },
+  'tenant-unproven': { kind: 'caller', status: 409 },
   'payload-withheld': { kind: 'unavailable', status: 503 },
   'payload-not-stored': { kind: 'caller', status: 409 },
   'receipt-time': { kind: 'unavailable', status: 503 },

@@ -111,9 +111,11 @@ export function inclusionCheck(eventDigest: Uint8Array, version: number): Check 
   return passed('event', `${encodeHex(eventDigest)} is at version ${version}`);
 }
 
+export const TENANT_CAVEAT = 'that the event was logged in this tenant';
+
 /** Only a header names the tenant, and a default-tenant writer can log a tenant's digest. */
 export function presenceCaveats(isPresent: boolean, tenant: unknown): readonly string[] {
-  return isPresent && tenant !== undefined ? ['that the event was logged in this tenant'] : [];
+  return isPresent && tenant !== undefined ? [TENANT_CAVEAT] : [];
 }
 
 export function membershipCheck({ eventDigest, exists, version, queryVersion }: ProvenEvent): Check {

@@ -3,7 +3,8 @@ import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
-import { blind } from '../protocol/tenant.ts';
+import { blind, type Tenant } from '../protocol/tenant.ts';
+import { passed, TENANT_CAVEAT } from './checks.ts';
 import {
   fetchMembership,
   type Membership,
@@ -33,12 +34,41 @@ export async function membership(
   const resolved = await session.resolveTenant(tenant);
   const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, resolved);
   const found = await lookUp(blind(hash, eventDigest, resolved));
-  if (found.exists || !resolved || !('orBlinded' in target) || target.orBlinded !== true) return found;
+  if (!resolved) return found;
+  if (found.exists) return checkTenant(session, found, resolved);
+  if (!('orBlinded' in target) || target.orBlinded !== true) return found;
   const logged = await lookUp(eventDigest);
   if (logged.version === null) return found;
   // The proof shows only the first occurrence, which may be in another tenant.
   const range = { tenant, since: logged.version, order: 'asc', digestsOnly: true } as const;
   for await (const { events } of queryPages(session, [], range))
-    if (events.some((event) => equalBytes(event.eventDigest, eventDigest))) return logged;
+    if (events.some((event) => equalBytes(event.eventDigest, eventDigest)))
+      return logged.exists ? checkTenant(session, logged, resolved) : logged;
   return found;
+}
+
+/**
+ * A default-tenant writer can log any digest, so the entry must be in the tenant's chain. If the
+ * credential cannot read the chain, the verdict lists the tenant as not checked.
+ */
+async function checkTenant(session: Session, found: Membership, tenant: Tenant): Promise<Membership> {
+  if (!found.verified) return found;
+  const [version, name] = [found.version!, JSON.stringify(tenant.name)];
+  const range = { tenant, since: version, until: version, digestsOnly: true };
+  let count = 0;
+  try {
+    for await (const { events } of queryPages(session, [], range)) count += events.length;
+  } catch (error) {
+    if (error instanceof QedError && ['unauthorized', 'forbidden'].includes(error.code)) return found;
+    throw error;
+  }
+  if (count === 0)
+    throw new QedError(
+      'tenant-unproven',
+      `the digest was first logged outside tenant ${name}, at version ${version}`,
+      { hint: "The tenant may have logged the event later. Search the tenant's events instead." },
+    );
+  const checks = [...found.verdict.checks, passed('tenant', `version ${version} is in tenant ${name}`)];
+  const notChecked = found.verdict.notChecked.filter((one) => one !== TENANT_CAVEAT);
+  return { ...found, verdict: { ...found.verdict, checks, notChecked } };
 }

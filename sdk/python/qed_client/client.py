@@ -359,7 +359,8 @@ class Client:
     ) -> Membership:
         """Checks whether an event is in the log, or was at a version."""
         deadline = self._deadline()
-        digest = event_digest(payload, self._resolve(tenant, deadline))
+        resolved = self._resolve(tenant, deadline)
+        digest = event_digest(payload, resolved)
         if version is not None and version > self._head.version:
             self._snapshot_at(version, deadline)
         query = {"eventDigest": digest.hex()}
@@ -372,7 +373,25 @@ class Client:
         saved = self._session.save(
             "membership", accepted, deadline, request=request, membership=response
         )
-        return replace(membership_of(digest, proof.entry, accepted.signed, version), proof=saved)
+        found = membership_of(digest, proof.entry, accepted.signed, resolved, version)
+        if found.tenant_unchecked:
+            found = self._check_tenant(found, resolved, deadline)
+        return replace(found, proof=saved)
+
+    def _check_tenant(
+        self, found: Membership, tenant: Tenant | None, deadline: float
+    ) -> Membership:
+        """Verifies that the entry is in the tenant's chain, if the credential can read it."""
+        query = Query([], tenant, Interval(found.version, found.version), payloads=False)
+        try:
+            events = self._session.search(query, deadline, False).events
+        except QedError as error:
+            if error.code in ("unauthorized", "forbidden"):
+                return found
+            raise
+        message = f"the digest was first logged outside the tenant, at version {found.version}"
+        require(len(events) > 0, "tenant-unproven", message)
+        return replace(found, tenant_unchecked=False)
 
     def memberships(
         self, payloads: Iterable[bytes | str], *, tenant: str | Tenant | None = None
@@ -388,7 +407,7 @@ class Client:
             request = post("/proofs/membership/bulk", {"eventDigests": [one.hex() for one in page]})
             response, accepted = self._session.fetch(request, MEMBERSHIPS, deadline)
             logged = check_memberships(response, page, accepted.signed.snapshot)
-            found += [membership_of(one, logged.get(one), accepted.signed) for one in page]
+            found += [membership_of(one, logged.get(one), accepted.signed, resolved) for one in page]
         return found
 
     def snapshot(self, version: int | None = None) -> SignedSnapshot:

@@ -47,6 +47,7 @@ INCOMPLETE_CODES = frozenset(
     {
         "header-missing",
         "tenant-key-missing",
+        "tenant-unproven",
         "payload-withheld",
         "field-incomplete",
         "erasure-time",

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any
 
 from .errors import IncompleteError, QedError, require
+from .headers import Tenant
 from .payloads import LoggedEvent, PayloadStatus
 from .proofs import Entry, SignedSnapshot
 from .times import to_datetime
@@ -15,11 +16,7 @@ from .times import to_datetime
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """A verified result of inclusion or absence.
-
-    A presence does not prove the tenant, because a default-tenant writer can log the same digest.
-    Receipts and queries prove it.
-    """
+    """A verified result of inclusion or absence."""
 
     exists: bool
     """Whether the event was in the log at the requested version, by default the latest."""
@@ -30,10 +27,18 @@ class Membership:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: dict[str, Any] | None = field(default=None, repr=False)
     """A saved proof. `memberships` has none."""
+    tenant_unchecked: bool = False
+    """The digest is in the log, but is not proven to be in the named tenant: a default-tenant
+    writer can log any digest. Only `Client.membership` checks the tenant, and only if the
+    credential can read the tenant's events."""
 
 
 def membership_of(
-    digest: bytes, entry: Entry | None, signed: SignedSnapshot, at: int | None = None
+    digest: bytes,
+    entry: Entry | None,
+    signed: SignedSnapshot,
+    tenant: Tenant | None,
+    at: int | None = None,
 ) -> Membership:
     at = signed.snapshot.version if at is None else at
     if type(at) is not int or at < 0:
@@ -41,7 +46,9 @@ def membership_of(
     require(at <= signed.snapshot.version, "query-mismatch", f"the proof ends before version {at}")
     if entry is None:
         return Membership(False, None, None, digest, signed)
-    return Membership(entry.version <= at, entry.version, to_datetime(entry.time), digest, signed)
+    exists, time = entry.version <= at, to_datetime(entry.time)
+    unchecked = exists and tenant is not None
+    return Membership(exists, entry.version, time, digest, signed, tenant_unchecked=unchecked)
 
 
 @dataclass(frozen=True, slots=True)

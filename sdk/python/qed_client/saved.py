@@ -71,7 +71,7 @@ class Verifier:
         response, signed = read_response(saved["membership"], MEMBERSHIP)
         proof, digest = read_membership(response), event_digest(payload, self._tenant)
         check_membership(proof, digest, self._accept(signed, saved).snapshot)
-        return membership_of(digest, proof.entry, signed, version)
+        return membership_of(digest, proof.entry, signed, self._tenant, version)
 
     def incremental(self, document: object) -> Incremental:
         saved = _read_saved(document, "incremental", "start", "end", "incremental")

@@ -26,6 +26,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir
 from datetime import timedelta
+from hashlib import sha256
 from http.client import HTTPConnection
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -277,10 +278,27 @@ class LiveTest(unittest.TestCase):
         tenant = client.tenant("acme")
         keyed = Client(endpoint, vkey=vkey, api_key=api_key, tenant=tenant, writer=ours.writer)
         intercept(keyed, "/proofs/label", "{}").add("keyed")
+        keyed = Client(endpoint, vkey=vkey, api_key=api_key, tenant=tenant)
         self.assertEqual(keyed.membership(run).version, ours.version)
         proof = client.find(run, keep_proof=True).proof
         self.assertEqual(Verifier(vkey=vkey, tenant=tenant).find(proof, run).count, 1)
         self.assert_code("query-mismatch", lambda: Verifier(vkey=vkey).find(proof, run))
+
+    @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
+    def test_membership_checks_the_tenant(self) -> None:
+        endpoint, vkey, api_key = (TENANTS or "").split(" ")
+        client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
+        client.add("own", tenant=name)
+        tenant = client.tenant(name)
+        client.add(b"qed blinding v2\0" + tenant.key + sha256(b"foreign").digest())
+        own = client.membership("own", tenant=tenant)
+        self.assertEqual((own.exists, own.tenant_unchecked), (True, False))
+        with self.assertRaisesRegex(IncompleteError, "tenant-unproven"):
+            client.membership("foreign", tenant=tenant)
+        public = Client(endpoint, vkey=vkey, tenant=tenant).membership("foreign")
+        saved = Verifier(vkey=vkey, tenant=tenant).membership(public.proof, "foreign")
+        for found in public, saved, *client.memberships(["foreign"], tenant=tenant):
+            self.assertTrue(found.tenant_unchecked)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_payload_accounting(self) -> None:
