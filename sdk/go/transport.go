@@ -3,6 +3,7 @@ package qed
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"io"
@@ -207,7 +208,8 @@ func unreachable(node string, cause error) *failure {
 	err := fail("unreachable", "%s could not be reached: %v", node, cause)
 	err.Cause = cause
 	var network *net.OpError
-	wasSent := !errors.As(cause, &network) || network.Op != "dial"
+	var certificate *tls.CertificateVerificationError
+	wasSent := !(errors.As(cause, &network) && network.Op == "dial" || errors.As(cause, &certificate))
 	return &failure{kind: failedTransient, err: err, maybeDone: wasSent}
 }
 

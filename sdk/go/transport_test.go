@@ -64,3 +64,14 @@ func TestOutcomeIsUnknownIfTheNodeCrashesOnAReusedConnection(t *testing.T) {
 		t.Errorf("the append may have been applied: %+v", failed)
 	}
 }
+
+func TestAnUntrustedCertificateMeansThatNothingWasSent(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	write := post("/events", nil)
+	write.key = "k"
+	c := &caller{http: &http.Client{}}
+	if _, failed := c.try(context.Background(), server.URL, write, 0); failed == nil || failed.maybeDone {
+		t.Errorf("nothing was sent: %+v", failed)
+	}
+}

@@ -1,13 +1,17 @@
 // Runs all transports against the same servers. They must behave identically.
+import { generateKeyPairSync } from 'node:crypto';
 import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
 import { freePort } from '../../testutils/fixtures/temp.ts';
+import { classifyFailure } from './classify-response.ts';
 import { createClient } from './client.ts';
 import { httpTransport } from './http-transport-node.ts';
 import { nodeTransport } from './transport-node.ts';
 import { RESPONSE_BYTES_MAX, fetchTransport, responseBytesMax, type Transport } from './transport.ts';
 import { chunkPath, encodeChunk, PAYLOADS } from '../archive/chunks.ts';
 import { CHUNK_BYTES } from '../archive/private-reader.ts';
+import { selfSigned } from '../consensus/peers/certificate.ts';
 import { RULES_MAX } from '../protocol/label-rules/rule.ts';
 import { HEADER_BYTES_MAX } from '../protocol/header.ts';
 import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX } from '../protocol/limits.ts';
@@ -25,6 +29,12 @@ async function withServer<Result>(
     server.close();
   }
 }
+
+const { privateKey } = generateKeyPairSync('ed25519');
+const credentials = {
+  cert: selfSigned(privateKey, 'test'),
+  key: privateKey.export({ format: 'pem', type: 'pkcs8' }),
+};
 
 const node = nodeTransport();
 afterAll(() => node.close());
@@ -126,6 +136,15 @@ describe.each<[string, Transport]>([
       stop.abort();
       await expect(sent).rejects.toBeDefined();
     });
+  });
+
+  it('knows that nothing was sent to a server with an untrusted certificate', async () => {
+    const server = createTlsServer(credentials);
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const cause: unknown = await send(url, new Uint8Array(1)).catch((error: unknown) => error);
+    await new Promise((resolve) => server.close(resolve));
+    expect(classifyFailure(cause, url, false).maybeDone).toBe(false);
   });
 
   it('distinguishes a refused connection from a dropped one', async () => {

@@ -52,6 +52,10 @@ def post(path: str, query: Mapping[str, object], key: str | None = None) -> Requ
     return Request("POST", path, json.dumps(query).encode(), "application/json", key)
 
 
+class _NotSentError(OSError):
+    """The attempt failed before the request was written, for example in the TLS handshake."""
+
+
 class Node:
     """Keeps connections open, so that the next request does not have to connect."""
 
@@ -111,9 +115,7 @@ class Node:
         until: float,
     ) -> tuple[int, Mapping[str, str], bytes]:
         try:
-            connection.timeout = _left(until)
-            if connection.sock is not None:
-                connection.sock.settimeout(connection.timeout)
+            _connect(connection, until)
             connection.response_class = partial(_Response, until)  # type: ignore[assignment]
             connection.request(method, self._prefix + path, body, dict(headers))
             response = connection.getresponse()
@@ -128,6 +130,17 @@ class Node:
             connection.close()
         names = {name.lower(): value for name, value in response.getheaders()}
         return response.status, names, content
+
+
+def _connect(connection: HTTPConnection, until: float) -> None:
+    try:
+        connection.timeout = _left(until)
+        if connection.sock is None:
+            connection.connect()
+        else:
+            connection.sock.settimeout(connection.timeout)
+    except OSError as cause:
+        raise _NotSentError(str(cause) or type(cause).__name__) from cause
 
 
 def _left(until: float) -> float:
@@ -260,13 +273,13 @@ class NodePool:
         if request.fresh:
             path += f"{'&' if '?' in path else '?'}linearizable=true"
         try:
-            seconds = min(timeout, _left(until))
+            seconds = min(timeout, until - time.monotonic())
             status, names, body = node.send(request.method, path, request.body, headers, seconds)
         except (OSError, HTTPException) as cause:
             reason = str(cause) or type(cause).__name__
             error = QedError("unreachable", f"{node.endpoint} could not be reached: {reason}")
             error.__cause__ = cause
-            was_sent = not isinstance(cause, ConnectionRefusedError)
+            was_sent = not isinstance(cause, _NotSentError)
             raise _Failure(error, again=True, maybe_done=was_sent) from None
         return _parse_response(node.endpoint, status, names, body)
 

@@ -4,13 +4,14 @@ import socket
 import time
 import unittest
 from contextlib import suppress
-from http.client import HTTPException
+from http.client import HTTPException, HTTPSConnection
 from io import BytesIO
+from ssl import SSLCertVerificationError
 from threading import Thread
 from unittest.mock import Mock, patch
 
 from qed_client import IncompleteError, QedError
-from qed_client.transport import RESPONSE_BYTES_MAX, Node, NodePool
+from qed_client.transport import RESPONSE_BYTES_MAX, Node, NodePool, post
 
 
 class TransportTest(unittest.TestCase):
@@ -35,6 +36,14 @@ class TransportTest(unittest.TestCase):
             node._idle.append(closed)
             with self.assertRaises(ConnectionResetError):
                 node.send("POST", "/events", b"", {"idempotency-key": "k"}, 60)
+
+    def test_the_outcome_is_known_if_the_connection_was_not_established(self) -> None:
+        pool, write = NodePool(["https://a.example"], None, None), post("/events", {}, "k")
+        for cause in SSLCertVerificationError(), socket.gaierror(), TimeoutError():
+            with patch.object(HTTPSConnection, "connect", side_effect=cause):
+                with self.assertRaises(QedError) as caught:
+                    pool.call(write, time.monotonic() + 0.02)
+            self.assertEqual(caught.exception.code, "unreachable")
 
     def test_connects_to_the_default_port_of_an_ipv6_address(self) -> None:
         for scheme, port in (("http", 80), ("https", 443)):
