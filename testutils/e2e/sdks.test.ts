@@ -160,7 +160,7 @@ describe('the Go and Python SDKs', () => {
     return `${url} ${log.node.identity.signer.vkey} ${path}`;
   }
 
-  /** Named tenants require an API key. Also saves a query for the SDKs to verify offline. */
+  /** Named tenants require an API key. Also saves queries for the SDKs to verify and replay. */
   async function tenantsLog(): Promise<string> {
     const api = await openLog([keyOfSeed(1)], { api: { access: administrators('admin') } });
     const served = await serve(api);
@@ -172,6 +172,12 @@ describe('the Go and Python SDKs', () => {
     const found = clientOf(api, { apiKey: 'admin' }).find([['accounting', 'absent']], { keepProof: true });
     for await (const { verified } of found) expect(verified).toBe(true);
     writeFileSync(join(folder, 'accounting.json'), JSON.stringify(await found.proof()));
+    const secret = clientOf(api, { apiKey: 'admin' }).find('qed:tenant-secret', {
+      limit: 1,
+      keepProof: true,
+    });
+    for await (const event of secret) expect(event).toBeUndefined();
+    writeFileSync(join(folder, 'no-secret.json'), JSON.stringify(await secret.proof()));
     return `${served} admin`;
   }
 

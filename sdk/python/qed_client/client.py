@@ -159,7 +159,11 @@ class Client:
         if self._secret is None:
             # The secret never changes, so the maximum age does not apply.
             session = Session(self._pool, self._head, self._session.policy)
-            found = session.find(Query([["qed:tenant-secret"]], limit=1), deadline)
+            query = Query([["qed:tenant-secret"]], limit=1)
+            found = session.find(query, deadline)
+            if found.count == 0:
+                # A lagging node may lack a secret that was just created.
+                found = session.find(query, deadline, fresh=True)
             require(found.count != 0, "tenant-key-missing", "the log has no named tenants yet")
             require(found.count == 1, "log-invalid", "the log has more than one tenant secret")
             value = read_canonical(found.events[0].payload, "salt", "secret")
@@ -407,7 +411,8 @@ class Client:
             request = post("/proofs/membership/bulk", {"eventDigests": [one.hex() for one in page]})
             response, accepted = self._session.fetch(request, MEMBERSHIPS, deadline)
             logged = check_memberships(response, page, accepted.signed.snapshot)
-            found += [membership_of(one, logged.get(one), accepted.signed, resolved) for one in page]
+            signed = accepted.signed
+            found += [membership_of(one, logged.get(one), signed, resolved) for one in page]
         return found
 
     def snapshot(self, version: int | None = None) -> SignedSnapshot:

@@ -301,6 +301,23 @@ class LiveTest(unittest.TestCase):
             self.assertTrue(found.tenant_unchecked)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
+    def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:
+        endpoint, vkey, api_key = (TENANTS or "").split(" ")
+        client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
+        client.add("creates the secret", tenant=name)
+        client = Client(endpoint, vkey=vkey, api_key=api_key)
+        [node] = client._pool.nodes
+
+        def lagging(*request: Any, send: Send = node.send) -> Response:
+            if request[1] != "/proofs/label":
+                return send(*request)
+            saved = json.loads(Path(os.environ["QED_SAVE"], "no-secret.json").read_bytes())
+            return 200, {}, json.dumps(saved["pages"][0]["response"]).encode()
+
+        with patch.object(node, "send", lagging):
+            self.assertEqual(client.tenant(name).name, name)
+
+    @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_payload_accounting(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
         client = Client(endpoint, vkey=vkey, api_key=api_key)
