@@ -1,9 +1,9 @@
 // qed close: permanently closes a log.
 import { parseList } from '../src/protocol/proofs/list-proof.ts';
 import { formatVkey } from '../src/crypto/vkey.ts';
-import { commandAdder, print, type Command } from './cli/command.ts';
+import { commandAdder, type Command } from './cli/command.ts';
 import { readVkey, usage } from './cli/flags.ts';
-import { mgmtRequest, mgmtOptions, withExitCodes } from './cli/admin.ts';
+import { mgmtRequest, mgmtOptions, printUnverified, withExitCodes } from './cli/admin.ts';
 
 const options = {
   origin: {
@@ -42,7 +42,7 @@ const close: Command<typeof options> = {
       `${origin} is closed with ${snapshot.version + 1} entries, since ${new Date(snapshot.time).toISOString()}.`,
       successor === null ? 'It has no successor.' : `Its successor is ${successor}`,
     ];
-    print(context, flags.json, json, lines.join('\n'));
+    printUnverified(context, flags.json, json, lines.join('\n'));
   },
 };
 

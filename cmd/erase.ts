@@ -1,4 +1,5 @@
 // qed erase: removes payloads from every node and the archive. Their digests and proofs remain.
+import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { commandAdder, print, type Command } from './cli/command.ts';
@@ -6,9 +7,10 @@ import { apiRequest, apiOptions, parseResponse, withExitCodes } from './cli/admi
 import { readSeconds, splitList, usage } from './cli/flags.ts';
 import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { decodeDecimal } from '../src/crypto/encoding.ts';
-import { tenantName } from '../src/client/session.ts';
+import { type Client } from '../src/client/client.ts';
+import { tenantName, type TenantOption } from '../src/client/session.ts';
 import { readCredential } from '../src/client/tenants.ts';
-import { urlOf } from '../src/http/listen.ts';
+import { erasureEvent } from '../src/protocol/system-events/erasure.ts';
 import {
   countVersions,
   eraseLabel,
@@ -19,7 +21,8 @@ import {
   type Ranges,
 } from '../src/tools/erase-label.ts';
 import { type ProcessContext } from './cli/process-context.ts';
-import { connect, trustOptions } from './client/connect.ts';
+import { changeOptions, connectionFlagsOf, submitChange } from './client/admin-change.ts';
+import { connect } from './client/connect.ts';
 import { counted } from './client/print-events.ts';
 import { formatVerdict } from './client/print.ts';
 import { saveBundle } from './client/save-proof.ts';
@@ -31,7 +34,7 @@ const options = {
     nargs: 1,
     describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25',
   },
-  label: { type: 'string', describe: 'Erase all events with this label; also needs the scope read' },
+  label: { type: 'string', describe: 'Erase all events with this label' },
   'dry-run': { type: 'boolean', default: false, describe: 'With --label: only report what would be erased' },
   save: {
     type: 'string',
@@ -45,9 +48,11 @@ const options = {
     demandOption: true,
     describe: 'Reason; logged permanently, so it must not contain the erased data',
   },
-  ...trustOptions,
-  ...apiOptions,
-  'api-key': { ...apiOptions['api-key'], describe: 'API key with the scope erase; prefer QED_API_KEY' },
+  ...changeOptions,
+  'api-key': {
+    ...apiOptions['api-key'],
+    describe: 'API key with the scopes erase and read; prefer QED_API_KEY',
+  },
 } as const;
 
 type Flags = InferredOptionTypes<typeof options>;
@@ -94,8 +99,17 @@ async function requestErasure(flags: Flags, ranges: Ranges, context: ProcessCont
 }
 
 async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessContext): Promise<void> {
-  const owner = tenantName(readCredential(flags['api-key'], flags.tenant).tenant) ?? 'the default tenant';
-  const json = await requestErasure(flags, ranges, context);
+  const { tenant } = readCredential(flags['api-key'], flags.tenant);
+  const owner = tenantName(tenant) ?? 'the default tenant';
+  const { json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
+    type: erasureEvent,
+    tenant,
+    send: () => requestErasure(flags, ranges, context),
+    matches: async (logged, { ignored }, client) =>
+      logged.reason === flags.reason &&
+      isDeepStrictEqual(logged.ranges, ranges) &&
+      (await areErased(client, tenant, ranges, ignored)),
+  });
   const { version, archived, ignored } = json;
   const named = countVersions(ranges);
   const lines = [
@@ -104,7 +118,6 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   if (ignored.length < named)
     lines.push(
       'Nodes remove them within seconds, or when they return. Exports and other copies are not affected.',
-      'The response is not signed. To verify the erasure, list these versions with qed client list.',
     );
   if (ignored.length > 0) {
     lines.push(
@@ -114,16 +127,32 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   }
   if (archived !== null) lines.push(archiveLine(archived, flags));
   if (archived === false) context.exit(EXIT_INCOMPLETE);
-  print(context, flags.json, json, lines.join('\n'));
+  if (exitCode !== 0) context.exit(exitCode);
+  print(context, flags.json, json, [...lines, text].join('\n'));
+}
+
+/** An erasure may name versions that it does not apply to, so its event alone proves too little. */
+async function areErased(
+  client: Client,
+  tenant: TenantOption | undefined,
+  ranges: Ranges,
+  ignored: readonly number[],
+): Promise<boolean> {
+  const skipped = new Set(ignored);
+  const claimed = ranges
+    .flatMap(([first, last]) => Array.from({ length: last - first + 1 }, (_, at) => first + at))
+    .filter((version) => !skipped.has(version));
+  let erased = 0;
+  for (const [from, to] of rangesOf(claimed))
+    for await (const { payload } of client.list({ tenant, from, to })) if (payload === 'erased') erased++;
+  return erased === claimed.length;
 }
 
 async function eraseByLabel(flags: Flags, label: string, context: ProcessContext): Promise<void> {
   const { secret, tenant } = readCredential(flags['api-key'], flags.tenant);
-  const isTls = flags['tls-ca'] !== undefined || flags.insecure;
-  const endpoint = splitList(flags.endpoint).map((one) => urlOf(one, { flag: '--endpoint', isTls }));
-  const settings = { verify: true, forget: false, discover: false, 'max-age': undefined };
+  if (!flags.verify) throw usage('--no-verify cannot be combined with --label');
   const { client, close } = await connect(
-    { ...flags, ...settings, endpoint, 'api-key': secret, tenant: undefined },
+    { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined },
     context,
   );
   const { proof, ...result } = await eraseLabel({

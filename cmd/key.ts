@@ -5,14 +5,18 @@ import { QedError } from '../src/base/errors.ts';
 import { formatBoundCredential } from '../src/client/bound-credential.ts';
 import { type ApiRequest } from '../src/client/request-retry.ts';
 import { get, postJson } from '../src/client/session.ts';
+import { equalBytes } from '../src/crypto/encoding.ts';
+import { nativeDigest } from '../src/crypto/hash-node.ts';
+import { credentialEvent, type CredentialChange } from '../src/protocol/system-events/credential.ts';
 import { SCOPES } from '../src/protocol/system-events/log-view.ts';
 import { isTenantName } from '../src/protocol/tenant.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { splitList, usage } from './cli/flags.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { formatTable } from './cli/table.ts';
+import { submitChange } from './client/admin-change.ts';
 import { sendAdminRequest } from './client/admin-request.ts';
-import { connect, connectionOptions, type ConnectionFlags } from './client/connect.ts';
+import { connectionOptions, type ConnectionFlags } from './client/connect.ts';
 import { parseResponse } from './cli/admin.ts';
 
 const nameOption = { type: 'string', describe: 'Name of the key' } as const;
@@ -68,7 +72,15 @@ const create: Command<typeof createOptions> = {
     const scopes = flags.scope.flatMap((list) => splitList(list));
     if (!z.array(z.enum(SCOPES)).min(1).safeParse(scopes).success)
       throw usage(`--scope: expected some of ${SCOPES.join(', ')}`);
-    await issue(flags, context, postJson('/keys', { name, scopes, tenant }));
+    await issue(
+      flags,
+      context,
+      postJson('/keys', { name, scopes, tenant }),
+      (logged) =>
+        logged.action === 'create' &&
+        logged.tenant === (tenant ?? null) &&
+        SCOPES.every((scope) => logged.scopes.includes(scope) === scopes.includes(scope)),
+    );
   },
 };
 
@@ -100,7 +112,12 @@ const rotate: Command<typeof rotateOptions> = {
     if (!found) throw new QedError('not-found', `there is no logged key ${flags.name}`);
     if (flags.tenant !== undefined && flags.tenant !== found.tenant)
       throw usage(`--tenant: ${flags.name} is not bound to ${flags.tenant}`);
-    await issue({ ...flags, tenant: found.tenant ?? undefined }, context, change(flags.name, 'rotate'));
+    await issue(
+      { ...flags, tenant: found.tenant ?? undefined },
+      context,
+      change(flags.name, 'rotate'),
+      ({ action }) => action === 'rotate',
+    );
   },
 };
 
@@ -111,8 +128,7 @@ const revoke: Command<typeof namedOptions> = {
   positional: withName,
   examples: [['$0 key revoke acme-app', 'the name cannot be used again']],
   async run(flags, context) {
-    const json = parseResponse(changed, await send(flags, context, change(flags.name, 'revoke')));
-    print(context, flags.json, json, `Revoked ${flags.name}; logged as event ${json.version}.`);
+    await setStatus(flags, context, 'revoke', change(flags.name, 'revoke'), `Revoked ${flags.name}`);
   },
 };
 
@@ -124,13 +140,8 @@ const confirm: Command<typeof confirmOptions> = {
   examples: [['$0 key confirm', 'all suspended keys; needs a local admin key']],
   async run(flags, context) {
     const { name } = flags;
-    const json = parseResponse(changed, await send(flags, context, postJson('/keys/confirm', { name })));
-    print(
-      context,
-      flags.json,
-      json,
-      `Confirmed ${name ?? 'all suspended keys'}; logged as event ${json.version}.`,
-    );
+    const summary = `Confirmed ${name ?? 'all suspended keys'}`;
+    await setStatus(flags, context, 'confirm', postJson('/keys/confirm', { name }), summary);
   },
 };
 
@@ -146,31 +157,57 @@ function send(flags: ConnectionFlags, context: ProcessContext, request: ApiReque
   return sendAdminRequest(flags, context, request);
 }
 
+async function setStatus(
+  flags: ConnectionFlags & { readonly name: string | undefined },
+  context: ProcessContext,
+  action: 'revoke' | 'confirm',
+  request: ApiRequest,
+  summary: string,
+): Promise<void> {
+  context.hideArguments('qed key');
+  const { json, text, exitCode } = await submitChange(flags, context, {
+    type: credentialEvent,
+    send: async () => parseResponse(changed, await send(flags, context, request)),
+    matches: (logged) => logged.action === action && logged.name === (flags.name ?? null),
+  });
+  print(context, flags.json, json, `${summary}; logged as event ${json.version}.\n${text}`);
+  context.exit(exitCode);
+}
+
 async function issue(
   flags: ConnectionFlags & { readonly name: string },
   context: ProcessContext,
   request: ApiRequest,
+  isRequested: (logged: CredentialChange) => boolean,
 ): Promise<void> {
   const { name, tenant } = flags;
   context.hideArguments('qed key');
-  // First, so that invalid trust settings leave the keys unchanged.
-  const connection = tenant === undefined ? undefined : await connect(flags, context);
-  try {
-    const { key: secret, version } = parseResponse(issued, await send(flags, context, request));
-    const tenantKey = await connection?.client.tenantKey(tenant!).catch((error: unknown) => {
-      context.err(
-        `The key is logged, but its tenant key is not verified. Retry with qed key rotate ${name}.`,
-      );
-      throw error;
-    });
-    const key = formatBoundCredential(secret, tenantKey);
-    print(context, flags.json, { name, key, tenant: tenant ?? null, version }, key);
-    const owner = tenant === undefined ? 'all tenants' : `tenant ${tenant}`;
-    if (!flags.json)
-      context.err(`Key ${name} for ${owner} is logged as event ${version}. It is not shown again.`);
-  } finally {
-    await connection?.close();
-  }
+  const { json, text, exitCode } = await submitChange(flags, context, {
+    type: credentialEvent,
+    async send(client) {
+      const { key: secret, version } = parseResponse(issued, await send(flags, context, request));
+      if (tenant === undefined) return { key: secret, secret, version };
+      const tenantKey = await client.tenantKey(tenant).catch((error: unknown) => {
+        context.err(
+          `The key is logged, but its tenant key is not verified. Retry with qed key rotate ${name}.`,
+        );
+        throw error;
+      });
+      return { key: formatBoundCredential(secret, tenantKey), secret, version };
+    },
+    matches: (logged, { secret }) =>
+      isRequested(logged) && logged.name === name && equalBytes(logged.keyHash!, nativeDigest(secret)),
+    nextKey: ({ secret }) => secret,
+  });
+  // Printed even if unverified: after a rotation, it may be the only admin key.
+  const { secret: _, ...result } = json;
+  print(context, flags.json, { name, tenant: tenant ?? null, ...result }, json.key);
+  const owner = tenant === undefined ? 'all tenants' : `tenant ${tenant}`;
+  if (!flags.json)
+    context.err(
+      `Key ${name} for ${owner} is logged as event ${json.version}. It is not shown again.\n${text}`,
+    );
+  context.exit(exitCode);
 }
 
 export function addKey(main: Argv, context: ProcessContext): Argv {

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { type Argv } from 'yargs';
 import { decodeHex } from '../src/crypto/encoding.ts';
-import { mgmtOptions, mgmtRequest, parseResponse, withExitCodes } from './cli/admin.ts';
+import { mgmtOptions, mgmtRequest, parseResponse, printUnverified, withExitCodes } from './cli/admin.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { splitList, usage } from './cli/flags.ts';
 import { formatTable } from './cli/table.ts';
@@ -97,7 +97,7 @@ const remove: Command<typeof nodeOptions> = {
       leaveResponse,
       await mgmtRequest(flags, context, '/leave', nodeBody(flags.node)),
     );
-    print(
+    printUnverified(
       context,
       flags.json,
       { left },
@@ -117,7 +117,7 @@ const transfer: Command<typeof nodeOptions> = {
       leaderResponse,
       await mgmtRequest(flags, context, '/transfer-leadership', nodeBody(flags.node)),
     );
-    print(context, flags.json, response, `${response.leaderId ?? 'another node'} leads.`);
+    printUnverified(context, flags.json, response, `${response.leaderId ?? 'another node'} leads.`);
   },
 };
 

@@ -3,13 +3,15 @@ import { type Argv } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES, type Verdict } from '../src/base/verdict.ts';
 import { readCredential } from '../src/client/tenants.ts';
+import { retentionEvent } from '../src/protocol/system-events/retention.ts';
 import { readPolicies } from '../src/tools/retention-policies.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { usage, parseDuration, UNIT_MS } from './cli/flags.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { formatTable } from './cli/table.ts';
+import { changeOptions, connectionFlagsOf, submitChange } from './client/admin-change.ts';
 import { connect, connectionOptions } from './client/connect.ts';
-import { apiRequest, apiOptions, parseResponse, withExitCodes } from './cli/admin.ts';
+import { apiRequest, parseResponse, withExitCodes } from './cli/admin.ts';
 
 const tenantOption = {
   type: 'string',
@@ -25,7 +27,7 @@ const setOptions = {
   },
   hold: { type: 'boolean', describe: 'Suspend erasure and deletion; lift with --no-hold' },
   tenant: tenantOption,
-  ...apiOptions,
+  ...changeOptions,
 } as const;
 export const showOptions = { ...connectionOptions, tenant: tenantOption } as const;
 
@@ -53,15 +55,31 @@ const set: Command<typeof setOptions> = {
     };
     if (Object.values(change).every((value) => value === undefined))
       throw usage('specify --lifetime, --minimum-age, --hold or --no-hold');
-    const json = await apiRequest(flags, context, '/retention', { ...change, tenant: flags.tenant });
-    const { version, policy, unaffectedTenants } = parseResponse(setResponse, json);
+    context.hideArguments('qed retention');
+    const { response, json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
+      type: retentionEvent,
+      tenant: flags.tenant,
+      send: async () =>
+        parseResponse(
+          setResponse,
+          await apiRequest(flags, context, '/retention', { ...change, tenant: flags.tenant }),
+        ),
+      matches: (logged, { policy }) =>
+        policySchema
+          .keyof()
+          .options.every(
+            (name) => logged[name] === policy[name] && logged[name] === (change[name] ?? policy[name]),
+          ),
+    });
+    const { version, policy, unaffectedTenants } = response;
     const lines = [
       `Logged as event ${version}: ${formatPolicy(policy)}.`,
       'Earlier events keep their expiry, and a lower minimum age applies after seven days.',
     ];
     if (unaffectedTenants.length > 0)
       lines.push(`It does not apply to tenants with their own policy: ${unaffectedTenants.join(', ')}`);
-    print(context, flags.json, json, lines.join('\n'));
+    print(context, flags.json, json, [...lines, text].join('\n'));
+    context.exit(exitCode);
   },
 };
 

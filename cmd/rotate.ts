@@ -1,9 +1,9 @@
 // qed rotate: rotates the signing key of a running log.
 import { z } from 'zod';
-import { commandAdder, print, type Command } from './cli/command.ts';
+import { commandAdder, type Command } from './cli/command.ts';
 import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { usage } from './cli/flags.ts';
-import { mgmtRequest, mgmtOptions, parseResponse, withExitCodes } from './cli/admin.ts';
+import { mgmtRequest, mgmtOptions, parseResponse, printUnverified, withExitCodes } from './cli/admin.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -53,7 +53,7 @@ const rotate: Command<typeof options> = {
     const body = { until, ...(flags.next === undefined ? {} : { vkey: flags.next }) };
     const json = await mgmtRequest(flags, context, '/rotate', body);
     const result = parseResponse(responseSchema, json);
-    print(context, flags.json, json, textOf(result));
+    printUnverified(context, flags.json, json, textOf(result));
     if (result.kind === 'made') context.exit(EXIT_INCOMPLETE);
   },
 };

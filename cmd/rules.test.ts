@@ -15,7 +15,7 @@ it('logs, applies and verifies rules, with inheritance', () =>
       const show = async (more = ''): Promise<unknown> =>
         JSON.parse((await rules(`show ${reader}${more}`)).out);
       const client = (line: string) => runClient(`${line} ${reader}`.split(' '));
-      expect(await rules(`set actor=/user/username --date day=/at verb=/verb ${admin}`)).toMatchObject({
+      expect(await rules(`set actor=/user/username --date day=/at verb=/verb ${reader}`)).toMatchObject({
         exitCode: 0,
         err: '',
       });

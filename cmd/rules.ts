@@ -1,4 +1,5 @@
 // qed rules set, show and test: manage the rules that derive labels from payloads.
+import { isDeepStrictEqual } from 'node:util';
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
@@ -14,6 +15,7 @@ import { addCommand, print, type Command } from './cli/command.ts';
 import { usage } from './cli/flags.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { formatTable } from './cli/table.ts';
+import { submitChange } from './client/admin-change.ts';
 import { sendAdminRequest } from './client/admin-request.ts';
 import { connect } from './client/connect.ts';
 import { parseResponse, withExitCodes } from './cli/admin.ts';
@@ -62,15 +64,22 @@ const set: Command<typeof setOptions> = {
     if (flags.none !== (rules.length === 0))
       throw usage('specify either rules (NAME=POINTER, --date, --preset) or --none');
     context.hideArguments('qed rules');
-    const json = await sendAdminRequest(flags, context, postJson('/rules', { rules, tenant: flags.tenant }));
-    const { version, unaffectedTenants } = parseResponse(setResponse, json);
+    const request = postJson('/rules', { rules, tenant: flags.tenant });
+    const { response, json, text, exitCode } = await submitChange(flags, context, {
+      type: rulesEvent,
+      tenant: flags.tenant,
+      send: async () => parseResponse(setResponse, await sendAdminRequest(flags, context, request)),
+      matches: (logged) => isDeepStrictEqual(logged.rules, rules),
+    });
+    const { version, unaffectedTenants } = response;
     const lines = [
       `Logged as event ${version}: ${formatRules(rules)}`,
       'This replaces the previous rules. Earlier events keep their labels.',
     ];
     if (unaffectedTenants.length > 0)
       lines.push(`It does not apply to tenants with their own rules: ${unaffectedTenants.join(', ')}`);
-    print(context, flags.json, json, lines.join('\n'));
+    print(context, flags.json, json, [...lines, text].join('\n'));
+    context.exit(exitCode);
   },
 };
 

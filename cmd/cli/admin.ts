@@ -2,8 +2,10 @@
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { type z } from 'zod';
 import { QedError } from '../../src/base/errors.ts';
+import { fieldsOf } from '../../src/base/json.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
 import { urlOf } from '../../src/http/listen.ts';
+import { print } from './command.ts';
 import { readCa, readSeconds, splitList } from './flags.ts';
 import { type ProcessContext } from './process-context.ts';
 
@@ -78,6 +80,13 @@ export function parseResponse<Schema extends z.ZodType>(schema: Schema, json: un
   const parsed = schema.safeParse(json);
   if (parsed.success) return parsed.data;
   throw new QedError('server-failed', 'unexpected response: the server is not a qed node of this version');
+}
+
+export const UNVERIFIED = "This is the node's unverified report.";
+
+/** Prints the result of a change that the command has no log key to confirm. */
+export function printUnverified(context: ProcessContext, isJson: boolean, json: unknown, text: string): void {
+  print(context, isJson, { ...fieldsOf(json), verified: false }, `${text}\n${UNVERIFIED}`);
 }
 
 export function withExitCodes(command: Argv): Argv {

@@ -1,0 +1,137 @@
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
+import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
+import { runCommand, type RunOptions } from '../../testutils/fixtures/run-client.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { addErase } from '../erase.ts';
+import { addKey } from '../key.ts';
+import { addRetention } from '../retention.ts';
+import { addRules } from '../rules.ts';
+
+interface Proxy {
+  /** Replaces the body of a change. */
+  request?: object;
+  /** Overrides fields in the response to a change. */
+  response?: object;
+  isDropping?: boolean;
+}
+
+/** Runs a command through a proxy that tampers only with changes. */
+async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOptions = {}) {
+  const server = createServer((request, reply) => {
+    void text(request).then(async (body) => {
+      const { url = '', headers } = request;
+      const method = request.method === 'POST' ? 'POST' : 'GET';
+      const isChange = method === 'POST' && /^\/(retention|rules|keys|erasures)/.test(url);
+      reply.setHeader('content-type', 'application/json');
+      if (isChange && proxy.isDropping) return reply.end(JSON.stringify(proxy.response));
+      const payload = isChange && proxy.request ? JSON.stringify(proxy.request) : body;
+      const { 'content-length': _, ...rest } = headers;
+      const response = await api.app.inject({ method, url, headers: rest, payload });
+      reply.statusCode = response.statusCode;
+      return reply.end(
+        isChange ? JSON.stringify({ ...response.json<object>(), ...proxy.response }) : response.body,
+      );
+    });
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const { port } = server.address() as AddressInfo;
+  const key = line.includes(' -k ') ? '' : ' -k admin';
+  try {
+    return await runCommand(
+      (main, context) =>
+        [addErase, addKey, addRetention, addRules].reduce((argv, add) => add(argv, context), main),
+      `${line}${key} -e 127.0.0.1:${port} --vkey ${api.node.identity.signer.vkey}`.split(' '),
+      options,
+    );
+  } finally {
+    server.closeAllConnections();
+    await new Promise((resolve) => server.close(resolve));
+  }
+}
+
+const withLog = (work: (api: TestApi) => Promise<void>) =>
+  withApi({ api: { access: administrators('admin') } }, async (api) => {
+    await clientOf(api, { apiKey: 'admin' }).add('a');
+    await postAs(api, 'admin', '/keys', { name: 'app', scopes: ['read'] });
+    await work(api);
+  });
+
+const KEY = `qed_${'a'.repeat(43)}`;
+const policy = { lifetimeMs: 0, minimumAgeMs: 0, hold: true };
+const FORGED = { policy, unaffectedTenants: [], archived: null, ignored: [], key: KEY, verified: true };
+
+it.each([
+  'retention set --hold',
+  'retention set --hold --tenant acme',
+  'rules set a=/a --preset cloudtrail',
+  'rules set --none --tenant acme',
+  'key create new --scope read,append',
+  'key rotate app',
+  'key revoke app',
+  'key confirm',
+  'erase --version 0 --reason r',
+])('confirms %s from the log', (line) =>
+  withLog(async (api) => {
+    for (const version of [1, 2]) {
+      const dropped = { isDropping: true, response: { ...FORGED, version } };
+      const { exitCode, out } = await qed(api, `${line} --json`, dropped);
+      expect([exitCode, JSON.parse(out)]).toMatchObject([2, { verified: false }]);
+    }
+    const dropped = { isDropping: true, response: { ...FORGED, version: 1 } };
+    const skipped = await qed(api, `${line} --no-verify`, dropped);
+    expect([skipped.exitCode, skipped.out + skipped.err]).toEqual([0, expect.stringContaining('unverified')]);
+    const { exitCode, out } = await qed(api, `${line} --json`);
+    expect([exitCode, JSON.parse(out)]).toMatchObject([0, { verified: true }]);
+  }),
+);
+
+it.each<[string, Proxy]>([
+  ['retention set --hold', { request: { hold: false }, response: { policy } }],
+  ['retention set --hold', { request: { hold: true, tenant: 'acme' } }],
+  ['rules set a=/a', { request: { rules: [] } }],
+  ['key create new --scope read', { request: { name: 'new', scopes: ['admin'] } }],
+  ['key create new --scope read', { response: { key: KEY } }],
+  ['erase --version 0 --reason r', { request: { ranges: [[1, 1]], reason: 'r' }, response: { ignored: [] } }],
+  ['erase --version 0 --reason r --tenant acme', { response: { ignored: [] } }],
+])('does not confirm %s if it is altered: %j', (line, proxy) =>
+  withLog(async (api) => {
+    const { exitCode, out, err } = await qed(api, line, proxy);
+    expect([exitCode, out + err]).toEqual([2, expect.stringContaining('does not have this change')]);
+  }),
+);
+
+it('does not accept an identical earlier change', () =>
+  withLog((api) =>
+    withTempDir(async (configHome) => {
+      for (const flag of ['--hold', '--no-hold']) await qed(api, `retention set ${flag}`, {}, { configHome });
+      const replay = { isDropping: true, response: { ...FORGED, version: 2 } };
+      for (const options of [{ configHome }, { now: () => Date.now() + 3_600_000 }]) {
+        const { exitCode, out } = await qed(api, 'retention set --hold', replay, options);
+        expect([exitCode, out]).toEqual([2, expect.stringContaining('precedes this request')]);
+      }
+    }),
+  ));
+
+it('confirms an erasure with a bound key only if it has the scope read', () =>
+  withLog(async (api) => {
+    const { version } = await clientOf(api, { apiKey: 'admin' }).add('b', { tenant: 'acme' });
+    const line = `erase --version ${version} --reason r -k`;
+    const denied = await qed(api, `${line} ${await createBoundKey(api, 'acme', ['erase'])}`);
+    expect([denied.exitCode, denied.out]).toEqual([2, expect.stringContaining('unverified')]);
+    expect(await qed(api, `${line} ${await createBoundKey(api, 'acme', ['erase', 'read'])}`)).toMatchObject({
+      exitCode: 0,
+    });
+  }));
+
+it('confirms the first key, and the rotation of the key in use', () =>
+  withApi({}, async (api) => {
+    const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
+    const run = (line: string) => runCommand(addKey, `key ${line} -e ${url}`.split(' '));
+    const first = await run('create root --scope admin');
+    expect(first).toMatchObject({ exitCode: 0 });
+    expect(await run(`rotate root -k ${first.out.trim()}`)).toMatchObject({ exitCode: 0 });
+  }));

@@ -1,0 +1,117 @@
+// Submits an administrative change and confirms it from the verified log. The response is unsigned,
+// so a proxy could drop or alter the request and report success.
+import { type InferredOptionTypes } from 'yargs';
+import { QedError } from '../../src/base/errors.ts';
+import {
+  checkFromError,
+  decideVerdict,
+  VERDICT_EXIT_CODES,
+  type CheckResult,
+  type Verdict,
+} from '../../src/base/verdict.ts';
+import { type Client } from '../../src/client/client.ts';
+import { type TenantOption } from '../../src/client/session.ts';
+import { readCredential } from '../../src/client/tenants.ts';
+import { urlOf } from '../../src/http/listen.ts';
+import { SKEW_MS } from '../../src/protocol/limits.ts';
+import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
+import { apiOptions, UNVERIFIED } from '../cli/admin.ts';
+import { splitList } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { connect, connectionOptions, trustOptions, type ConnectionFlags } from './connect.ts';
+
+export const changeOptions = { ...trustOptions, verify: connectionOptions.verify, ...apiOptions } as const;
+
+/** As in `apiRequest`, a TLS option selects HTTPS for `host:port`. */
+export function connectionFlagsOf(flags: InferredOptionTypes<typeof changeOptions>): ConnectionFlags {
+  const isTls = flags['tls-ca'] !== undefined || flags.insecure;
+  const endpoint = splitList(flags.endpoint).map((one) => urlOf(one, { flag: '--endpoint', isTls }));
+  return { ...flags, endpoint, forget: false, discover: false, 'max-age': undefined };
+}
+
+interface Change<Value, Response> {
+  readonly type: SystemEvent<Value>;
+  /** The tenant whose chain has the event. */
+  readonly tenant?: TenantOption | undefined;
+  readonly send: (client: Client) => Promise<Response>;
+  /** Whether the logged value is what was requested and reported. */
+  readonly matches: (logged: Value, response: Response, client: Client) => boolean | Promise<boolean>;
+  /** The API key to read with if the change has invalidated the caller's. */
+  readonly nextKey?: (response: Response) => string;
+}
+
+interface Outcome<Response> {
+  readonly response: Response;
+  readonly json: Response & { readonly verified: boolean; readonly verdict: Verdict };
+  /** The result of the confirmation, as text. */
+  readonly text: string;
+  readonly exitCode: number;
+}
+
+/** A denied read is incomplete like any other failure to confirm, because a proxy can forge it. */
+export async function submitChange<Value, Response extends { readonly version: number }>(
+  flags: ConnectionFlags,
+  context: ProcessContext,
+  change: Change<Value, Response>,
+): Promise<Outcome<Response>> {
+  const open = (key: string | undefined) => connect({ ...flags, 'api-key': key, tenant: undefined }, context);
+  // First, so that invalid trust settings leave the log unchanged.
+  const { client, close } = await open(readCredential(flags['api-key'], undefined).secret);
+  try {
+    const before = { version: (await client.head())?.snapshot.version ?? -1, time: context.now() };
+    const response = await change.send(client);
+    const confirm = (reader: Client) => confirmChange(reader, change, response, before);
+    const checks = !flags.verify
+      ? [incomplete('verification is disabled by --no-verify')]
+      : await confirm(client)
+          .catch(async (error: unknown) => {
+            if (!change.nextKey || !(error instanceof QedError) || error.code !== 'unauthorized') throw error;
+            const next = await open(change.nextKey(response));
+            return confirm(next.client).finally(next.close);
+          })
+          .catch((error: unknown) => [checkFromError('change', error)]);
+    const verdict = decideVerdict(['change'], checks);
+    return {
+      response,
+      json: { ...response, verified: verdict.status === 'verified', verdict },
+      text: describe(verdict, response.version),
+      exitCode: flags.verify ? VERDICT_EXIT_CODES[verdict.status] : 0,
+    };
+  } finally {
+    await close();
+  }
+}
+
+async function confirmChange<Value, Response extends { readonly version: number }>(
+  client: Client,
+  { type, tenant, matches }: Change<Value, Response>,
+  response: Response,
+  before: { readonly version: number; readonly time: number },
+): Promise<readonly CheckResult[]> {
+  const { version } = response;
+  const found = client.find(`qed:${type.name}`, {
+    tenant,
+    since: version,
+    until: version,
+    linearizable: true,
+  });
+  const events = [];
+  for await (const one of found) events.push(one);
+  const logged = events.find((one) => one.version === version);
+  const value = logged?.event && type.decode(logged.event);
+  if (!logged || value === undefined || !(await matches(value, response, client)))
+    return [incomplete(`the log does not have this change at version ${version}`)];
+  // An identical earlier change may have been reverted since.
+  if (version <= before.version || logged.time < before.time - SKEW_MS)
+    return [incomplete(`event ${version} precedes this request, or the clocks differ`)];
+  const message = `event ${version} records this change`;
+  return [...found.verdict.checks, { name: 'change', status: 'verified', message }];
+}
+
+const incomplete = (message: string): CheckResult => ({ name: 'change', status: 'incomplete', message });
+
+function describe({ status, checks }: Verdict, version: number): string {
+  if (status === 'verified') return `Verified: event ${version} records this change.`;
+  const causes = checks.filter((check) => check.status !== 'verified').map(({ message }) => message);
+  return `${UNVERIFIED} Verification ${status === 'failed' ? 'failed' : 'is incomplete'}: ${causes.join('; ')}.`;
+}
