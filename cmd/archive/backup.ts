@@ -15,10 +15,11 @@ import {
 } from './locations.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
 import { addCommand, print, type Command } from '../cli/command.ts';
+import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readVkey, usage } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { mgmtRequest, mgmtOptions, parseResponse } from '../cli/admin.ts';
+import { mgmtRequest, mgmtOptions, parseResponse, UNVERIFIED } from '../cli/admin.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
@@ -170,6 +171,8 @@ const verify: Command<typeof verifyOptions> = {
             }
           });
     printBackup(context, flags, { name: name ?? null, events, payloads });
+    // The node's report is unsigned, so this command has verified nothing.
+    if (flags.archive === undefined) context.exit(EXIT_INCOMPLETE);
   },
 };
 
@@ -208,7 +211,12 @@ function printBackup(
   const verdict = copyVerdict({ from: 0, size: events, payloads, name }, readScope(flags));
   const heading = `${subject}: ${events} events, ${payloads.present} payloads`;
   if (flags.archive !== undefined) {
-    printVerdict(context, flags.json, verdict, { json: backup, heading });
+    // With the log key, a store can sign a private fork, such as one that justifies a tombstone.
+    const notChecked = [
+      ...verdict.notChecked,
+      'whether other readers see the same log: use qed audit --compare',
+    ];
+    printVerdict(context, flags.json, { ...verdict, notChecked }, { json: backup, heading });
     return;
   }
   const lines = [
@@ -216,7 +224,7 @@ function printBackup(
     ...verdict.checks.flatMap(({ status, message }) =>
       status === 'verified' ? [] : `Incomplete: ${message}`,
     ),
-    `This is the node's unsigned report. To check it, run qed archive backup verify ${name} with --from and --vkey.`,
+    `${UNVERIFIED} To check it, run qed archive backup verify ${name} with --from and --vkey.`,
   ];
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
   print(context, flags.json, { ...backup, verified: false }, lines.join('\n'));

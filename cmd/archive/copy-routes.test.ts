@@ -50,8 +50,9 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
     const { server, url, text, qed } = await startLog(context, stored);
     const counts = { present: stored ? 3 : 0, erased: 0, expired: 0, withheld: 0 };
     const management = `--mgmt-endpoint http://${server.addresses.mgmtAddr!} ${KEY}`;
-    for (const line of [`archive backup create --name b`, `archive backup verify b`])
-      expect(await qed(`${line} ${management}`)).toMatchObject({ ...success(counts), verified: false });
+    const report = { ...success(counts), verified: false };
+    expect(await qed(`archive backup create --name b ${management}`)).toMatchObject(report);
+    expect(await qed(`archive backup verify b ${management}`)).toMatchObject({ ...report, exitCode: 2 });
     expect((await text(`archive backup verify b ${management}`)).out).not.toMatch(/Checked|OK/);
     for (const line of [
       `archive backup create --name b --to ~/backup --source ${url} ${KEY}`,
