@@ -97,6 +97,12 @@ it('reports the unindexed events that it erases', () =>
     const { out, exitCode } = await erase();
     expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
     expect([exitCode, out]).toEqual([0, expect.stringContaining('Verified: the log serves no payload')]);
+    const labelled = await add('labelled');
+    expect(JSON.parse((await erase(`--label ${label} --json`)).out)).toMatchObject({
+      complete: true,
+      erased: [[labelled, labelled]],
+      verdict: { status: 'verified' },
+    });
   }));
 
 it('stays incomplete after erasing an unindexed event if an event precedes the rule', () =>
@@ -157,6 +163,7 @@ it('is incomplete if the log only claims an erasure, an event arrives, or the ar
       await eraseLabel({ ...options, erase: () => add('b').then(() => ({ archived: true })) }),
     ).toMatchObject({
       complete: false,
+      verdict: { status: 'incomplete' },
       erased: [],
       remaining: [{ cause: 'the log has not proven the erasure' }, { cause: 'appended during this run' }],
       proof: undefined,

@@ -14,7 +14,6 @@ import { erasureEvent } from '../src/protocol/system-events/erasure.ts';
 import {
   countVersions,
   eraseLabel,
-  provesAllPayloads,
   mergeRanges,
   rangesOf,
   type EraseLabelResult,
@@ -193,7 +192,8 @@ function describeResult(
     `${flags['dry-run'] ? 'Would erase' : 'Erased'} ${payloads(erased)} of ${counted(events, 'event')} with this label.`,
     ...remaining.map(({ cause, ranges }) => `Incomplete: ${payloads(ranges)} not erased: ${cause}.`),
   ];
-  if (!provesAllPayloads(verdict)) lines.push(formatVerdict(verdict));
+  if (verdict.checks.some(({ name, status }) => name !== 'erasure' && status !== 'verified'))
+    lines.push(formatVerdict(verdict));
   else if (remaining.length === 0 && !flags['dry-run'])
     lines.push('Verified: the log serves no payload with this label.');
   if (archived !== null && !flags['dry-run']) lines.push(archiveLine(archived, flags));

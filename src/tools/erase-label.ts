@@ -1,6 +1,7 @@
 // Erases the payloads of a label. The log is the only state, so another run erases what remains.
 import { errorTable, QedError } from '../base/errors.ts';
-import { type Check, type ClientVerdict } from '../client/checks.ts';
+import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
+import { type Check } from '../client/checks.ts';
 import { type Client } from '../client/client.ts';
 import { type FindOptions } from '../client/find.ts';
 import { type LoggedEvent } from '../client/logged-event.ts';
@@ -35,7 +36,8 @@ export interface EraseLabelResult {
   readonly remaining: readonly { readonly cause: string; readonly ranges: Ranges }[];
   /** Null without an archive; undefined if this run logged no erasure. */
   readonly archived: boolean | null | undefined;
-  readonly verdict: ClientVerdict;
+  /** The checks of the query, and an `erasure` check. Verified if and only if `complete`. */
+  readonly verdict: ScopedVerdict;
   /** A saved label query. It ends before the first remaining payload, so that it copies none. */
   readonly proof: { readonly to: number; readonly bundle: unknown } | undefined;
 }
@@ -62,8 +64,7 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   // It also omits a withheld one.
   const listed = new Set(after.matches.map(({ version }) => version));
   const unlisted = planned.filter(({ version }) => !listed.has(version));
-  const { verdict } = after.found;
-  const checks: readonly Check[] = verdict.checks;
+  const checks: readonly Check[] = after.found.verdict.checks;
   const withheldAt = checks.find(({ name }) => name === 'label')?.withheldAt ?? Infinity;
   const isUnproven = ({ version }: Match): boolean => version >= withheldAt;
   const left = [
@@ -85,8 +86,17 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
     ...unlisted.filter((one) => rejection === undefined && !isUnproven(one)),
   ];
   const events = after.matches.length + unlisted.length;
+  const erasure: CheckResult = {
+    name: 'erasure',
+    status: events > 0 && left.length === 0 && archived !== false ? 'verified' : 'incomplete',
+    message: `${left.length} of ${events} events keep a payload${archived === false ? '; the archive is behind' : ''}`,
+  };
+  const verdict = {
+    ...after.found.verdict,
+    ...decideVerdict(['erasure'], [...checks.map(allowErased), erasure]),
+  };
   return {
-    complete: events > 0 && left.length === 0 && archived !== false && provesAllPayloads(verdict),
+    complete: verdict.status === 'verified',
     events,
     erased: rangesOf(erased.map(({ version }) => version)),
     remaining: Array.from(new Set(causes), (cause) => ({
@@ -100,8 +110,8 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
 }
 
 /** An erased unindexed event makes the query incomplete, but has no payload left to find. */
-export function provesAllPayloads({ checks }: ClientVerdict): boolean {
-  return checks.every((check: Check) => check.status === 'verified' || check.lacksOnlyErased === true);
+function allowErased(check: Check): Check {
+  return check.lacksOnlyErased ? { ...check, status: 'verified' } : check;
 }
 
 const isGone = ({ payload }: Match): boolean => payload === 'erased' || payload === 'not-stored';
