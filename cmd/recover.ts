@@ -3,7 +3,7 @@ import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import type { RecoveryReport } from '../src/server/recover.ts';
 import { commandAdder, print, type Command } from './cli/command.ts';
 import { hardenProcess } from './cli/daemon.ts';
-import { splitList, usage } from './cli/flags.ts';
+import { listOption, splitList, usage } from './cli/flags.ts';
 import { startOptions, readNodeOptions } from './start/flags.ts';
 
 const options = {
@@ -13,7 +13,7 @@ const options = {
     default: false,
     describe: 'Recover, although events that never reached this node are lost and their versions are reused',
   },
-  'skip-check': { type: 'string', describe: 'Comma-separated names of checks to skip, as in the report' },
+  'skip-check': { ...listOption, describe: 'Comma-separated names of checks to skip, as in the report' },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   // All of them, so that the node's configuration file can be used unchanged.
   ...startOptions,

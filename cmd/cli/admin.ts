@@ -6,7 +6,7 @@ import { fieldsOf } from '../../src/base/json.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
 import { urlOf } from '../../src/http/listen.ts';
 import { print } from './command.ts';
-import { readCa, readSeconds, splitList } from './flags.ts';
+import { listOption, readCa, readSeconds, splitList } from './flags.ts';
 import { type ProcessContext } from './process-context.ts';
 
 export const adminOptions = {
@@ -19,8 +19,8 @@ export const adminOptions = {
 
 export const mgmtOptions = {
   'mgmt-endpoint': {
-    type: 'string',
-    default: '127.0.0.1:8700',
+    ...listOption,
+    default: ['127.0.0.1:8700'],
     describe: 'Management addresses (host:port or URL), comma-separated and tried in order',
   },
   ...adminOptions,
@@ -29,8 +29,8 @@ export const mgmtOptions = {
 export const apiOptions = {
   endpoint: {
     alias: ['endpoints', 'e'],
-    type: 'string',
-    default: '127.0.0.1:8800',
+    ...listOption,
+    default: ['127.0.0.1:8800'],
     describe: 'API addresses (host:port or URL), comma-separated and tried in order',
   },
   ...adminOptions,
@@ -40,7 +40,7 @@ export const apiOptions = {
 export function requestVia<Flag extends string>(name: Flag, hint?: string) {
   const flag = `--${name}`;
   return async (
-    flags: InferredOptionTypes<typeof adminOptions> & Readonly<Record<Flag, string>>,
+    flags: InferredOptionTypes<typeof adminOptions> & Readonly<Record<Flag, string | readonly string[]>>,
     context: ProcessContext,
     path: string,
     body?: unknown,

@@ -8,6 +8,9 @@ import { reasonOf, usage } from '../../src/base/errors.ts';
 
 export { usage };
 
+/** A repeatable, comma-separated flag. Without `nargs`, yargs would consume later arguments. */
+export const listOption = { type: 'string', array: true, nargs: 1 } as const;
+
 /** Flattens a repeatable, comma-separated flag. */
 export function splitList(given: string | readonly string[] = []): readonly string[] {
   return [given]

@@ -2,11 +2,14 @@
 import yargs, { type Argv } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { dashed } from './command-tree.ts';
-import { checkNotEmpty, checkValues, type TypedNames } from './settings.ts';
+import { checkNotEmpty, checkNotRepeated, checkValues, type TypedNames } from './settings.ts';
 
 const WIDTH_MAX = 100;
 
-type DeclaredNames = TypedNames & Readonly<Record<'string' | 'array', readonly string[]>>;
+type DeclaredNames = TypedNames &
+  Readonly<Record<'string' | 'array', readonly string[]>> & {
+    readonly alias: Readonly<Record<string, readonly string[]>>;
+  };
 
 export function createParser(args: readonly string[]): Argv {
   const parser = yargs([...args]);
@@ -21,13 +24,11 @@ export function createParser(args: readonly string[]): Argv {
       // The typings misdeclare the command's options as its aliases.
       .check((flags, options: unknown) => {
         // `--version` is a boolean of yargs, and QED_VERSION often names a release.
-        const { boolean, number, string, array } = options as DeclaredNames;
+        const { boolean, number, string, array, alias } = options as DeclaredNames;
         checkValues(args, { number, boolean: boolean.filter((name) => name !== 'version') });
         checkNotEmpty(flags, string);
-        // yargs turns a repeated flag into a list, regardless of its declared type.
-        const repeated = string.find((name) => Array.isArray(flags[name]) && !array.includes(name));
-        if (repeated !== undefined)
-          throw new QedError('option-malformed', `--${repeated} is given more than once`);
+        const scalars = [...string, ...number].filter((name) => !array.includes(name));
+        checkNotRepeated(args, flags, scalars, alias);
         checkFiles(args, flags);
         return true;
       })

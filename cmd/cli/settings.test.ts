@@ -1,13 +1,15 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { startOptions } from '../start/flags.ts';
+import { apiOptions, mgmtOptions } from './admin.ts';
 import { createParser } from './parser.ts';
 import { withSettings } from './settings.ts';
 
 const TABLE = {
   'dry-run': { type: 'boolean', alias: 'n', default: false },
   verify: { type: 'boolean', default: true },
-  'max-age': { type: 'number' },
+  'max-age': { type: 'number', alias: 'm' },
   reason: { type: 'string', alias: 'r' },
   label: { type: 'string', array: true, nargs: 1 },
   event: { type: 'string' },
@@ -60,10 +62,23 @@ describe('settings', () => {
 
   it.each([
     ['--max-age', '--max-age'],
+    ['--max-age', '--maxAge'],
+    ['--max-age', '-m'],
     ['--reason', '--reason'],
     ['--reason', '-r'],
   ])('rejects %s followed by %s', async (first, second) => {
     await expect(parse([first, '5', second, '1'])).rejects.toThrow(`${first} is given more than once`);
+  });
+
+  it.each([
+    [startOptions, 'join-addr etcd-endpoints mirror-url gossip-join-addr cors-origin allowed-host'],
+    [mgmtOptions, 'mgmt-endpoint'],
+    [apiOptions, 'endpoint'],
+  ])('accumulates comma-separated flags (%#)', async (table, names) => {
+    for (const name of names.split(' ')) {
+      const parser = withSettings(createParser([`--${name}`, 'a,b', `--${name}`, 'c']), table);
+      expect(await parser.parseAsync()).toMatchObject({ [name]: ['a,b', 'c'] });
+    }
   });
 
   it('accepts a repeated list', async () => {

@@ -39,15 +39,11 @@ export type TypedNames = Readonly<Record<'boolean' | 'number', readonly string[]
 export function checkValues(args: readonly string[], names: TypedNames): void {
   // yargs would ignore the rest, so `import -- FILE` would succeed without reading the file.
   if (args.includes('--')) throw usage('-- is not supported', { hint: 'Write --flag=-value or ./-file.' });
-  const numbers = new Set<string>();
   for (const [at, arg] of args.entries()) {
     const [, flag, name = '', inline] = /^(--?([\w-]+))(?:=(.*))?$/s.exec(arg) ?? [];
     // yargs would read it as 0.
     if (name.startsWith('no-') && names.number.includes(name.slice(3)))
       throw usage(`${arg}: only a switch can be negated`);
-    // yargs would read `--version 5 --version 1` as 6.
-    if (numbers.has(name)) throw usage(`${flag} is given more than once`);
-    if (names.number.includes(name)) numbers.add(name);
     const value = inline ?? (args[at + 1]?.trim() === '' ? '' : undefined);
     if (flag !== undefined && value !== undefined) checkValue(names, name, value, flag);
   }
@@ -56,9 +52,31 @@ export function checkValues(args: readonly string[], names: TypedNames): void {
       checkValue(names, variable.slice(PREFIX.length).toLowerCase(), value, variable);
 }
 
+/**
+ * Rejects several values for an option that takes one. yargs turns them into a list, except that
+ * it reads `--version 5 --version 1` as 6, so the arguments are counted too.
+ */
+export function checkNotRepeated(
+  args: readonly string[],
+  flags: Readonly<Record<string, unknown>>,
+  names: readonly string[],
+  aliases: Readonly<Record<string, readonly string[]>>,
+): void {
+  const given = args.map((arg) => toDashed(/^--?([\w-]+)(?:=|$)/.exec(arg)?.[1] ?? ''));
+  for (const name of names) {
+    const spellings = [name, ...(aliases[name] ?? [])].map(toDashed);
+    if (Array.isArray(flags[name]) || given.filter((one) => spellings.includes(one)).length > 1)
+      throw usage(`--${name} is given more than once`);
+  }
+}
+
+function toDashed(name: string): string {
+  return name.replace(/(?<=[a-z])[A-Z]/g, (one) => `-${one.toLowerCase()}`).replaceAll('_', '-');
+}
+
 /** yargs would read `--dry-run=1` as false, and `--version ""` as 0. */
 function checkValue(names: TypedNames, name: string, value: unknown, source: string): void {
-  const dashed = name.replace(/(?<=[a-z])[A-Z]/g, (one) => `-${one.toLowerCase()}`).replaceAll('_', '-');
+  const dashed = toDashed(name);
   if (Array.isArray(value) && value.length === 0) throw usage(`${source} is empty`);
   if (names.boolean.includes(dashed) && typeof value !== 'boolean' && value !== 'true' && value !== 'false')
     throw usage(`${source}: expected true or false`);

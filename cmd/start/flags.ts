@@ -23,6 +23,7 @@ import type { ServerOptions } from '../../src/server/server.ts';
 import { openFiles, openWritable, writingOptions } from '../archive/locations.ts';
 import { logOption, readListenAddress } from '../cli/daemon.ts';
 import {
+  listOption,
   memoryOption,
   readPolicy,
   readSeconds,
@@ -96,7 +97,7 @@ export const startOptions = {
     describe: 'Replication engine: embedded Raft or an etcd cluster',
   },
   'etcd-endpoints': {
-    type: 'string',
+    ...listOption,
     describe: 'URLs of etcd members, comma-separated, such as http://10.0.0.1:2379',
   },
   'etcd-prefix': { type: 'string', default: 'qed', describe: 'Key prefix in etcd' },
@@ -120,7 +121,7 @@ export const startOptions = {
     defaultDescription: '127.0.0.1:8400, or a free port',
   },
   'join-addr': {
-    type: 'string',
+    ...listOption,
     describe: 'Management addresses of the cluster to join, comma-separated; first start only',
   },
   'bootstrap-node': {
@@ -130,13 +131,13 @@ export const startOptions = {
   },
   'tls-ca': { type: 'string', describe: 'CA certificates for --join-addr, PEM' },
   'gossip-join-addr': {
-    type: 'string',
+    ...listOption,
     describe: 'Gossip members to join, comma-separated: host:port or multiaddr',
   },
   'tls-cert': { type: 'string', describe: 'Certificate, PEM; read again on SIGHUP' },
   'tls-key': { type: 'string', describe: 'Key of the certificate, PEM' },
   'cors-origin': {
-    type: 'string',
+    ...listOption,
     describe: 'Origins allowed read-only CORS access, comma-separated, or * for all',
     defaultDescription: 'none',
   },
@@ -148,7 +149,7 @@ export const startOptions = {
     defaultDescription: 'none',
   },
   'allowed-host': {
-    type: 'string',
+    ...listOption,
     describe: 'Host headers accepted besides localhost when no API key is set, comma-separated, or * for all',
     defaultDescription: 'that of --advertise-host',
   },
@@ -162,7 +163,7 @@ export const startOptions = {
     describe: 'Publish without cosignatures while the witness quorum is unavailable',
   },
   'mirror-url': {
-    type: 'string',
+    ...listOption,
     describe: 'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs',
   },
   archive: {
@@ -387,7 +388,7 @@ export function readGossip(flags: StartFlags): ServerOptions['gossip'] {
 }
 
 export function readAllowedHosts(flags: StartFlags): readonly string[] {
-  const hosts = [flags['allowed-host'] ?? '', flags['advertise-host'] ?? ''];
+  const hosts = [...(flags['allowed-host'] ?? []), flags['advertise-host'] ?? ''];
   return splitList(hosts).map((host) => host.toLowerCase());
 }
 
@@ -406,13 +407,16 @@ export function readTenantRateLimit({ 'tenant-rate-limit': rate = 0 }: StartFlag
   throw usage('--tenant-rate-limit: not a whole number of events per second');
 }
 
-export function readOrigins(list: string | undefined): readonly string[] | undefined {
-  return list?.split(',').map((origin) => {
-    if (origin === '*' || isOrigin(origin)) return origin;
-    throw usage(`--cors-origin: ${JSON.stringify(origin)} is not an origin`, {
-      hint: 'Example: https://example.org, without a path.',
-    });
-  });
+export function readOrigins(list: readonly string[] | undefined): readonly string[] | undefined {
+  return (
+    list &&
+    splitList(list).map((origin) => {
+      if (origin === '*' || isOrigin(origin)) return origin;
+      throw usage(`--cors-origin: ${JSON.stringify(origin)} is not an origin`, {
+        hint: 'Example: https://example.org, without a path.',
+      });
+    })
+  );
 }
 
 /** Rejects wildcards, and characters that would change the content security policy. */

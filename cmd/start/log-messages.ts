@@ -194,7 +194,7 @@ export function formatBanner(
     ['management', url(addresses.mgmtAddr, isTls ? 'https' : 'http')],
     ['metrics', `${url(addresses.metricsAddr, 'http')}/metrics`],
     ['raft', addresses.raftAddr ?? ''],
-    ...(flags.engine === 'etcd' ? [['etcd', flags['etcd-endpoints'] ?? ''] as const] : []),
+    ...(flags.engine === 'etcd' ? [['etcd', flags['etcd-endpoints']?.join() ?? ''] as const] : []),
     ['gossip', addresses.gossipAddr ?? 'off'],
     [
       'data',
