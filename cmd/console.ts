@@ -1,8 +1,9 @@
 // qed console: an interactive prompt for adding and querying events. Also reads commands from a
 // pipe.
-import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { makeDirectorySync } from '../src/base/make-directory.ts';
 import { checkFromError, VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import { type Client } from '../src/client/client.ts';
 import { QedError } from '../src/base/errors.ts';
@@ -253,7 +254,7 @@ function readHistory(path: string): string[] {
 /** Errors are ignored, because the console also works without a history. */
 function appendHistory(path: string, line: string): void {
   try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    makeDirectorySync(dirname(path));
     appendFileSync(path, `${line}\n`, { mode: 0o600 });
   } catch {
     return;

@@ -1,7 +1,8 @@
 // qed generate: creates a log key or TLS certificates. Never overwrites a file.
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Argv, type InferredOptionTypes } from 'yargs';
+import { makeDirectorySync } from '../src/base/make-directory.ts';
 import { createKeyFiles } from '../src/crypto/keys.ts';
 import { LOG_KEY } from '../src/crypto/vkey.ts';
 import { QedError, reasonOf } from '../src/base/errors.ts';
@@ -79,7 +80,7 @@ async function generateCerts({ out, host, days }: InferredOptionTypes<typeof cer
   const { makeCertificates } = await import('../src/http/certificates.ts');
   const { authority, server, client } = await makeCertificates({ hosts: host, days, now: Date.now() });
   try {
-    mkdirSync(out, { recursive: true, mode: 0o700 });
+    makeDirectorySync(out);
     for (const [name, { key, certificate }] of [
       ['ca', authority],
       ['server', server],

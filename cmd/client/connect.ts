@@ -5,9 +5,9 @@
 //
 // Loopback endpoints are pinned only with --pins, because local addresses are reused by different
 // logs. Heads are stored by vkey, so they are kept for any endpoint if the user names the log.
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
+import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
@@ -264,7 +264,7 @@ function saveEvidence(evidence: Evidence, context: ProcessContext): void {
   const directory = join(context.configHome, 'qed');
   const path = join(directory, `evidence-${evidence.kind}-${context.now()}.json`);
   try {
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    makeDirectorySync(directory);
     writeFileAtomicSync(path, `${JSON.stringify(evidence, null, 2)}\n`);
     context.err(`Evidence saved to ${path}\nVerify it with qed client verify-evidence.`);
   } catch (error) {

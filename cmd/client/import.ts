@@ -1,7 +1,7 @@
 // qed client import: appends the records of log files and exports.
 import { hash } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
 import { listFiles } from '../../src/tools/import/list-files.ts';
@@ -54,7 +54,7 @@ export const importFiles: Command<typeof options> = {
 function defaultProgress(configHome: string, run: readonly unknown[]): string {
   const directory = join(configHome, 'qed', 'imports');
   try {
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    makeDirectorySync(directory);
   } catch (error) {
     throw usage(`cannot create ${directory}: ${reasonOf(error)}`, { hint: 'Specify --progress-file.' });
   }

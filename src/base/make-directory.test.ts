@@ -1,7 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { makeDirectory } from './make-directory.ts';
+import { makeDirectory, makeDirectorySync } from './make-directory.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 
 it('creates missing parents and returns the topmost one', async () => {
@@ -14,6 +14,15 @@ it('creates missing parents and returns the topmost one', async () => {
     await expect(makeDirectory(join(path, 'file/a'))).rejects.toMatchObject({ code: 'ENOTDIR' });
   });
 });
+
+it('creates missing parents synchronously', () =>
+  withTempDir(async (path) => {
+    for (const name of ['a/b/c', 'a/b']) makeDirectorySync(join(path, name));
+    expect(await makeDirectory(join(path, 'a/b/c'))).toBeUndefined();
+    writeFileSync(join(path, 'file'), '');
+    expect(() => makeDirectorySync(join(path, 'file'))).toThrow('EEXIST');
+    expect(() => makeDirectorySync(join(path, 'file/a'))).toThrow('ENOTDIR');
+  }));
 
 it('creates siblings concurrently under a missing parent', async () => {
   await withTempDir(async (path) => {
@@ -33,5 +42,6 @@ itUnless(!existsSync('/proc/self') && 'there is no /proc')(
   'ends where the system makes no directories',
   async () => {
     await expect(makeDirectory('/proc/qed/data')).rejects.toMatchObject({ code: 'ENOENT' });
+    expect(() => makeDirectorySync('/proc/qed/data')).toThrow('ENOENT');
   },
 );

@@ -1,4 +1,5 @@
 // The equivalent of `mkdir -p`.
+import { mkdirSync, statSync } from 'node:fs';
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
@@ -16,6 +17,20 @@ export async function makeDirectory(path: string, mode = 0o700): Promise<string 
   const first = (await isDirectory(parent)) ? undefined : await makeDirectory(parent, mode);
   const created = (await tryMkdir(absolute, mode, false)) ? absolute : undefined;
   return first ?? created;
+}
+
+/** Like `makeDirectory`, for callers that cannot wait. */
+export function makeDirectorySync(path: string): void {
+  const absolute = resolve(path);
+  const stats = () => statSync(absolute, { throwIfNoEntry: false });
+  if (stats()?.isDirectory()) return;
+  if (dirname(absolute) !== absolute) makeDirectorySync(dirname(absolute));
+  try {
+    mkdirSync(absolute, { mode: 0o700 });
+  } catch (error) {
+    // Another process may have created it.
+    if (!stats()?.isDirectory()) throw error;
+  }
 }
 
 /** Returns false if the directory exists, or if its parent is missing and that is allowed. */

@@ -16,7 +16,6 @@ import {
   existsSync,
   fstatSync,
   ftruncateSync,
-  mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -26,6 +25,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { makeDirectorySync } from '../base/make-directory.ts';
 import { writeFileAtomicSync } from '../base/atomic-file.ts';
 import { reasonOf } from '../base/errors.ts';
 import { isRunning } from '../base/is-running.ts';
@@ -85,7 +85,7 @@ interface OpenBatch {
 
 export function openSpool(options: SpoolOptions): Spool {
   const { directory, bytesMax, sendEvents, now, newId } = options;
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makeDirectorySync(directory);
   const pathOf = (name: string): string => join(directory, name);
   const queue = orphanedFiles(directory);
   for (const { name } of queue) seal(pathOf(name));

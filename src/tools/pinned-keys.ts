@@ -11,8 +11,9 @@
 // so any of them resolves to the current key.
 //
 // An unreadable file is an error: silently recreating it would trust whichever log responds next.
-import { mkdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { makeDirectorySync } from '../base/make-directory.ts';
 import { fieldOf, isObject } from '../base/json.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
 import { editFileAtomicSync } from '../base/atomic-file.ts';
@@ -135,7 +136,7 @@ function readPins(path: string): Content {
 
 function editPins(path: string, edit: (content: Content) => Content): void {
   try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    makeDirectorySync(dirname(path));
     editFileAtomicSync(path, () => {
       const { vkeys, heads } = edit(readPins(path));
       const json = { format: FORMAT, vkeys: Object.fromEntries(vkeys), heads: Object.fromEntries(heads) };

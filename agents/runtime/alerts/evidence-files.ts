@@ -2,8 +2,9 @@
 //
 // A tampering case stays open until an operator moves its file to `acknowledged`. The files are the
 // only record, so cases survive restarts and acknowledging needs only write access.
-import { existsSync, mkdirSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { makeDirectorySync } from '../../../src/base/make-directory.ts';
 import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
 import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
@@ -44,7 +45,7 @@ export function openEvidence(statePath: string | undefined): EvidenceFiles {
       const acknowledged = join(directory, 'acknowledged', name);
       const known = [path, acknowledged].find((one) => existsSync(one));
       if (known === undefined) {
-        mkdirSync(directory, { recursive: true, mode: 0o700 });
+        makeDirectorySync(directory);
         writeFileAtomicSync(path, text);
       }
       unwritten.delete(name);

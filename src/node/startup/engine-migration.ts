@@ -8,10 +8,11 @@
 //   restored.json      a complete restore that has no cluster yet
 //   restoring.json     a restore in progress
 import { existsSync } from 'node:fs';
-import { lstat, mkdir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
+import { lstat, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
+import { makeDirectory } from '../../base/make-directory.ts';
 import { timeoutSignal } from '../../base/clock.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { type Engine } from '../../consensus/engine.ts';
@@ -139,7 +140,7 @@ export async function readRegistration(path: string): Promise<Registration | und
 }
 
 export async function writeRegistration(path: string, { life, id }: Registration): Promise<void> {
-  await mkdir(etcdFolder(path), { recursive: true, mode: 0o700 });
+  await makeDirectory(etcdFolder(path));
   const file = registrationPath(path);
   const text = `${JSON.stringify({ format: 'qed etcd place v1', life, id })}\n`;
   // The counters are stored by member id, and a restored or new etcd assigns the same ids again.

@@ -3,9 +3,10 @@
 //
 // Images (image.ts) reference these files, so deletion waits for a durable image that was started
 // after the file's last leaf moved elsewhere.
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Worker } from 'node:worker_threads';
+import { makeDirectorySync } from '../../base/make-directory.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Eviction } from '../../trees/hyper/evict.ts';
 import { NEEDED_WORDS } from '../../trees/hyper/prefetch-plan.ts';
@@ -64,7 +65,7 @@ export function openLeafStore(
   /** File 0 is reserved for buckets without evicted leaves. */
   let nextFile = 1;
   let images = 0;
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makeDirectorySync(directory);
 
   function fileOf(number: number): LeafFile {
     const file = files.get(number);

@@ -9,12 +9,13 @@
 //
 // The publisher and, with --engine etcd, the members etcd1, etcd2 and etcd3 use the same layout.
 import { randomBytes, randomInt } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { extname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { PORT_RANGES } from '../../base/address.ts';
+import { makeDirectorySync } from '../../base/make-directory.ts';
 import { writeFileAtomicSync } from '../../base/atomic-file.ts';
 import { createKeyFiles } from '../../crypto/keys.ts';
 import { LOG_KEY } from '../../crypto/vkey.ts';
@@ -156,7 +157,7 @@ export async function createCluster({
     if (await isFree(WELL_KNOWN_PORTS.ws)) publisher.ports.ws = WELL_KNOWN_PORTS.ws;
   }
   attempt('made', directory, () => {
-    for (const part of FOLDERS) mkdirSync(join(directory, part), { recursive: true, mode: 0o700 });
+    for (const part of FOLDERS) makeDirectorySync(join(directory, part));
   });
   const { vkey, verifier } = createKeyFiles(logKeyPath(directory), {
     name: origin ?? defaultOrigin,

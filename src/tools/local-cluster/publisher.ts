@@ -1,7 +1,7 @@
 // Runs the publisher of a local cluster, which delivers the signed snapshots to three sinks.
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { makeDirectorySync } from '../../base/make-directory.ts';
 import { httpRequest } from '../../base/http-client.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { addressOf, dataPath, urlOf, type Cluster } from './layout.ts';
@@ -26,7 +26,7 @@ export async function startPublisher(cluster: Cluster): Promise<void> {
   if (inspectProcess(cluster, publisher).state !== 'stopped') return;
   const { host, ports } = publisher;
   const data = dataPath(cluster, publisher);
-  mkdirSync(data, { recursive: true, mode: 0o700 });
+  makeDirectorySync(data);
   const program = [
     ...launcher(nodes[0]!),
     ...['agent', 'publisher', '--vkey', vkey, '--state', join(data, 'state')],
