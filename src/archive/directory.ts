@@ -11,7 +11,7 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { QedError } from '../base/errors.ts';
 import { makeDirectory } from '../base/make-directory.ts';
-import { diskError, nodeDisk } from '../storage/disk.ts';
+import { diskError } from '../storage/disk.ts';
 import {
   checkPath,
   FILE_BYTES_MAX,
@@ -21,6 +21,7 @@ import {
 } from '../storage/archive-files.ts';
 import { createIoLimit } from './io-limit.ts';
 import { PRIVATE } from './chunks.ts';
+import { openUnlinked, tryLock, withSafePath } from './untrusted-paths.ts';
 
 /** Dotfiles are not part of the archive. */
 const TEMP_PREFIX = '.new-';
@@ -28,7 +29,6 @@ const TEMP_PREFIX = '.new-';
 const NAME_SEPARATOR = '+';
 /** New tiles and chunks become durable in batches, before the file that refers to them. */
 const BULK = new RegExp(`^(?:tile|${PRIVATE}/[^/]+)/`);
-const READ_ONLY = fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW;
 const LOCK = '.lock';
 const LOCK_TRIES = 200;
 const LOCK_PAUSE_MS = 50;
@@ -55,27 +55,24 @@ export function openDirectory(path: string): WritableFiles {
    */
   async function inheritMode(file: fs.FileHandle, target: string, mask: number): Promise<void> {
     const mode = (await fs.stat(root)).mode & mask & (isPrivate(target) ? ~0o007 : ~0);
-    await file.chmod(mode).catch((error: unknown) => {
-      // Some network file systems have fixed modes.
-      if (codeOf(error) !== 'EPERM' && codeOf(error) !== 'ENOTSUP') throw error;
-    });
-  }
-
-  /** Checks a directory and its parents in the archive. */
-  async function rejectLinks(directory: string): Promise<void> {
-    for (let path = directory; path !== root; path = dirname(path))
-      if ((await fs.lstat(path).catch(() => undefined))?.isSymbolicLink()) throw linkError(path);
+    // Some network file systems have fixed modes.
+    await file.chmod(mode).catch(ignore('EPERM', 'ENOTSUP'));
   }
 
   async function makeFolder(path: string): Promise<void> {
     if (made.has(path)) return;
-    if (path !== root) await makeFolder(dirname(path));
-    const first = await makeDirectory(path, 0o777);
-    for (let one = path; first !== undefined && one.length >= first.length; one = dirname(one))
-      touched.add(dirname(one));
-    if (path !== root) {
-      const folder = await fs.open(path, READ_ONLY);
-      await inheritMode(folder, path, 0o2775).finally(() => folder.close());
+    if (path === root) {
+      const first = await makeDirectory(root, 0o777);
+      for (let one = root; first !== undefined && one.length >= first.length; one = dirname(one))
+        touched.add(dirname(one));
+    } else {
+      await makeFolder(dirname(path));
+      await withSafePath(root, path, async (safe) => {
+        await fs.mkdir(safe).catch(ignore('EEXIST'));
+        touched.add(dirname(path));
+        const folder = await openUnlinked(safe, path);
+        await inheritMode(folder, path, 0o2775).finally(() => folder.close());
+      });
     }
     made.add(path);
   }
@@ -101,8 +98,8 @@ export function openDirectory(path: string): WritableFiles {
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
     let temporary: string | undefined;
     try {
-      temporary = await writeTemporary(path, bytes);
-      await fs.link(temporary, path);
+      const source = (temporary = await writeTemporary(path, bytes));
+      await withSafePath(root, path, (safe) => fs.link(source, safe));
       return true;
     } catch (error) {
       // `removeSuperseded` removes the temporary file of a writer that has lost the race.
@@ -139,7 +136,7 @@ export function openDirectory(path: string): WritableFiles {
         await syncDirectory(dirname(path));
         return isWritten;
       }
-      await renameDurably(await writeTemporary(path, bytes), path);
+      await withSafePath(root, path, async (safe) => renameDurably(await writeTemporary(path, bytes), safe));
       return true;
     } finally {
       await unlock();
@@ -159,20 +156,18 @@ export function openDirectory(path: string): WritableFiles {
 
   /** Retries, because the lock is only held briefly. */
   async function lock(): Promise<() => Promise<void>> {
-    const path = join(root, LOCK);
-    await rejectLinks(path);
-    // LevelDB would overwrite the target of a link.
-    for (const entry of await fs.readdir(path, { withFileTypes: true }).catch(() => []))
-      if (entry.isSymbolicLink()) throw linkError(join(path, entry.name));
-    for (let tries = 1; ; tries++) {
-      try {
-        return await nodeDisk.lock(path);
-      } catch (error) {
-        const isHeld = error instanceof QedError && error.code === 'store-locked';
-        if (!isHeld || tries === LOCK_TRIES) throw error;
-        await wait(LOCK_PAUSE_MS);
-      }
+    for (let tries = 0; tries < LOCK_TRIES; tries++) {
+      const unlock = await tryLock(join(root, LOCK));
+      if (unlock) return unlock;
+      await wait(LOCK_PAUSE_MS);
     }
+    throw new QedError('store-locked', `the archive ${root} is locked by another writer`);
+  }
+
+  function read(target: string): Promise<File | undefined> {
+    return withSafePath(root, target, (safe) => readFile(safe, target)).catch(
+      ignore('ENOENT', 'ENOTDIR', 'EISDIR'),
+    );
   }
 
   async function* walk(prefix: string): AsyncGenerator<string> {
@@ -191,7 +186,6 @@ export function openDirectory(path: string): WritableFiles {
 
   async function put(path: string, bytes: Uint8Array, condition: Condition): Promise<boolean> {
     const target = join(root, path);
-    await rejectLinks(dirname(target));
     await makeFolder(dirname(target));
     if (condition !== 'new' || !BULK.test(path)) return commit(target, bytes, condition);
     const isWritten = await create(target, bytes);
@@ -211,12 +205,7 @@ export function openDirectory(path: string): WritableFiles {
     name: path,
     async get(path) {
       checkPath(path);
-      const target = join(root, path);
-      return run(`read ${path}`, async () => {
-        // A mirror would otherwise serve the payloads of another archive.
-        if (isPrivate(target)) await rejectLinks(dirname(target));
-        return read(target);
-      });
+      return run(`read ${path}`, () => read(join(root, path)));
     },
     async put(path, bytes, condition) {
       checkPath(path);
@@ -225,10 +214,9 @@ export function openDirectory(path: string): WritableFiles {
     list: walk,
     async remove(path) {
       checkPath(path);
-      await run(`remove ${path}`, async () => {
-        await rejectLinks(dirname(join(root, path)));
-        await fs.rm(join(root, path), { force: true });
-      });
+      await run(`remove ${path}`, () =>
+        withSafePath(root, join(root, path), (safe) => fs.rm(safe)).catch(ignore('ENOENT')),
+      );
     },
     removeTemporary: (now) => run('remove temporary files', () => removeUnfinished(root, now)),
     close: () => Promise.resolve(),
@@ -254,38 +242,34 @@ async function removeUnfinished(root: string, now: number): Promise<number> {
   return removed;
 }
 
-async function read(path: string): Promise<File | undefined> {
+async function readFile(path: string, name: string): Promise<File> {
+  const file = await openUnlinked(path, name);
   try {
-    const file = await fs.open(path, READ_ONLY);
-    try {
-      const { size } = await file.stat();
-      if (size > FILE_BYTES_MAX) throw new QedError('archive-damaged', `${path} has ${size} bytes`);
-      const bytes = new Uint8Array(size);
-      // `readFile` would stat the file again and read until EOF.
-      for (let at = 0; at < size;) {
-        const { bytesRead } = await file.read(bytes, at, size - at, at);
-        if (bytesRead === 0) throw new QedError('archive-damaged', `${path} was truncated while being read`);
-        at += bytesRead;
-      }
-      return {
-        bytes,
-        get tag() {
-          return encodeHex(nativeDigest(bytes));
-        },
-      };
-    } finally {
-      await file.close();
+    const { size } = await file.stat();
+    if (size > FILE_BYTES_MAX) throw new QedError('archive-damaged', `${name} has ${size} bytes`);
+    const bytes = new Uint8Array(size);
+    // `readFile` would stat the file again and read until EOF.
+    for (let at = 0; at < size;) {
+      const { bytesRead } = await file.read(bytes, at, size - at, at);
+      if (bytesRead === 0) throw new QedError('archive-damaged', `${name} was truncated while being read`);
+      at += bytesRead;
     }
-  } catch (error) {
-    if (['ENOENT', 'ENOTDIR', 'EISDIR'].includes(codeOf(error))) return undefined;
-    throw codeOf(error) === 'ELOOP' ? linkError(path) : error;
+    return {
+      bytes,
+      get tag() {
+        return encodeHex(nativeDigest(bytes));
+      },
+    };
+  } finally {
+    await file.close();
   }
 }
 
-function linkError(path: string): QedError {
-  return new QedError('store-failed', `${path} is a symbolic link`, {
-    hint: 'An archive has no links. Find out who created it, remove it, and run qed archive sync --repair.',
-  });
+function ignore(...codes: readonly string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.includes(codeOf(error))) throw error;
+    return undefined;
+  };
 }
 
 function codeOf(error: unknown): string {

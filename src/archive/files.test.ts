@@ -119,8 +119,9 @@ describe('a symbolic link in a directory', () => {
     ['backups', '', backup],
     ['backups', '', (files) => files.remove('backups/key')],
     ['tile', '', (files) => files.put('tile/0/000', bytes, 'new')],
-    ['.lock', '', backup],
-    ['.lock/MANIFEST-000001', 'key', backup],
+    ['tile', '', (files) => files.get('tile/key')],
+    ['.lock', 'key', backup],
+    ['.lock', 'missing', backup],
   ])('is not followed at %s (%#)', (link, target, operation) =>
     withTempDir(async (path) => {
       const [archive, outside] = [join(path, 'archive'), join(path, 'outside')];
