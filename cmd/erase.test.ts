@@ -94,7 +94,9 @@ it('reports the unindexed events that it erases', () =>
     const others = Array.from({ length: 20 }, (_, at) => at);
     const version = await add(JSON.stringify(['alice', ...others]), 'acme', []);
     await add(JSON.stringify(others), 'acme', []);
+    await add('alice', 'acme', []);
     const { out, exitCode } = await erase();
+    expect(out).toContain('Not searched: 1 event with the label qed:unparsed.');
     expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
     expect([exitCode, out]).toEqual([0, expect.stringContaining('Verified: the log serves no payload')]);
     const labelled = await add('labelled');

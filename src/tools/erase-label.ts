@@ -37,7 +37,7 @@ export interface EraseLabelResult {
   /** Null without an archive; undefined if this run logged no erasure. */
   readonly archived: boolean | null | undefined;
   /** The checks of the query, and an `erasure` check. Verified if and only if `complete`. */
-  readonly verdict: ScopedVerdict;
+  readonly verdict: ScopedVerdict & { readonly unparsed?: number };
   /** A saved label query. It ends before the first remaining payload, so that it copies none. */
   readonly proof: { readonly to: number; readonly bundle: unknown } | undefined;
 }
