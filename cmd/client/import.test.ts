@@ -77,8 +77,10 @@ it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given label
     await client(source, 'add --event digest --no-send-events');
     const text = (await client(source, `export --format ${format}`)).out;
     await withLog(async (log) => {
-      expect((await client(log, 'import', Buffer.from(text.replace('lines', 'limes')))).exitCode).toBe(1);
-      expect((await client(log, 'import --tenant globex', gzipSync(text))).err).toContain(
+      expect(
+        (await client(log, 'import --format export', Buffer.from(text.replace('lines', 'limes')))).exitCode,
+      ).toBe(1);
+      expect((await client(log, 'import --format export --tenant globex', gzipSync(text))).err).toContain(
         'of the tenant acme',
       );
       // As plain records, the tenant's payloads and key would be logged in the default tenant.
@@ -88,7 +90,10 @@ it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given label
           : [text.replaceAll('":', '": '), text.replaceAll(/^\{/gm, '{\n')];
       for (const other of reformatted)
         expect((await client(log, 'import', Buffer.from(other))).err).toContain('a reformatted export');
-      const { err, exitCode } = await client(log, 'import', gzipSync(text));
+      // The author of a log file must not choose tenants by imitating an export.
+      expect((await client(log, 'import', gzipSync(text))).err).toContain('specify --format export');
+      expect((await client(log, 'import --format export', Buffer.from('{}'))).exitCode).toBe(2);
+      const { err, exitCode } = await client(log, 'import --format export', gzipSync(text));
       expect(err).toContain('2 system, 1 missing');
       expect(exitCode).toBe(2);
       expect(await eventsOf(log)).toMatchObject([
@@ -132,7 +137,7 @@ it('reports and imports an event whose label names were too long to list', () =>
     expect((await client(log, 'tail --json')).out).toContain('"labelsMissing":true');
     const { out, err, exitCode } = await client(
       log,
-      'import',
+      'import --format export',
       Buffer.from((await client(log, 'export')).out),
     );
     expect(out).toContain('Added 1 events');

@@ -14,9 +14,9 @@ import { bulkOptions, runBulk } from './run-bulk.ts';
 const options = {
   files: { type: 'string', array: true, describe: 'Files and directories; otherwise standard input' },
   format: {
-    choices: RECORD_FORMATS,
+    choices: [...RECORD_FORMATS, 'export'],
     default: RECORD_FORMATS[0],
-    describe: 'Record format; auto also recognises exports',
+    describe: 'Record format; an export keeps its tenants and labels',
   },
   ...bulkOptions,
   'progress-file': { ...bulkOptions['progress-file'], defaultDescription: 'in ~/.config/qed/imports' },

@@ -16,20 +16,22 @@ const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 const GZIP_MAGIC = Uint8Array.of(0x1f, 0x8b);
 
 export interface ReadOptions {
-  /** Only `auto`, the default, recognises exports. */
-  readonly format?: RecordFormat;
+  readonly format?: RecordFormat | 'export';
+  /** Whether `auto`, the default, also reads exports. Any author of a log line can imitate one. */
+  readonly detectExports?: boolean;
   readonly onSkip?: (reason: SkipReason) => void;
 }
 
 export async function* readRecords(path: string): AsyncGenerator<Uint8Array, void> {
-  for await (const { payload } of readEvents(path, createReadStream(path))) yield payload;
+  for await (const { payload } of readEvents(path, createReadStream(path), { detectExports: true }))
+    yield payload;
 }
 
 /** `name` identifies the input in errors. */
 export async function* readEvents(
   name: string,
   input: Parts,
-  { format = 'auto', onSkip }: ReadOptions = {},
+  { format = 'auto', detectExports = false, onSkip }: ReadOptions = {},
 ): AsyncGenerator<InputEvent, void> {
   try {
     const raw = await peek(input, ({ length }) => length >= GZIP_MAGIC.length);
@@ -41,7 +43,20 @@ export async function* readEvents(
     );
     if (format === 'auto') checkNotBinary(head);
     const line = firstLine(head);
-    if (format === 'auto' && startsExport(line)) return yield* readExport(parts, onSkip);
+    if (format === 'export') {
+      if (startsExport(line)) return yield* readExport(parts, onSkip);
+      throw new QedError('media-unsupported', 'the input is not an unmodified export');
+    }
+    if (format === 'auto' && startsExport(line)) {
+      if (detectExports) return yield* readExport(parts, onSkip);
+      throw new QedError(
+        'media-unsupported',
+        'the input looks like an export, which can write to any tenant',
+        {
+          hint: 'Verify it and specify --format export, or specify another format to log its records as they are.',
+        },
+      );
+    }
     const detected = line.trim() === '[' || startsJson(Buffer.from(line), 0) ? 'json' : 'text';
     let isFirst = true;
     for await (const payload of splitStream(parts, format === 'auto' ? detected : format)) {
@@ -64,7 +79,7 @@ export async function* readEvents(
 function checkNotExport(record: Uint8Array): void {
   if (resemblesExport(Buffer.from(record).toString()))
     throw new QedError('media-unsupported', 'the input looks like a reformatted export', {
-      hint: 'Import the original file, or specify --format to log its records as they are, in one tenant.',
+      hint: 'Import the original file, or specify --format json or text to log its records as they are, in one tenant.',
     });
 }
 
