@@ -9,6 +9,7 @@
 import { canonicalJson } from '../crypto/canonical.ts';
 import { encodeBase64 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
+import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
 import { type Message, type ReadMessage } from './messages.ts';
 
 /**
@@ -66,7 +67,10 @@ export function* readEvents(groups: readonly Group[]): Generator<{ event: string
         if (!(error instanceof QedError)) throw error;
         // An error message can quote invalid Unicode.
         const invalid = { error: error.message.replaceAll(/\p{Cs}/gu, '\ufffd'), ...encodingOf(record) };
-        yield { event: withOrigin({ 'qed:invalid': invalid }, group), error: invalid.error };
+        yield {
+          event: withOrigin({ 'qed:invalid': invalid, ...UNPARSED_MEMBER }, group),
+          error: invalid.error,
+        };
       }
     }
   }

@@ -4,6 +4,7 @@ import { administrators } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { QedError } from '../base/errors.ts';
+import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import { TENANT_NAME_BYTES_MAX } from '../protocol/tenant.ts';
 
@@ -63,8 +64,8 @@ it('truncates an oversized record, and keeps its short members', async () => {
       user: { username: 'mallory' },
       'qed:truncated': markOf(event),
     },
-    { prefix: wide.slice(0, 16_384), 'qed:truncated': markOf(wide) },
-    { prefix: `"${long}`.slice(0, 16_384), 'qed:truncated': markOf(`"${long}"`) },
+    { prefix: wide.slice(0, 16_384), ...UNPARSED_MEMBER, 'qed:truncated': markOf(wide) },
+    { prefix: `"${long}`.slice(0, 16_384), ...UNPARSED_MEMBER, 'qed:truncated': markOf(`"${long}"`) },
   ]);
   expect(await statusOf(`{${long}\n`, {}, 'format=text')).toBe(200);
 });

@@ -2,12 +2,20 @@
 import { equalBytes } from '../../crypto/encoding.ts';
 import { gatewayLabel, NO_LABEL } from '../labels.ts';
 import { type LabelRule } from './rule.ts';
-import { compilePointers, scanJson, type CompiledPointers } from './scanner.ts';
+import { compilePointers, DEPTH_MAX, scanJson, type CompiledPointers } from './scanner.ts';
 
 /** Maximum distinct labels of one rule for one event. */
 export const RULE_LABELS_MAX = 16;
 /** Labels events whose payload is not stored or not JSON, while rules are in force. */
 export const UNPARSED_LABEL = 'qed:unparsed';
+
+/**
+ * For an event that replaces a record and lacks its fields. It is valid JSON but too deep for label
+ * rules, so queries by field count the event as not searched instead of as not matching.
+ */
+export const UNPARSED_MEMBER = {
+  'qed:unparsed': JSON.parse('['.repeat(DEPTH_MAX) + ']'.repeat(DEPTH_MAX)) as unknown,
+};
 
 /** Labels events for which the rule yields too many labels or an unreadable date. */
 export function unindexedLabel(ruleName: string): string {

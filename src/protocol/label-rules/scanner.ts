@@ -5,7 +5,7 @@
 // INVALID.
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 
-const DEPTH_MAX = 64;
+export const DEPTH_MAX = 64;
 export const INVALID = -1;
 const [ANY_INDEX, NO_INDEX] = [-1, -2];
 const [QUOTE, PLUS, COMMA, MINUS, DOT, ZERO, COLON, BACKSLASH] = [
