@@ -39,7 +39,7 @@ export const get: Command<typeof options> = {
       const { version: last } = found.snapshot;
       if (!flags.json && version !== undefined && version < last)
         context.out(
-          `Version ${version} is in a batch that ends with ${last}, and the log signs whole batches.\n`,
+          `The log signs whole batches: this snapshot covers version ${version} and ends with ${last}.\n`,
         );
       if (!flags.json) printVerdict(verdict, context);
       if (flags.save !== undefined)

@@ -424,7 +424,7 @@ type Incremental struct {
 }
 
 // Incremental proves consistency between two versions. Only batch boundaries are signed, so the
-// proof links the ends of the batches containing them.
+// proof links states that cover them, as returned by [Client.SnapshotAt].
 func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incremental, error) {
 	if start > end {
 		return nil, fail("range-reversed", "version %d is after version %d", start, end)

@@ -8,8 +8,9 @@ import {
   type SignedMembership,
   type SignedSnapshot,
 } from '../protocol/proofs/proof.ts';
+import { checkList, parseList } from '../protocol/proofs/list-proof.ts';
 import { checkMembership, verifyIncremental } from '../protocol/proofs/verify.ts';
-import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
@@ -157,6 +158,10 @@ export async function incremental(session: Session, start: number, end: number):
   const { signedSnapshot: first } = await fetchSnapshot(session, start, until);
   const accepted = await fetchSnapshot(session, end, until);
   const last = accepted.signedSnapshot;
+  const caveats = [
+    ...(await checkBatch(session, start, first, until)),
+    ...(await checkBatch(session, end, last, until)),
+  ];
   const versions = { start: first.snapshot.version, end: last.snapshot.version };
   const json = await fetchIncremental(session, versions.start, versions.end, until);
   verifyIncremental(json, { start: first.snapshot, end: last.snapshot }, session.primitives);
@@ -172,7 +177,7 @@ export async function incremental(session: Session, start: number, end: number):
     proof: parseIncremental(json),
     signedSnapshots,
     quorum,
-    ...conclude(session, ['consistency'], checks),
+    ...conclude(session, ['consistency'], checks, caveats),
   };
 }
 
@@ -181,8 +186,35 @@ export async function snapshot(session: Session, version?: number): Promise<Snap
   const until = deadline(session);
   const accepted = await fetchSnapshot(session, version, until);
   const freshness = version === undefined ? [] : await checkFreshness(session, until);
+  const { signedSnapshot, checks } = accepted;
+  const caveats = version === undefined ? [] : await checkBatch(session, version, signedSnapshot, until);
   const quorum = await fetchQuorumProof(session, accepted, until);
-  return { ...accepted.signedSnapshot, quorum, ...conclude(session, [], [...accepted.checks, ...freshness]) };
+  return { ...signedSnapshot, quorum, ...conclude(session, [], [...checks, ...freshness], caveats) };
+}
+
+/**
+ * Any later snapshot covers a version too, but only that of its batch has the same index digest.
+ * Returns a caveat if the credential may not read entries.
+ */
+async function checkBatch(
+  session: Session,
+  version: number,
+  { snapshot: last }: SignedSnapshot,
+  until: number,
+): Promise<readonly string[]> {
+  if (session.head === undefined || version === last.version) return [];
+  const claim = `version ${version} is in the batch that ends with ${last.version}`;
+  const request = get(`/events?from=${version}&limit=1&detail=entries&at=${last.version}`);
+  try {
+    const { proof } = parseList(await session.caller.callJson(request, until));
+    const query = { from: version, limit: 1, detail: 'entries' } as const;
+    const [entry] = checkList(proof, query, last, session.primitives.hash);
+    if (entry && equalBytes(entry.indexDigest, last.indexDigest)) return [];
+  } catch (error) {
+    if (error instanceof QedError && error.code === 'forbidden') return [`that ${claim}`];
+    throw error;
+  }
+  throw new QedError('query-mismatch', `the snapshot is from a later batch than version ${version}`);
 }
 
 /** For a request about the past, a maximum age means that a recent state must extend the result. */
