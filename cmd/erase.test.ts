@@ -52,7 +52,8 @@ function withLog(work: (setup: Awaited<ReturnType<typeof setUp>>) => Promise<voi
 }
 
 it('erases one label of one tenant, saves a proof, and logs nothing in a dry or repeated run', () =>
-  withLog(async ({ api: { node }, add, erase, verify, file }) => {
+  withLog(async ({ api: { node }, add, erase, verify, file, clock }) => {
+    clock.lagMs = 0;
     const versions = [await add('a'), await add('a', 'globex'), await add('b', 'acme', []), await add('c')];
     const last = versions[3]!;
     const dry = await erase(`--label ${label} --dry-run`);
@@ -89,7 +90,8 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
   }));
 
 it('reports the unindexed events that it erases', () =>
-  withLog(async ({ api, add, erase }) => {
+  withLog(async ({ api, add, erase, clock }) => {
+    clock.lagMs = 0;
     await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
     const others = Array.from({ length: 20 }, (_, at) => at);
     const version = await add(JSON.stringify(['alice', ...others]), 'acme', []);

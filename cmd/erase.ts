@@ -6,6 +6,7 @@ import { commandAdder, print, type Command } from './cli/command.ts';
 import { apiRequest, apiOptions, parseResponse, withExitCodes } from './cli/admin.ts';
 import { readSeconds, splitList, usage } from './cli/flags.ts';
 import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
+import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import { decodeDecimal } from '../src/crypto/encoding.ts';
 import { type Client } from '../src/client/client.ts';
 import { tenantName, type TenantOption } from '../src/client/session.ts';
@@ -88,27 +89,35 @@ const erase: Command<typeof options> = {
   },
 };
 
-async function requestErasure(flags: Flags, ranges: Ranges, context: ProcessContext) {
-  const { reason, tenant, wait } = flags;
-  const body = { ranges, reason, tenant, wait };
-  return parseResponse(
-    responseSchema,
-    await apiRequest({ ...flags, timeout: flags.timeout + wait }, context, '/erasures', body),
-  );
+/** `isApplied` is an additional condition for confirming the erasure. */
+function submitErasure(
+  flags: Flags,
+  ranges: Ranges,
+  context: ProcessContext,
+  isApplied: (ignored: readonly number[], client: Client) => Promise<boolean> | boolean = () => true,
+) {
+  const { reason, wait } = flags;
+  const { tenant } = readCredential(flags['api-key'], flags.tenant);
+  const body = { ranges, reason, tenant: tenantName(tenant), wait };
+  return submitChange(connectionFlagsOf(flags), context, {
+    type: erasureEvent,
+    tenant,
+    send: async () =>
+      parseResponse(
+        responseSchema,
+        await apiRequest({ ...flags, timeout: flags.timeout + wait }, context, '/erasures', body),
+      ),
+    matches: (logged, { ignored }, client) =>
+      logged.reason === reason && isDeepStrictEqual(logged.ranges, ranges) && isApplied(ignored, client),
+  });
 }
 
 async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessContext): Promise<void> {
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
   const owner = tenantName(tenant) ?? 'the default tenant';
-  const { json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
-    type: erasureEvent,
-    tenant,
-    send: () => requestErasure(flags, ranges, context),
-    matches: async (logged, { ignored }, client) =>
-      logged.reason === flags.reason &&
-      isDeepStrictEqual(logged.ranges, ranges) &&
-      (await areErased(client, tenant, ranges, ignored)),
-  });
+  const { json, text, exitCode } = await submitErasure(flags, ranges, context, (ignored, client) =>
+    areErased(client, tenant, ranges, ignored),
+  );
   const { version, archived, ignored } = json;
   const named = countVersions(ranges);
   const lines = [
@@ -160,12 +169,8 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
     label,
     now: context.now(),
     isDryRun: flags['dry-run'],
-    erase: (ranges, isLast) =>
-      requestErasure(
-        { ...flags, tenant: tenantName(tenant), wait: isLast ? flags.wait : 0 },
-        ranges,
-        context,
-      ),
+    erase: async (ranges, isLast) =>
+      (await submitErasure({ ...flags, wait: isLast ? flags.wait : 0 }, ranges, context)).json,
   }).finally(close);
   const path = flags.save ?? `erasure-${context.now()}.qed.json`;
   const lines = describeResult(result, flags);
@@ -177,7 +182,7 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
     lines.join('\n'),
   );
   if (proof) saveBundle(path, proof.bundle, context);
-  if (!result.complete) context.exit(EXIT_INCOMPLETE);
+  context.exit(VERDICT_EXIT_CODES[result.verdict.status]);
 }
 
 function describeResult(

@@ -5,6 +5,7 @@ import { QedError } from '../src/base/errors.ts';
 import { formatBoundCredential } from '../src/client/bound-credential.ts';
 import { type ApiRequest } from '../src/client/request-retry.ts';
 import { get, postJson } from '../src/client/session.ts';
+import { readCredential } from '../src/client/tenants.ts';
 import { equalBytes } from '../src/crypto/encoding.ts';
 import { nativeDigest } from '../src/crypto/hash-node.ts';
 import { credentialEvent, type CredentialChange } from '../src/protocol/system-events/credential.ts';
@@ -16,7 +17,7 @@ import { type ProcessContext } from './cli/process-context.ts';
 import { formatTable } from './cli/table.ts';
 import { submitChange } from './client/admin-change.ts';
 import { sendAdminRequest } from './client/admin-request.ts';
-import { connectionOptions, type ConnectionFlags } from './client/connect.ts';
+import { connect, connectionOptions, type ConnectionFlags } from './client/connect.ts';
 import { parseResponse } from './cli/admin.ts';
 
 const nameOption = { type: 'string', describe: 'Name of the key' } as const;
@@ -38,7 +39,7 @@ const rotateOptions = {
   tenant: {
     type: 'string',
     describe: 'Tenant that the key must be bound to',
-    defaultDescription: 'as the server lists it',
+    defaultDescription: 'as logged',
   },
   ...namedOptions,
 } as const;
@@ -108,8 +109,7 @@ const rotate: Command<typeof rotateOptions> = {
   positional: withName,
   examples: [['$0 key rotate acme-app', 'the old secret and its tokens stop working']],
   async run(flags, context) {
-    const found = (await fetchKeys(flags, context)).find(({ name }) => name === flags.name);
-    if (!found) throw new QedError('not-found', `there is no logged key ${flags.name}`);
+    const found = await findCreation(flags, context);
     if (flags.tenant !== undefined && flags.tenant !== found.tenant)
       throw usage(`--tenant: ${flags.name} is not bound to ${flags.tenant}`);
     await issue(
@@ -150,6 +150,25 @@ const change = (name: string, action: string): ApiRequest =>
 
 async function fetchKeys(flags: ConnectionFlags, context: ProcessContext) {
   return parseResponse(listed, await send(flags, context, { ...get('/keys'), linearizable: true })).keys;
+}
+
+/** The list of keys is unsigned, and a false tenant in it would disclose that tenant's key. */
+async function findCreation(
+  flags: ConnectionFlags & { readonly name: string },
+  context: ProcessContext,
+): Promise<CredentialChange> {
+  context.hideArguments('qed key');
+  const { secret } = readCredential(flags['api-key'], undefined);
+  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+  try {
+    for await (const { event } of client.find('qed:credential', { linearizable: true })) {
+      const logged = event && credentialEvent.decode(event);
+      if (logged?.action === 'create' && logged.name === flags.name) return logged;
+    }
+  } finally {
+    await close();
+  }
+  throw new QedError('not-found', `there is no logged key ${flags.name}`);
 }
 
 function send(flags: ConnectionFlags, context: ProcessContext, request: ApiRequest): Promise<unknown> {

@@ -32,6 +32,7 @@ const setOptions = {
 export const showOptions = { ...connectionOptions, tenant: tenantOption } as const;
 
 const policySchema = z.object({ lifetimeMs: z.int(), minimumAgeMs: z.int(), hold: z.boolean() });
+const NO_POLICY = { lifetimeMs: 0, minimumAgeMs: 0, hold: false };
 const setResponse = z.looseObject({
   version: z.int(),
   policy: policySchema,
@@ -64,12 +65,19 @@ const set: Command<typeof setOptions> = {
           setResponse,
           await apiRequest(flags, context, '/retention', { ...change, tenant: flags.tenant }),
         ),
-      matches: (logged, { policy }) =>
-        policySchema
-          .keyof()
-          .options.every(
-            (name) => logged[name] === policy[name] && logged[name] === (change[name] ?? policy[name]),
-          ),
+      async matches(logged, { policy, version }, client) {
+        // Omitted settings are compared too, because a proxy could add them to the request.
+        const { history, verdict } = await readPolicies(client, flags.tenant, context.now());
+        const previous = history.findLast((one) => one.version < version) ?? NO_POLICY;
+        return (
+          verdict.status === 'verified' &&
+          policySchema
+            .keyof()
+            .options.every(
+              (name) => logged[name] === policy[name] && logged[name] === (change[name] ?? previous[name]),
+            )
+        );
+      },
     });
     const { version, policy, unaffectedTenants } = response;
     const lines = [

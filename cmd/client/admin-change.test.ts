@@ -17,6 +17,8 @@ interface Proxy {
   /** Overrides fields in the response to a change. */
   response?: object;
   isDropping?: boolean;
+  /** Replaces the list of keys. */
+  keys?: object[];
 }
 
 /** Runs a command through a proxy that tampers only with changes. */
@@ -28,6 +30,7 @@ async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOp
       const isChange = method === 'POST' && /^\/(retention|rules|keys|erasures)/.test(url);
       reply.setHeader('content-type', 'application/json');
       if (isChange && proxy.isDropping) return reply.end(JSON.stringify(proxy.response));
+      if (url.startsWith('/keys?') && proxy.keys) return reply.end(JSON.stringify({ keys: proxy.keys }));
       const payload = isChange && proxy.request ? JSON.stringify(proxy.request) : body;
       const { 'content-length': _, ...rest } = headers;
       const response = await api.app.inject({ method, url, headers: rest, payload });
@@ -55,7 +58,7 @@ async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOp
 
 const withLog = (work: (api: TestApi) => Promise<void>) =>
   withApi({ api: { access: administrators('admin') } }, async (api) => {
-    await clientOf(api, { apiKey: 'admin' }).add('a');
+    await clientOf(api, { apiKey: 'admin' }).add('a', { labels: ['x'] });
     await postAs(api, 'admin', '/keys', { name: 'app', scopes: ['read'] });
     await work(api);
   });
@@ -92,6 +95,9 @@ it.each([
 it.each<[string, Proxy]>([
   ['retention set --hold', { request: { hold: false }, response: { policy } }],
   ['retention set --hold', { request: { hold: true, tenant: 'acme' } }],
+  ['retention set --minimum-age 1d', { request: { minimumAgeMs: 86_400_000, lifetimeMs: 1 } }],
+  ['erase --label x --reason r', { request: { ranges: [[0, 1]], reason: 'r' } }],
+  ['erase --label x --reason r', { request: { ranges: [[0, 0]], reason: 'other' } }],
   ['rules set a=/a', { request: { rules: [] } }],
   ['key create new --scope read', { request: { name: 'new', scopes: ['admin'] } }],
   ['key create new --scope read', { response: { key: KEY } }],
@@ -99,10 +105,34 @@ it.each<[string, Proxy]>([
   ['erase --version 0 --reason r --tenant acme', { response: { ignored: [] } }],
 ])('does not confirm %s if it is altered: %j', (line, proxy) =>
   withLog(async (api) => {
-    const { exitCode, out, err } = await qed(api, line, proxy);
+    const { exitCode, out, err } = await withTempDir((directory) =>
+      qed(api, line.includes('--label') ? `${line} --save ${directory}/proof` : line, proxy),
+    );
     expect([exitCode, out + err]).toEqual([2, expect.stringContaining('does not have this change')]);
   }),
 );
+
+it('confirms that omitted settings keep their inherited values', () =>
+  withLog(async (api) => {
+    await qed(api, 'retention set --hold');
+    expect(await qed(api, 'retention set --lifetime 1d --tenant a')).toMatchObject({ exitCode: 0 });
+    const request = { lifetimeMs: 86_400_000, hold: false, tenant: 'b' };
+    expect(await qed(api, 'retention set --lifetime 1d --tenant b', { request })).toMatchObject({
+      exitCode: 2,
+    });
+  }));
+
+it('takes the tenant of a rotated key from the log', () =>
+  withLog(async (api) => {
+    await postAs(api, 'admin', '/keys', { name: 'bound', scopes: ['read'], tenant: 'acme' });
+    const keys = [{ name: 'bound', scopes: ['read'], tenant: 'globex', status: 'active' }];
+    const { exitCode, out } = await qed(api, 'key rotate bound --json', { keys });
+    expect([exitCode, JSON.parse(out)]).toMatchObject([0, { tenant: 'acme' }]);
+    expect(await qed(api, 'key rotate bound --tenant globex', { keys })).toMatchObject({
+      exitCode: 64,
+      out: '',
+    });
+  }));
 
 it('does not accept an identical earlier change', () =>
   withLog((api) =>

@@ -1,6 +1,6 @@
 // Erases the payloads of a label. The log is the only state, so another run erases what remains.
 import { errorTable, QedError } from '../base/errors.ts';
-import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
+import { decideVerdict, type CheckResult, type ScopedVerdict, type Verdict } from '../base/verdict.ts';
 import { type Check } from '../client/checks.ts';
 import { type Client } from '../client/client.ts';
 import { type FindOptions } from '../client/find.ts';
@@ -16,6 +16,12 @@ import { readPolicies } from './retention-policies.ts';
 
 export type Ranges = readonly VersionRange[];
 
+interface Submitted {
+  readonly archived: boolean | null;
+  /** Whether the log has the erasure as it was requested. */
+  readonly verdict?: Verdict;
+}
+
 export interface EraseLabelOptions {
   /** Must have no tenant of its own, because policies are inherited from the default tenant. */
   readonly client: Client;
@@ -24,7 +30,7 @@ export interface EraseLabelOptions {
   readonly now: number;
   readonly isDryRun: boolean;
   /** Logs one erasure. Only the last one needs to wait for the archive. */
-  readonly erase: (ranges: Ranges, isLast: boolean) => Promise<{ readonly archived: boolean | null }>;
+  readonly erase: (ranges: Ranges, isLast: boolean) => Promise<Submitted>;
 }
 
 export interface EraseLabelResult {
@@ -55,7 +61,7 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   // Expired and withheld payloads may still be on a disk.
   const planned = before.matches.filter((one) => hold === undefined && !isGone(one) && !isYoung(one));
   const targets = new Set(planned.map(({ version }) => version));
-  const { archived, rejection } = await submit(options, isDryRun ? [] : [...targets]);
+  const { archived, rejection, unconfirmed = [] } = await submit(options, isDryRun ? [] : [...targets]);
   const after = isDryRun ? before : await scan(options, { keepProof: true });
 
   const isErased = (one: Match): boolean =>
@@ -91,9 +97,14 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
     status: events > 0 && left.length === 0 && archived !== false ? 'verified' : 'incomplete',
     message: `${left.length} of ${events} events keep a payload${archived === false ? '; the archive is behind' : ''}`,
   };
+  // A rejection is unsigned, so it can conceal an altered erasure.
+  const unexplained: readonly CheckResult[] =
+    rejection !== undefined && left.length === 0
+      ? [{ name: 'change', status: 'incomplete', message: `the request was rejected: ${rejection}` }]
+      : [];
   const verdict = {
     ...after.found.verdict,
-    ...decideVerdict(['erasure'], [...checks.map(allowErased), erasure]),
+    ...decideVerdict(['erasure'], [...checks.map(allowErased), ...unconfirmed, ...unexplained, erasure]),
   };
   return {
     complete: verdict.status === 'verified',
@@ -130,7 +141,12 @@ async function submit({ erase }: EraseLabelOptions, versions: readonly number[])
   const erasures = splitErasures(versions);
   let archived: boolean | null | undefined;
   try {
-    for (const ranges of erasures) ({ archived } = await erase(ranges, ranges === erasures.at(-1)));
+    for (const ranges of erasures) {
+      const submitted = await erase(ranges, ranges === erasures.at(-1));
+      archived = submitted.archived;
+      const unconfirmed = submitted.verdict?.checks.filter(({ status }) => status !== 'verified');
+      if (unconfirmed?.length) return { archived, rejection: undefined, unconfirmed };
+    }
     return { archived, rejection: undefined };
   } catch (error) {
     // The policy has just changed, or the log's clock is behind. Later versions are no older.
