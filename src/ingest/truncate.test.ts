@@ -12,11 +12,13 @@ const members = (count: number, value: string) =>
 
 it.each([
   ['a long sibling', { attributes: { agent: LONG, user: 'mallory' } }, 'user:mallory'],
-  ['a long nested sibling', { attributes: { a: { b: [LONG] }, user: 'mallory' } }, 'user:mallory'],
+  ['a long nested sibling', { attributes: { a: { b: LONG }, user: 'mallory' } }, 'user:mallory'],
+  ['a long array', { attributes: { user: [LONG, 'mallory'] } }, 'qed:unparsed'],
+  ['a wide object', { attributes: { ...members(1100, 'y'.repeat(1000)), user: 'mallory' } }, 'qed:unparsed'],
   [
     'many long values elsewhere',
     { body: members(70, LONG.slice(0, 17_000)), attributes: { user: 'mallory' } },
-    'user:mallory',
+    'qed:unparsed',
   ],
   [
     'too many members',
