@@ -138,7 +138,11 @@ export const restoreCommand: Command<typeof options> = {
       printVerdict(
         context,
         flags.json,
-        copyVerdict({ from: before, size, payloads, name: flags.backup }, readScope(flags), checks),
+        copyVerdict(
+          { from: before, size, payloads, name: flags.backup, isReplayed: true },
+          readScope(flags),
+          checks,
+        ),
         {
           json: { path: resolve(path), size, missing, appended, mode, checkpoint: note, payloads },
           heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,

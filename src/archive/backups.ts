@@ -23,6 +23,7 @@ import {
   waitForArchiver,
 } from './largest-checkpoint.ts';
 import { recountHeld, withPolicy } from './holds.ts';
+import { checkErasure, checkExpiry } from './retention-check.ts';
 import { EMPTY_VIEW } from '../protocol/system-events/index.ts';
 import { type PayloadCounts, emptyCounts } from '../replay/payload-rules.ts';
 import { BACKUP_NAME, backupPaths, BACKUPS, CHECKPOINT, readNote } from './signed-notes.ts';
@@ -183,10 +184,13 @@ async function verifyCopy(
     if (scope === 'payloads') {
       tenantSecret ??= tenantSecretIn(events);
       await account(events, tenantSecret);
-      for (const event of events) {
-        onEvent(event);
-        if (event.kind === KIND.erasure) await checkErased(source, event);
-      }
+    }
+    for (const event of events) {
+      checkExpiry(event, view);
+      onEvent(event);
+      if (event.kind !== KIND.erasure) continue;
+      await checkErasure(source, event, view, now());
+      if (scope === 'payloads') await checkErased(source, event);
     }
     onProgress?.(from + bundle.entries.length, tree.size);
   }
@@ -207,6 +211,7 @@ async function verifyCopy(
   const kinds = scope === 'payloads' ? [KIND.erasure, KIND.retention] : [];
   for await (const [newest, event] of eventsAfter(source, laterSize, kinds, tree.size, checkRotations)) {
     onEvent(event);
+    if (event.kind === KIND.erasure) await checkErasure(newest, event, view, now());
     await checkErased(newest, event);
   }
   if (end?.size === laterSize && laterSize > tree.size) await checkEnd(files, end, await newestTree());

@@ -14,6 +14,8 @@ export interface CopyResult {
   readonly deferredExpiry?: string | undefined;
   /** The name of the backup, if any. */
   readonly name?: string | null | undefined;
+  /** The log was replayed, as by a restore. */
+  readonly isReplayed?: boolean | undefined;
 }
 
 const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
@@ -23,7 +25,7 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 };
 
 export function copyVerdict(
-  { from, size, payloads, name, shortfall, deferredExpiry }: CopyResult,
+  { from, size, payloads, name, shortfall, deferredExpiry, isReplayed }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
@@ -39,6 +41,7 @@ export function copyVerdict(
     ...(from > 0 ? [`the first ${from} entries and their payloads, which an earlier run copied`] : []),
     ...(name ? [`whether ${name} always named this checkpoint: backup names are unsigned`] : []),
     ...NOT_CHECKED[scope],
+    ...(isReplayed ? [] : ['the map, labels and other rules that a restore also checks: use qed audit']),
     `whether the log has more than ${size} entries`,
   ];
   return { ...verdict, notChecked };

@@ -6,8 +6,13 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
 import { erasureCovers } from '../protocol/system-events/erasure.ts';
-import { outlivesExpiry, retentionEvent } from '../protocol/system-events/retention.ts';
-import { DEFAULT_TENANT_ID, isTenantName } from '../protocol/tenant.ts';
+import {
+  effectivePolicy,
+  heldSince,
+  outlivesExpiry,
+  retentionEvent,
+} from '../protocol/system-events/retention.ts';
+import { isTenantName } from '../protocol/tenant.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { emptyCounts, payloadProblem, type PayloadCounts } from '../replay/payload-rules.ts';
@@ -25,7 +30,8 @@ import {
   tenantSecretIn,
   type PrivateSource,
 } from './private-source.ts';
-import { GROUP_VERSIONS, groupOf, type SyncState } from './sync-state.ts';
+import { checkErasure, checkExpiry } from './retention-check.ts';
+import { GROUP_VERSIONS, groupOf, viewOf, type SyncState } from './sync-state.ts';
 
 export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | 'onRepair'> {
   readonly files: WritableFiles;
@@ -54,7 +60,12 @@ export async function copyRange(context: CopyContext, from: number, to: number):
       for (const event of events) {
         // A hold applies to the missing payloads of the bundles in flight too.
         if (event.kind === KIND.retention) await limiter.end();
-        if (event.version >= state.size) trackConfig(state, event, context.now());
+        if (event.version >= state.size) {
+          // This copy may be the last one, so the log key alone must not be enough to empty it.
+          checkExpiry(event, viewOf(state));
+          if (event.kind === KIND.erasure) await checkErasure(source, event, viewOf(state), context.now());
+          trackConfig(state, event, context.now());
+        }
         if (event.kind === KIND.erasure) await limiter.end().then(() => erase(context, event));
       }
     }
@@ -73,7 +84,9 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     if (!stored) return offered;
     if ('erasedBy' in stored) return stored;
     const tenant = isTenantName(stored.tenant) ? tenantOf(stored.tenant) : undefined;
-    return offered ?? (payloadProblem(source.hash, event, stored, tenant) === undefined ? stored : undefined);
+    // An erasure that is yet to be copied may violate a policy. It is applied once it is checked.
+    if (offered && (erasureIn(offered) ?? -1) < state.size) return offered;
+    return payloadProblem(source.hash, event, stored, tenant) === undefined ? stored : offered;
   }
 
   function track(event: ReplayedEvent, item: PayloadItem): void {
@@ -181,9 +194,8 @@ function rangeOf(events: readonly ReplayedEvent[]): { readonly from: number; rea
   return { from: events[0]!.version, to: events.at(-1)!.version + 1 };
 }
 
-function holdStartOf({ holds }: SyncState, tenantId: Uint8Array): number | null {
-  const own = encodeHex(tenantId);
-  return holds.get(holds.has(own) ? own : encodeHex(DEFAULT_TENANT_ID)) ?? null;
+function holdStartOf(state: SyncState, tenantId: Uint8Array): number | null {
+  return heldSince(effectivePolicy(viewOf(state), tenantId));
 }
 
 /** Records a missing payload that is past its expiry. Returns true if a known hold covers it. */
@@ -200,8 +212,15 @@ function trackConfig(
 ): void {
   if (kind === KIND['tenant-secret']) state.secretVersion ??= version;
   if (kind !== KIND.retention || !payload) return;
-  const hold = retentionEvent.decode(payload)?.hold ?? true;
-  state.holds.set(encodeHex(header.tenantId), hold ? (holdStartOf(state, header.tenantId) ?? time) : null);
+  const { hold = true, lifetimeMs = 0, minimumAgeMs = 0 } = retentionEvent.decode(payload) ?? {};
+  state.policies.push({
+    version,
+    time,
+    tenantId: encodeHex(header.tenantId),
+    hold,
+    lifetimeMs,
+    minimumAgeMs,
+  });
   for (const [group, expiresAt] of state.missingUntil) {
     if (!outlivesExpiry(expiresAt, time, now)) state.missingUntil.delete(group);
     else if (hold) state.withheld.add(group);

@@ -144,8 +144,8 @@ it('reports held payloads as withheld after a forged state has let them expire',
   });
   const files = memoryFiles();
   await archiver(files, 0, { source: filesOfLog(held, 4), now: () => START }).advance();
-  await updateState(files, ({ holds }) => {
-    holds.clear();
+  await updateState(files, ({ policies }) => {
+    for (const policy of policies) policy.hold = false;
     return Promise.resolve();
   });
   await archiver(files, 0, { source: filesOfLog(held) }).advance();

@@ -2,8 +2,10 @@
 // its checksum, the archiver rebuilds it by copying from version 0 again.
 import { z } from 'zod';
 import { fieldsOf } from '../base/json.ts';
-import { decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { decodeHex, decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
+import { EMPTY_VIEW, type LogView } from '../protocol/system-events/index.ts';
+import { inherited } from '../protocol/system-events/log-view.ts';
 import { type File, type WritableFiles } from '../storage/archive-files.ts';
 import { PRIVATE } from './chunks.ts';
 
@@ -20,8 +22,17 @@ const schema = z.strictObject({
   /** Chunks cover this many versions, and their erasures are applied. */
   size: natural,
   secretVersion: natural.nullable(),
-  /** For tenants with their own policy, by id in hex: the start of the unbroken hold, or null. */
-  holds: z.array(z.tuple([z.string(), natural.nullable()])).transform((list) => new Map(list)),
+  /** Every retention policy, oldest first. */
+  policies: z.array(
+    z.strictObject({
+      version: natural,
+      time: natural,
+      tenantId: z.string(),
+      hold: z.boolean(),
+      lifetimeMs: natural,
+      minimumAgeMs: natural,
+    }),
+  ),
   /** In the order of the next retry. */
   withheld: groups,
   /** The time at which a group next has payloads to delete. */
@@ -38,12 +49,26 @@ export function emptyState(): SyncState {
   return {
     size: 0,
     secretVersion: null,
-    holds: new Map(),
+    policies: [],
     withheld: new Set(),
     deadlines: new Map(),
     missingUntil: new Map(),
     held: new Set(),
   };
+}
+
+const views = new WeakMap<SyncState, { readonly view: LogView; readonly count: number }>();
+
+/** The state's retention policies, without their tenant names. */
+export function viewOf(state: SyncState): LogView {
+  let { view, count } = views.get(state) ?? { view: EMPTY_VIEW, count: 0 };
+  while (count < state.policies.length) {
+    const { tenantId, ...policy } = state.policies[count++]!;
+    const superseded = inherited(view.policies, decodeHex(tenantId)!);
+    view = { ...view, policies: view.policies.with(tenantId, { ...policy, tenant: null, superseded }) };
+    views.set(state, { view, count });
+  }
+  return view;
 }
 
 /** Runs `change` again if another archiver has written the state in the meantime. */
@@ -62,10 +87,9 @@ export async function updateState(
 }
 
 function encodeState(state: SyncState): Uint8Array {
-  const { holds, withheld, deadlines, missingUntil, held } = state;
+  const { withheld, deadlines, missingUntil, held } = state;
   const fields = {
     ...state,
-    holds: [...holds],
     withheld: [...withheld],
     deadlines: [...deadlines],
     missingUntil: [...missingUntil],

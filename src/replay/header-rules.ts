@@ -86,23 +86,29 @@ async function checkSystemEvent(
   return planned;
 }
 
-function checkClientHeader(
-  hash: Hash,
-  { version, time, header }: ReplayedEvent,
-  config: LogView,
-): Violation | undefined {
+function checkClientHeader(hash: Hash, event: ReplayedEvent, config: LogView): Violation | undefined {
+  const { version, header } = event;
   const tenant = tenantViolation(hash, config, header.tenantId);
   if (tenant !== undefined)
     return violation('header', version, 'log-invalid', `version ${version} ${tenant}`);
+  return (
+    expiryViolation(event, config) ??
+    (hasFixedLabels(hash, header, config) ? undefined : falseDerivedLabels(version))
+  );
+}
+
+export function expiryViolation(
+  { version, time, header }: ReplayedEvent,
+  config: LogView,
+): Violation | undefined {
   const expiresAt = header.stored ? expiresAtOf(config, header.tenantId, time) : 0;
-  if (header.expiresAt !== expiresAt)
-    return violation(
-      'header',
-      version,
-      'log-invalid',
-      `version ${version} has expiresAt ${header.expiresAt}, but its retention policy requires ${expiresAt}`,
-    );
-  return hasFixedLabels(hash, header, config) ? undefined : falseDerivedLabels(version);
+  if (header.expiresAt === expiresAt) return undefined;
+  return violation(
+    'header',
+    version,
+    'log-invalid',
+    `version ${version} has expiresAt ${header.expiresAt}, but its retention policy requires ${expiresAt}`,
+  );
 }
 
 /**
