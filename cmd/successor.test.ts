@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createArchiver } from '../src/archive/archiver.ts';
 import { openDirectory } from '../src/archive/directory.ts';
@@ -33,6 +33,10 @@ it.each([
     const rejected = { exitCode: 64, err: expect.stringContaining('--accept-data-loss') as string };
 
     expect(await run(...afterLoss)).toMatchObject(rejected);
+    // A surviving node may hold later events, and could not be recovered once the log has ended.
+    await mkdir(at('survivor/db'), { recursive: true });
+    const intoSurvivor = await run('-p', at('survivor'), ...afterLoss.slice(2), '--accept-data-loss');
+    expect(intoSurvivor).toMatchObject({ exitCode: 2, err: expect.stringContaining('node data') as string });
     expect([at('archive/successor'), at('one')].filter(existsSync)).toEqual([]);
     const first = await run(...afterLoss, '--accept-data-loss');
     expect(first).toMatchObject({ exitCode: 0, err: '', out: expect.stringContaining(text) as string });

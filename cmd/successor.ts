@@ -1,5 +1,6 @@
 // qed successor: creates the successor of a closed log.
-import { resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
 import type { LogEnd } from '../src/protocol/proofs/succession.ts';
 import type { FinalConfig } from '../src/features/closing/final-config.ts';
@@ -181,12 +182,18 @@ async function designateAfterLoss(flags: Flags, old: Verifier): Promise<LogEnd> 
   const { createLogSigner } = await import('../src/crypto/signer.ts');
   const { readPrivateKey } = await import('../src/crypto/keys.ts');
   const { keyFilesAt } = await import('../src/node/signing-keys.ts');
+  const { SUCCESSOR } = await import('../src/archive/successor-file.ts');
   const { origin, 'lost-key': oldKey, 'private-key': newKey } = flags;
   if (origin === undefined || oldKey === undefined)
     throw usage('--origin is missing: the name of the new log');
   const passphrase = readPassphrase();
   const files = await openWritable(flags.from, '--from', flags);
   try {
+    // Naming the successor is final, and a surviving node could no longer be recovered.
+    if (existsSync(join(flags.path, 'db')) && !(await files.get(SUCCESSOR)))
+      throw new QedError('node-mismatch', `${flags.path} already contains node data`, {
+        hint: 'Pass an empty directory as --path. Nothing was modified.',
+      });
     const { verifier: successor } = createLogSigner(origin, readPrivateKey(newKey, passphrase));
     return await recordSuccessorAfterLoss({
       files,
