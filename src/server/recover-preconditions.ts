@@ -1,6 +1,7 @@
-// The checks of `qed recover`: no old member is running, and no archive, mirror or witness knows a
-// checkpoint that the recovered log would lack.
+// The checks of `qed recover`: no old member is running, and no outbox, archive, mirror or witness
+// knows a checkpoint that the recovered log would lack.
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { readPending, readRecords, verifiedIn } from '../archive/largest-checkpoint.ts';
 import { readClosure } from '../archive/successor-file.ts';
@@ -15,6 +16,8 @@ import { QedError } from '../base/errors.ts';
 import { parseAddress } from '../http/listen.ts';
 import { type TreeHead } from '../node/safety/fork-guard.ts';
 import { type MemberRecord } from '../consensus/peers/members.ts';
+import { lastPublishedHead } from '../node/publish/outbox.ts';
+import { openLevelStore } from '../storage/level.ts';
 import { type Mirror, type WitnessConfig } from '../node/publish/publishing.ts';
 import {
   createWitnessClient,
@@ -49,6 +52,20 @@ export function memberCheck({ nodeId, raftAddr }: MemberRecord): RecoveryCheck {
       socket.destroy();
       if (isListening) throw new QedError('busy', `still accepts connections at ${raftAddr}; stop it first`);
       return [];
+    },
+  };
+}
+
+/** Publications are durable before the database is, so after a crash on etcd they can be ahead. */
+export function outboxCheck(directory: string): RecoveryCheck {
+  return {
+    name: 'outbox',
+    success: NOTHING_NEWER,
+    async run() {
+      if (!existsSync(directory)) return [];
+      const store = await openLevelStore(directory);
+      const head = await lastPublishedHead(store).finally(() => store.close());
+      return head ? [head] : [];
     },
   };
 }

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
@@ -130,13 +130,36 @@ describe('quorum loss', () => {
       for (const sources of [{ archive }, mirrorWith(checkpoint), { witnesses }])
         expect(await recoverIn(cluster, 'a.copy', sources)).toMatchObject({
           isRecovered: false,
-          checks: [{ name: 'data' }, { status: 'failed', code: 'head-rollback' }],
+          checks: [{ name: 'data' }, { name: 'outbox' }, { status: 'failed', code: 'head-rollback' }],
         });
       const next = archive.files.content.get('next')!;
       archive.files.content.set('next', new Uint8Array(0));
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
       archive.files.content.set('next', next);
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ isRecovered: true });
+    }));
+
+  it('rejects a survivor that lacks what it has published, and starts it after a skip', () =>
+    withTestCluster(async (cluster) => {
+      await appendOnce(cluster, 'one');
+      await cluster.copy('a');
+      const files = memoryFiles();
+      const a = await cluster.start('a', { archive: { files, everyMs: 50 } });
+      await append(a, 'two');
+      await until('it is published', () => Buffer.from(files.content.get('next') ?? []).includes('\n2\n'));
+      await cluster.stop(a);
+      // As after a crash on etcd, where only the outbox is written durably.
+      await rm(join(cluster.path, 'a.copy/outbox'), { recursive: true });
+      await rename(join(cluster.path, 'a/outbox'), join(cluster.path, 'a.copy/outbox'));
+      await cluster.restore('a');
+      expect(await recoverIn(cluster, 'a')).toMatchObject({
+        isRecovered: false,
+        checks: [{ name: 'data' }, { name: 'outbox', status: 'failed', code: 'head-rollback' }],
+      });
+      expect(await recoverIn(cluster, 'a', { skippedChecks: ['outbox'] })).toMatchObject({
+        isRecovered: true,
+      });
+      await append(await cluster.start('a'), 'three');
     }));
 
   it('requires an explicit skip of an unreachable or empty source', () =>

@@ -6,6 +6,7 @@
 // checkpoints are compared again with the result. In between, a marker prevents a start.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeLogItem, entryCountOf } from '../state/record.ts';
 import { checkFromError, decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
@@ -38,6 +39,7 @@ import {
   archiveCheck,
   memberCheck,
   mirrorCheck,
+  outboxCheck,
   witnessChecks,
   type RecoveryCheck,
 } from './recover-preconditions.ts';
@@ -132,7 +134,9 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
     for (const record of records) pending += entriesIn(record);
 
   const external = externalChecks(node, options);
-  const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), ...external];
+  const outboxPath = join(path, 'outbox');
+  const outbox = outboxCheck(outboxPath);
+  const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...external];
   const unknown = skippedChecks.find((skipped) => !all.some(({ name }) => name === skipped));
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
   const checks = all.filter(({ name }) => !skippedChecks.includes(name));
@@ -154,6 +158,8 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   // Read before the suspension, which takes the version of the first lost event.
   const [size, time] = [state.balloon.size, state.balloon.snapshot?.time];
   if (isRecovered) {
+    // The node would refuse to serve a log that contradicts its outbox.
+    if (!checks.includes(outbox)) await rm(outboxPath, { recursive: true, force: true });
     await suspendKeys(state, Date.now());
     await engine.forceNewCluster(state.position);
     await clearMarkers(path);

@@ -20,6 +20,7 @@ import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { mergeLines } from '../../crypto/note.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { type Range, type Store } from '../../storage/store.ts';
+import { type TreeHead } from '../safety/fork-guard.ts';
 import { withLines, type Collected } from './cosigning.ts';
 
 /** A follower's record of a publication by the leader. */
@@ -300,6 +301,13 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
       await store.close();
     },
   };
+}
+
+/** The size and root of the last publication in the store of an outbox that is not open. */
+export async function lastPublishedHead(store: Store): Promise<TreeHead | undefined> {
+  const version = await lastPublished(store);
+  if (version === undefined) return undefined;
+  return { size: version + 1, root: store.get(encodeU64(version))?.slice(0, DIGEST_BYTES) };
 }
 
 async function lastPublished(store: Store): Promise<number | undefined> {
