@@ -28,6 +28,8 @@ export interface PrivateWriterOptions {
   readonly now?: (() => number) | undefined;
   /** A linearizable read of the log's size. Lets payloads expire while the log is idle. */
   readonly committedSize?: (() => Promise<number>) | undefined;
+  /** Rejects if a reading of `now` is wrong. Payloads then expire by the time of the last entry. */
+  readonly checkClock?: ((time: number) => Promise<void>) | undefined;
   /** Limits the time for retries and expiry, so that they do not delay new events. */
   readonly isContinuous?: boolean | undefined;
 }
@@ -173,7 +175,7 @@ function dueGroups({ deadlines }: SyncState, time: number): number[] {
 /** Expiry is judged at a time up to which the archive has every event, and so every hold. */
 async function expire(
   context: CopyContext,
-  { committedSize }: PrivateWriterOptions,
+  { committedSize, checkClock }: PrivateWriterOptions,
   mayLackHold: () => Promise<boolean>,
   isOver: () => boolean,
 ): Promise<void> {
@@ -181,7 +183,9 @@ async function expire(
   const [now, { size }] = [context.now(), source.tree];
   if (dueGroups(state, now).length === 0) return;
   const last = (await eventsIn(source, size - 1, size))[0]!;
-  const time = isClosed(last) || (await committedSize?.()) === size ? now : Math.min(now, last.time);
+  const isClockWrong = await checkClock?.(now).catch(() => true);
+  const isCurrent = !isClockWrong && (isClosed(last) || (await committedSize?.()) === size);
+  const time = isCurrent ? now : Math.min(now, last.time);
   for (const group of dueGroups(state, time)) {
     if (await mayLackHold()) break;
     await expireGroup(context, group, time - SKEW_MS);

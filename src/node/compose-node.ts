@@ -94,7 +94,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     signed,
     services,
     pipeline,
-    checkClock: async (): Promise<void> => clocks.check(options.now()),
+    checkClock: async (time = options.now()): Promise<void> => clocks.check(time),
   };
 
   // All services register in this turn of the event loop, so peers never see only some of them.
@@ -106,6 +106,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     isReadOnly: parts.isReadOnly,
     knownEnd: parts.knownEnd,
     isCatchingUp: () => pipeline().applier.lagError() !== undefined,
+    checkClock: context.checkClock,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),
     checkpoints: createCheckpoints(context, reader, parts, runtime),

@@ -105,6 +105,7 @@ export interface Node {
   knownEnd?: object | undefined;
   /** True after a start or a long lag, until the node has applied all acknowledged records. */
   readonly isCatchingUp?: () => boolean;
+  readonly checkClock: NodeContext['checkClock'];
   readonly writer: Writer;
   readonly reader: Reader;
   readonly cluster: Cluster;
@@ -263,8 +264,8 @@ export interface NodeContext extends NodeOptions {
   readonly signed: SnapshotSigner;
   readonly tracing?: Tracing | undefined;
   readonly onEvent: (event: NodeEvent) => void;
-  /** Rejects if the local clock is implausible, or ahead of the cluster. */
-  readonly checkClock: () => Promise<void>;
+  /** Rejects if a reading of the local clock is implausible, or ahead of the cluster. */
+  readonly checkClock: (time?: number) => Promise<void>;
   /** Throws `busy` while the node is starting. */
   readonly pipeline: () => Pipeline;
   /** Components register here during assembly. */

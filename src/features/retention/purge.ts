@@ -32,7 +32,7 @@ export function purgeService({ reader }: Node, context: NodeContext): Service {
     const before = now() - SKEW_MS;
     if (!payloads.isExpiryDue(before)) return true;
     if (!health.status().isStateUsable) return false;
-    await checkClock();
+    await checkClock(before + SKEW_MS);
     // A lagging node may not have applied a hold yet. The state of a closed log is final.
     if (!reader.isClosed) await withTimeout(LINEARIZE_MS, signal, reader.linearize);
     await payloads.expire(before, AbortSignal.timeout(EXPIRE_MS));

@@ -6,7 +6,9 @@ import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { sleep } from '../../base/sleep.ts';
 import { verifyBackup } from '../../archive/backups.ts';
+import { SYNC_STATE } from '../../archive/sync-state.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
+import { setRetention } from '../../features/retention/service.ts';
 
 it('archives bare digests promptly, also while a follower hangs', () =>
   withTestCluster(async ({ start, stop }) => {
@@ -46,4 +48,30 @@ it('archives bare digests promptly, also while a follower hangs', () =>
       () => undefined,
     );
     expect(payloads).toEqual({ present: 1, erased: 0, expired: 0, withheld: 0 });
+  }));
+
+it('expires no archived payload while the clock of the leader is ahead of the cluster', () =>
+  withTestCluster(async ({ start }) => {
+    const files = memoryFiles();
+    let [leaderAhead, allAhead, stateReads] = [0, 0, 0];
+    const now = () => Date.now() + allAhead;
+    const get: typeof files.get = (path, ...rest) => {
+      if (path === SYNC_STATE) stateReads += 1;
+      return files.get(path, ...rest);
+    };
+    const archive = { files: { ...files, get }, everyMs: 50 };
+    const leader = await start('a', { storeEvents: true, archive, now: () => now() + leaderAhead });
+    const follower = await start('b', { storeEvents: true, ...joining(leader), now });
+    await setRetention(leader.node, { lifetimeMs: 36e5 });
+    const has = (text: string) =>
+      [...files.content.values()].some((bytes) => Buffer.from(bytes).includes(text));
+    expect((await add(follower, 'unexpired')).status).toBe(201);
+    await until('it is archived', () => has('unexpired'));
+    leaderAhead = 30 * 36e5;
+    stateReads = 0;
+    // Each attempt to expire payloads reads the state.
+    await until('expiry was attempted', () => stateReads > 3 || !has('unexpired'));
+    expect(has('unexpired')).toBe(true);
+    [leaderAhead, allAhead] = [0, leaderAhead];
+    await until('it expires once the clocks agree', () => !has('unexpired'));
   }));

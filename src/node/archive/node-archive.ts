@@ -137,6 +137,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       isContinuous: true,
       isLeader: true,
       checkpointAt: async (version) => (await node.reader.covering(version)).signedSnapshot.checkpoint,
+      checkClock: node.checkClock,
       async committedSize() {
         await node.reader.linearize(AbortSignal.timeout(LINEARIZE_MS));
         return (node.reader.version ?? -1) + 1;

@@ -34,7 +34,7 @@ export function withheldPayloadService(context: NodeContext): Service {
 
 /** Tries each withheld payload once, and returns how many are still missing. */
 export async function fetchWithheld(
-  { state, hash, now }: Pick<NodeContext, 'state' | 'hash' | 'now'>,
+  { state, hash, now, checkClock }: Pick<NodeContext, 'state' | 'hash' | 'now' | 'checkClock'>,
   fetchPage: PeerPayloads,
   signal: AbortSignal,
 ): Promise<number> {
@@ -45,6 +45,8 @@ export async function fetchWithheld(
     if (marked.length === 0) break;
     const time = now() - SKEW_MS;
     const versions = marked.filter((version) => isOwed(state, version, time));
+    // A cleared payload is never fetched again.
+    if (versions.length < marked.length) await checkClock(time + SKEW_MS);
     payloads.clearWithheld(marked.filter((version) => !versions.includes(version)));
     from = marked.at(-1)! + 1;
     if (versions.length === 0) continue;

@@ -214,6 +214,7 @@ function nodeOf(served: ServedState): Node {
     failure: undefined,
   } as const;
   return {
+    checkClock: none,
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',
