@@ -1,6 +1,9 @@
 // A file that only a retired key has signed is never verified without a proof that it is a prefix.
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
 import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
@@ -92,6 +95,55 @@ async function rotate(log: TestServer, seed: number): Promise<readonly [string, 
   writeFileSync(file, text);
   return [text.split('\n')[0]!, file];
 }
+
+/** Forwards requests, but removes the signatures of the given key from checkpoints. */
+async function withoutSignatures(log: TestServer, vkey: string, work: (url: string) => Promise<void>) {
+  const strip = (name: string, value: unknown) =>
+    name === 'checkpoint' && typeof value === 'string'
+      ? value.replaceAll(/^— \S+ (\S+)\n/gm, (line, signature: string) =>
+          Buffer.from(signature, 'base64').toString('hex', 0, 4) === vkey.split('+')[1] ? '' : line,
+        )
+      : value;
+  const server = createServer((request, reply) => {
+    void readText(request).then(async (body) => {
+      const headers = { 'api-key': API_KEY, 'content-type': 'application/json' };
+      const response = await fetch(log.url + request.url!, {
+        headers,
+        ...(body && { method: 'POST', body }),
+      });
+      reply.writeHead(response.status, { 'content-type': 'application/json' });
+      return reply.end(JSON.stringify(await response.json(), strip));
+    });
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  try {
+    await work(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  } finally {
+    server.closeAllConnections();
+    await new Promise((resolve) => server.close(resolve));
+  }
+}
+
+it('prints only the current key and its whole chain if a proxy hides a signature', () =>
+  withTestServer(async (log) => {
+    const old = log.vkey;
+    await run(log, 'add', '--event', 'a');
+    writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), formatPrivateKey(keyOfSeed(2)), {
+      mode: 0o600,
+    });
+    await runCommand(addRotate, ['rotate', '--mgmt-endpoint', log.url, '-k', API_KEY]);
+    const next = (await run(log, 'vkey')).split('\n')[0]!;
+    const print = (url: string, vkey: string) =>
+      runClient(['vkey', '-e', url, '--vkey', vkey, '--no-discover', '--json']);
+    await withoutSignatures(log, next, async (url) => {
+      const { exitCode, out } = await print(url, old);
+      expect([exitCode, JSON.parse(out)]).toMatchObject([2, { error: { code: 'key-retired' } }]);
+    });
+    await withoutSignatures(log, old, async (url) => {
+      const { exitCode, out } = await print(url, next);
+      expect([exitCode, JSON.parse(out)]).toMatchObject([0, { vkey: next, earlier: [old] }]);
+    });
+  }));
 
 it('keeps the stored head when the user passes the new vkey', () =>
   withTestServer((log) =>
