@@ -102,10 +102,10 @@ function submitErasure(
   return submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
     tenant,
-    send: async () =>
+    send: async (query) =>
       parseResponse(
         responseSchema,
-        await apiRequest({ ...flags, timeout: flags.timeout + wait }, context, '/erasures', body),
+        await apiRequest({ ...flags, timeout: flags.timeout + wait }, context, `/erasures${query}`, body),
       ),
     matches: (logged, { ignored }, client) =>
       logged.reason === reason && isDeepStrictEqual(logged.ranges, ranges) && isApplied(ignored, client),

@@ -171,9 +171,14 @@ async function findCreation(
   throw new QedError('not-found', `there is no logged key ${flags.name}`);
 }
 
-function send(flags: ConnectionFlags, context: ProcessContext, request: ApiRequest): Promise<unknown> {
+function send(
+  flags: ConnectionFlags,
+  context: ProcessContext,
+  request: ApiRequest,
+  query = '',
+): Promise<unknown> {
   context.hideArguments('qed key');
-  return sendAdminRequest(flags, context, request);
+  return sendAdminRequest(flags, context, { ...request, path: request.path + query });
 }
 
 async function setStatus(
@@ -186,7 +191,7 @@ async function setStatus(
   context.hideArguments('qed key');
   const { json, text, exitCode } = await submitChange(flags, context, {
     type: credentialEvent,
-    send: async () => parseResponse(changed, await send(flags, context, request)),
+    send: async (query) => parseResponse(changed, await send(flags, context, request, query)),
     matches: (logged) => logged.action === action && logged.name === (flags.name ?? null),
   });
   print(context, flags.json, json, `${summary}; logged as event ${json.version}.\n${text}`);
@@ -203,8 +208,8 @@ async function issue(
   context.hideArguments('qed key');
   const { json, text, exitCode } = await submitChange(flags, context, {
     type: credentialEvent,
-    async send(client) {
-      const { key: secret, version } = parseResponse(issued, await send(flags, context, request));
+    async send(query, client) {
+      const { key: secret, version } = parseResponse(issued, await send(flags, context, request, query));
       if (tenant === undefined) return { key: secret, secret, version };
       const tenantKey = await client.tenantKey(tenant).catch((error: unknown) => {
         context.err(

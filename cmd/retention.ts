@@ -60,10 +60,10 @@ const set: Command<typeof setOptions> = {
     const { response, json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
       type: retentionEvent,
       tenant: flags.tenant,
-      send: async () =>
+      send: async (query) =>
         parseResponse(
           setResponse,
-          await apiRequest(flags, context, '/retention', { ...change, tenant: flags.tenant }),
+          await apiRequest(flags, context, `/retention${query}`, { ...change, tenant: flags.tenant }),
         ),
       async matches(logged, { policy, version }, client) {
         // Omitted settings are compared too, because a proxy could add them to the request.

@@ -64,11 +64,12 @@ const set: Command<typeof setOptions> = {
     if (flags.none !== (rules.length === 0))
       throw usage('specify either rules (NAME=POINTER, --date, --preset) or --none');
     context.hideArguments('qed rules');
-    const request = postJson('/rules', { rules, tenant: flags.tenant });
+    const body = { rules, tenant: flags.tenant };
     const { response, json, text, exitCode } = await submitChange(flags, context, {
       type: rulesEvent,
       tenant: flags.tenant,
-      send: async () => parseResponse(setResponse, await sendAdminRequest(flags, context, request)),
+      send: async (query) =>
+        parseResponse(setResponse, await sendAdminRequest(flags, context, postJson(`/rules${query}`, body))),
       matches: (logged) => isDeepStrictEqual(logged.rules, rules),
     });
     const { version, unaffectedTenants } = response;

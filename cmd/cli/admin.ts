@@ -45,7 +45,7 @@ export function requestVia<Flag extends string>(name: Flag, hint?: string) {
     path: string,
     body?: unknown,
   ): Promise<unknown> => {
-    context.hideArguments(`qed ${path.slice(1)}`);
+    context.hideArguments(`qed ${path.slice(1).split('?')[0]!}`);
     const ca = readCa(flags['tls-ca']);
     const isTls = ca !== undefined || flags.insecure;
     const urls = splitList(flags[name]).map((endpoint) => urlOf(endpoint, { flag, isTls }));

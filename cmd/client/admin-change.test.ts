@@ -146,6 +146,19 @@ it('does not accept an identical earlier change', () =>
     }),
   ));
 
+it('does not accept an identical change that is newer than the stored head', () =>
+  withLog((api) =>
+    withTempDir(async (configHome) => {
+      await qed(api, 'retention show', {}, { configHome });
+      for (const hold of [true, false]) await postAs(api, 'admin', '/retention', { hold });
+      const replay = { isDropping: true, response: { ...FORGED, version: 2 } };
+      for (const options of [{ configHome }, {}]) {
+        const { exitCode, out } = await qed(api, 'retention set --hold', replay, options);
+        expect([exitCode, out]).toEqual([2, expect.stringContaining('precedes this request')]);
+      }
+    }),
+  ));
+
 it('confirms an erasure with a bound key only if it has the scope read', () =>
   withLog(async (api) => {
     const { version } = await clientOf(api, { apiKey: 'admin' }).add('b', { tenant: 'acme' });

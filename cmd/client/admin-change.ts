@@ -1,5 +1,6 @@
 // Submits an administrative change and confirms it from the verified log. The response is unsigned,
 // so a proxy could drop or alter the request and report success.
+import { randomBytes } from 'node:crypto';
 import { type InferredOptionTypes } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import {
@@ -12,8 +13,9 @@ import {
 import { type Client } from '../../src/client/client.ts';
 import { type TenantOption } from '../../src/client/session.ts';
 import { readCredential } from '../../src/client/tenants.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
 import { urlOf } from '../../src/http/listen.ts';
-import { SKEW_MS } from '../../src/protocol/limits.ts';
+import { NONCE_BYTES, type Salted } from '../../src/protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
 import { apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { splitList } from '../cli/flags.ts';
@@ -30,10 +32,11 @@ export function connectionFlagsOf(flags: InferredOptionTypes<typeof changeOption
 }
 
 interface Change<Value, Response> {
-  readonly type: SystemEvent<Value>;
+  readonly type: SystemEvent<Salted<Value>>;
   /** The tenant whose chain has the event. */
   readonly tenant?: TenantOption | undefined;
-  readonly send: (client: Client) => Promise<Response>;
+  /** Must append `query` to the path of the request. */
+  readonly send: (query: string, client: Client) => Promise<Response>;
   /** Whether the logged value is what was requested and reported. */
   readonly matches: (logged: Value, response: Response, client: Client) => boolean | Promise<boolean>;
   /** The API key to read with if the change has invalidated the caller's. */
@@ -58,9 +61,9 @@ export async function submitChange<Value, Response extends { readonly version: n
   // First, so that invalid trust settings leave the log unchanged.
   const { client, close } = await open(readCredential(flags['api-key'], undefined).secret);
   try {
-    const before = { version: (await client.head())?.snapshot.version ?? -1, time: context.now() };
-    const response = await change.send(client);
-    const confirm = (reader: Client) => confirmChange(reader, change, response, before);
+    const nonce = encodeHex(randomBytes(NONCE_BYTES));
+    const response = await change.send(`?nonce=${nonce}`, client);
+    const confirm = (reader: Client) => confirmChange(reader, change, response, nonce);
     const checks = !flags.verify
       ? [incomplete('verification is disabled by --no-verify')]
       : await confirm(client)
@@ -86,7 +89,7 @@ async function confirmChange<Value, Response extends { readonly version: number 
   client: Client,
   { type, tenant, matches }: Change<Value, Response>,
   response: Response,
-  before: { readonly version: number; readonly time: number },
+  nonce: string,
 ): Promise<readonly CheckResult[]> {
   const { version } = response;
   const found = client.find(`qed:${type.name}`, {
@@ -102,8 +105,8 @@ async function confirmChange<Value, Response extends { readonly version: number 
   if (!logged || value === undefined || !(await matches(value, response, client)))
     return [incomplete(`the log does not have this change at version ${version}`)];
   // An identical earlier change may have been reverted since.
-  if (version <= before.version || logged.time < before.time - SKEW_MS)
-    return [incomplete(`event ${version} precedes this request, or the clocks differ`)];
+  if (!encodeHex(value.salt).startsWith(nonce))
+    return [incomplete(`event ${version} precedes this request, or the request was altered`)];
   const message = `event ${version} records this change`;
   return [...found.verdict.checks, { name: 'change', status: 'verified', message }];
 }

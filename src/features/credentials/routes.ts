@@ -14,6 +14,7 @@ import { type Node } from '../../node/node.ts';
 import { credentialStatus } from '../../protocol/system-events/credential.ts';
 import { SCOPES, type LogView } from '../../protocol/system-events/log-view.ts';
 import { isName, LOCAL_PREFIX } from '../../protocol/writer-identity.ts';
+import { nonceQuery, saltFor } from '../change-nonce.ts';
 import { type RouteOptions } from '../feature.ts';
 import { issueKey, logChange } from './service.ts';
 
@@ -64,7 +65,7 @@ export function keyRoutes(app: App, node: Node, { access }: RouteOptions): void 
 
   app.post(
     '/keys',
-    route('Create an API key', { 201: issued }, { body: createBody }),
+    route('Create an API key', { 201: issued }, { body: createBody, querystring: nonceQuery }),
     async (request, reply) => {
       const { tenant = null, ...key } = jsonBody(createBody, request);
       if (!hasKeys(access()) && !key.scopes.includes('admin')) {
@@ -76,34 +77,50 @@ export function keyRoutes(app: App, node: Node, { access }: RouteOptions): void 
           },
         );
       }
-      const created = await issueKey(node, { action: 'create', ...key, tenant }, request.credential.name);
+      const created = await issueKey(
+        node,
+        { action: 'create', ...key, tenant, salt: saltFor(request) },
+        request.credential.name,
+      );
       return sendJson(reply.code(201), JSON.stringify(created));
     },
   );
   app.post(
     '/keys/:name/rotate',
-    route('Replace the secret of a key, and end its tokens', { 200: issued }, { params }),
+    route(
+      'Replace the secret of a key, and end its tokens',
+      { 200: issued },
+      { params, querystring: nonceQuery },
+    ),
     async (request, reply) => {
       const name = await existingName(request);
-      const rotated = await issueKey(node, { action: 'rotate', name }, request.credential.name);
+      const rotated = await issueKey(
+        node,
+        { action: 'rotate', name, salt: saltFor(request) },
+        request.credential.name,
+      );
       return sendJson(reply, JSON.stringify(rotated));
     },
   );
   app.post(
     '/keys/:name/revoke',
-    route('Revoke a key and its tokens', { 200: changed }, { params }),
+    route('Revoke a key and its tokens', { 200: changed }, { params, querystring: nonceQuery }),
     async (request, reply) => {
       const name = await existingName(request);
       const revoked = await revocations.run(() => {
         checkRevocable(node, access(), name);
-        return logChange(node, { action: 'revoke', name }, request.credential.name);
+        return logChange(node, { action: 'revoke', name, salt: saltFor(request) }, request.credential.name);
       });
       return sendJson(reply, JSON.stringify(revoked));
     },
   );
   app.post(
     '/keys/confirm',
-    route('Reactivate keys after a restore; needs a local key', { 200: changed }, { body: confirmBody }),
+    route(
+      'Reactivate keys after a restore; needs a local key',
+      { 200: changed },
+      { body: confirmBody, querystring: nonceQuery },
+    ),
     async (request, reply) => {
       if (!request.credential.name.startsWith(LOCAL_PREFIX)) {
         throw new QedError('forbidden', 'only a local admin key can confirm keys', {
@@ -111,7 +128,11 @@ export function keyRoutes(app: App, node: Node, { access }: RouteOptions): void 
         });
       }
       const name = request.body === undefined ? null : (jsonBody(confirmBody, request).name ?? null);
-      const confirmed = await logChange(node, { action: 'confirm', name }, request.credential.name);
+      const confirmed = await logChange(
+        node,
+        { action: 'confirm', name, salt: saltFor(request) },
+        request.credential.name,
+      );
       return sendJson(reply, JSON.stringify(confirmed));
     },
   );

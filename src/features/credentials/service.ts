@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { type Node } from '../../node/node.ts';
+import { type Salted } from '../../protocol/system-events/codec.ts';
 import { credentialEvent, type CredentialChange } from '../../protocol/system-events/credential.ts';
 import { BOUND_KEY_PREFIX } from '../../protocol/tenant.ts';
 import { randomSeed } from '../../state/request.ts';
@@ -11,10 +12,10 @@ const KEY_BYTES = 32;
 const KEY_CHARS = 47;
 export const KEY_PATTERN = /^qed_[\w-]{43}$/;
 
-type Change = Pick<CredentialChange, 'action' | 'name'> & Partial<CredentialChange>;
+type Change = Pick<CredentialChange, 'action' | 'name'> & Partial<Salted<CredentialChange>>;
 
 export async function logChange(node: Node, change: Change, writer: string) {
-  const value = { keyHash: null, scopes: [], tenant: null, ...change, salt: randomSeed() };
+  const value = { keyHash: null, scopes: [], tenant: null, salt: randomSeed(), ...change };
   // Validates first, because the tenant secret permanently makes events private.
   credentialEvent.encode(value);
   if (value.tenant !== null) await node.writer.ensureTenantSecret(writer);

@@ -7,6 +7,7 @@ import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
 import { errorResponses, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
 import { type Node } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
+import { nonceQuery, saltFor } from '../change-nonce.ts';
 import { type RouteOptions } from '../feature.ts';
 import { eraseEvents, ignoredVersions } from './service.ts';
 
@@ -64,6 +65,7 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
         description:
           'Ignores system events and events of other tenants. Fails under a hold or before the minimum age. ' +
           'Returns 202 if the erasure is in effect on the nodes, but not yet in the archive.',
+        querystring: nonceQuery,
         body: erasureBody,
         response: { 201: erasedResponse, 202: erasedResponse, ...errorResponses },
       },
@@ -73,7 +75,11 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
       erasure.tenant = tenantFor(request.credential, erasure.tenant);
       // Erasures are permanent events, so a bound key could otherwise grow the log at any rate.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
-      const { version } = await eraseEvents(node, erasure, request.credential.name);
+      const { version } = await eraseEvents(
+        node,
+        { ...erasure, salt: saltFor(request) },
+        request.credential.name,
+      );
       const signed = node.reader.signed(version);
       const ignored = ignoredVersions(node, version, erasure.ranges);
       const archived = await waitForArchive(version, wait);

@@ -7,20 +7,16 @@ import { randomSeed } from '../../state/request.ts';
 
 export interface ErasureRequest extends Pick<Erasure, 'ranges' | 'reason'> {
   readonly tenant?: string | undefined;
+  readonly salt?: Uint8Array;
 }
 
 /** Returns the version of the erasure. Each node deletes the bytes seconds after applying it. */
 export async function eraseEvents(
   node: Node,
-  { ranges, reason, tenant }: ErasureRequest,
+  { ranges, reason, tenant, salt = randomSeed() }: ErasureRequest,
   writer?: string,
 ): Promise<{ readonly version: number }> {
-  const added = await node.writer.addSystemEvent(
-    erasureEvent,
-    { ranges, reason, salt: randomSeed() },
-    writer,
-    tenant,
-  );
+  const added = await node.writer.addSystemEvent(erasureEvent, { ranges, reason, salt }, writer, tenant);
   return { version: added.versionFirst };
 }
 

@@ -14,7 +14,7 @@ import {
   RULES_MAX,
 } from '../../protocol/label-rules/rule.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
-import { randomSeed } from '../../state/request.ts';
+import { nonceQuery, saltFor } from '../change-nonce.ts';
 
 const rule = z.strictObject({
   name: z.string().refine(isRuleName, 'must match [A-Za-z0-9._-]{1,64} and not be "qed" or "gateway"'),
@@ -45,6 +45,7 @@ export function rulesRoute(app: App, { reader, writer }: Node): void {
         summary: 'Log label rules',
         description:
           'Replaces all rules of the tenant, for later events. POST /proofs/label with kind 6 proves the rules.',
+        querystring: nonceQuery,
         body: rulesBody,
         response: { 201: rulesResponse, ...errorResponses },
       },
@@ -52,7 +53,7 @@ export function rulesRoute(app: App, { reader, writer }: Node): void {
     async (request, reply) => {
       const { rules, tenant: name } = jsonBody(rulesBody, request);
       if (name !== undefined) checkTenantAccess(request.credential);
-      const value = { rules, tenant: name ?? null, salt: randomSeed() };
+      const value = { rules, tenant: name ?? null, salt: saltFor(request) };
       const { versionFirst: version } = await writer.addSystemEvent(
         rulesEvent,
         value,

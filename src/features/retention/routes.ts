@@ -6,6 +6,7 @@ import { jsonBody } from '../../http/request-body.ts';
 import { errorResponses, systemEventResponse, tenant } from '../../http/schemas.ts';
 import { type Node } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
+import { nonceQuery, saltFor } from '../change-nonce.ts';
 import { setRetention } from './service.ts';
 
 const policy = z.strictObject({
@@ -38,6 +39,7 @@ export function retentionRoute(app: App, node: Node): void {
         summary: 'Log a retention policy',
         description:
           'Omitted settings keep their current values. POST /proofs/label with kind 5 proves the policies.',
+        querystring: nonceQuery,
         body: retentionBody,
         response: { 201: retentionResponse, ...errorResponses },
       },
@@ -45,7 +47,7 @@ export function retentionRoute(app: App, node: Node): void {
     async (request, reply) => {
       const change = jsonBody(retentionBody, request);
       if (change.tenant !== undefined) checkTenantAccess(request.credential);
-      const logged = await setRetention(node, change, request.credential.name);
+      const logged = await setRetention(node, { ...change, salt: saltFor(request) }, request.credential.name);
       return sendJson(reply.code(201), withSnapshot(logged, node.reader.signed(logged.version)));
     },
   );

@@ -15,6 +15,7 @@ export interface RetentionChange {
   readonly minimumAgeMs?: number | undefined;
   readonly hold?: boolean | undefined;
   readonly tenant?: string | undefined;
+  readonly salt?: Uint8Array;
 }
 
 /** Retries if another policy is logged first, so that concurrent changes are merged. */
@@ -33,7 +34,7 @@ export async function setRetention(node: Node, change: RetentionChange, credenti
 }
 
 async function compareAndSet({ reader, writer }: Node, change: RetentionChange, credential?: string) {
-  const { tenant } = change;
+  const { tenant, salt = randomSeed() } = change;
   const { tenantSecret } = reader.view;
   const tenantId =
     tenantSecret && tenant !== undefined
@@ -47,7 +48,7 @@ async function compareAndSet({ reader, writer }: Node, change: RetentionChange, 
   };
   const added = await writer.addSystemEvent(
     retentionEvent,
-    { ...policy, tenant: tenant ?? null, salt: randomSeed() },
+    { ...policy, tenant: tenant ?? null, salt },
     credential,
     tenant,
     (current?.version ?? -1) + 1,

@@ -9,6 +9,8 @@ import { isTenantName } from '../tenant.ts';
 import { type SystemEvent } from './system-event.ts';
 
 export const SYSTEM_SALT_BYTES = 16;
+/** The leading bytes of a salt that the requester of a change can choose. */
+export const NONCE_BYTES = 8;
 
 export type Salted<T> = T & { readonly salt: Uint8Array };
 
