@@ -152,3 +152,15 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 		t.Errorf("unchecked: %v %v %v", many[0].TenantUnchecked, public.TenantUnchecked, saved.TenantUnchecked)
 	}
 }
+
+func TestViewerTokenRejectsInvalidLabel(t *testing.T) {
+	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1"}, VKey: "ex.org/a+5d54d7a6+AcmvMcjIO9Oi9kMdWZLjzz3NwQP4aZTHzOOGHHhT+nF4",
+		HTTPClient: &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {
+			body := `{"token":"a.b.c","expiresAt":1}`
+			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil
+		})}})
+	_, err := client.CreateViewerToken(context.Background(), ViewerTokenOptions{Label: "user:m\xfcller"})
+	if CodeOf(err) != "bad-request" {
+		t.Errorf("a label in Latin-1: %v", err)
+	}
+}

@@ -50,6 +50,10 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 		suffix = fmt.Sprintf("~%s~%x", base64.RawURLEncoding.EncodeToString([]byte(tenant.name)), tenant.key[:])
 	}
 	if options.Label != "" {
+		// JSON encoding would replace invalid UTF-8, so the token would read another label.
+		if err := validateLabels([]string{options.Label}); err != nil {
+			return nil, err
+		}
 		body["label"] = options.Label
 		fields.Set("label", options.Label)
 	}
