@@ -235,7 +235,9 @@ it('does not succeed with withheld payloads because the source lags', () =>
     expect(await qed('archive sync --from ~/whole --to ~/a --no-events')).toMatchObject(OK);
     expect(await qed('archive sync --from ~/lagging --to ~/a')).toMatchObject(INCOMPLETE);
     expect(await qed('archive sync --from ~/whole --to ~/a')).toMatchObject(OK);
-    expect(await qed('archive sync --from ~/lagging --to ~/a')).toMatchObject(OK);
+    const behind = await qed('archive sync --from ~/lagging --to ~/a');
+    expect(behind).toMatchObject(INCOMPLETE);
+    expect(JSON.stringify(behind)).toContain('it lags or was rolled back');
   }));
 
 it('audits the pending checkpoint of a mirror', () =>

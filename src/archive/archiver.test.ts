@@ -380,6 +380,30 @@ describe(`an archiver, seed ${seed}`, () => {
     expect(await codeOf(two.advance())).toBe('head-rollback');
   });
 
+  it('reports a source that has fewer entries than the archive', async () => {
+    const files = memoryFiles();
+    let source = filesOfLog(small);
+    const options = { files, log: small.trust.log, hash };
+    const running = createArchiver({ ...options, source: { ...source, get: (path) => source.get(path) } });
+    await running.advance();
+    source = filesOfLog(small, 3);
+    for (const one of [running, running, archiver(small, files, 3)])
+      expect((await one.advance())?.shortfall).toContain('has only 258 of the 832 archived entries');
+    source = filesOfLog(small);
+    expect(await running.advance()).toMatchObject({ size: 832, shortfall: undefined });
+  });
+
+  it('does not report a source as behind if another archiver overtakes the sync', async () => {
+    const files = memoryFiles();
+    const old = filesOfLog(small, 3);
+    const get = async (path: string) => {
+      if (path === 'checkpoint') await archiver(small, files).advance();
+      return old.get(path);
+    };
+    const one = createArchiver({ source: { ...old, get }, files, log: small.trust.log, hash });
+    expect(await one.advance()).toMatchObject({ size: 832, shortfall: undefined });
+  });
+
   it('detects a store that ignores conditional writes', async () => {
     const files = memoryFiles();
     const careless: WritableFiles = { ...files, put: (path, bytes) => files.put(path, bytes, 'any') };

@@ -36,6 +36,7 @@ import {
   largestIn,
   largestOf,
   raiseNext,
+  readDeclaredSizes,
   readRecords,
   shortfallOf,
   type Largest,
@@ -74,7 +75,7 @@ export interface Archived {
   readonly note: string;
   /** Covers the versions that this call copied, and earlier payloads that are still withheld. */
   readonly payloads: PayloadCounts;
-  /** Set if the log has signed more, or may have, or if withheld payloads were not retried. */
+  /** Set if the log may have signed more, the source lags, or withheld payloads were skipped. */
   readonly shortfall: string | undefined;
   /** Set if payloads that are due for deletion were kept. */
   readonly deferredExpiry?: string | undefined;
@@ -128,6 +129,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   async function advance(): Promise<Archived | undefined> {
     // Read before the checkpoint, so that the growth of the source is no shortfall.
     const records = await readRecords(source, !done);
+    // Likewise, so that the progress of another archiver does not make the source appear behind.
+    const held = await heldSize();
     const note = await readNote(source, CHECKPOINT);
     if (note === undefined) return undefined;
     const next = records.get(NEXT)?.bytes ?? new Uint8Array(0);
@@ -164,7 +167,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       last = { note, next, tree, result };
       shortfall =
         shortfallOf(source, offered, result.size) ??
-        shortfallOf(files, isLeader ? { ...stored, isCorrupt: false } : stored, result.size);
+        shortfallOf(files, isLeader ? { ...stored, isCorrupt: false } : stored, result.size) ??
+        lagOf(source, target.size, Math.min(held, result.size));
     }
     const { tree, result } = last;
     if (!ownEnd || last !== done) {
@@ -178,6 +182,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
     const skipped = await privateFiles.maintain(tree, result.size, payloads);
     return { ...result, payloads, shortfall: shortfall ?? skipped.refetch, deferredExpiry: skipped.expiry };
+  }
+
+  /** The size that the source must have reached. Unverified before the first sync. */
+  async function heldSize(): Promise<number> {
+    if (isLeader) return 0;
+    if (sizeSeen > 0) return sizeSeen;
+    return (await readDeclaredSizes(files, log.name, false)).get(CHECKPOINT) ?? 0;
   }
 
   /** The last entry of a closed log shows its end. No entry shows any other end. */
@@ -456,6 +467,11 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     advance: () => mutex.run(advance),
     repair: () => mutex.run(repair),
   };
+}
+
+function lagOf({ name }: Files, size: number, archived: number): string | undefined {
+  if (size >= archived) return undefined;
+  return `${name} has only ${size} of the ${archived} archived entries: it lags or was rolled back`;
 }
 
 function openWith(key: Verifier, note: string, where: Files): Checkpoint {

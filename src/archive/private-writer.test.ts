@@ -269,7 +269,10 @@ it('does not add payloads from a source that lacks the later entries of a public
   expect(await codeOf(archiver(files, 3).advance())).toBe('busy');
   expect([...files.content.keys()].filter((path) => path.startsWith('private/'))).toEqual([]);
   await archiver(files, 4).advance();
-  expect(await archiver(files, 3).advance()).toMatchObject({ size: 5, shortfall: undefined });
+  expect(await archiver(files, 3).advance()).toMatchObject({
+    size: 5,
+    shortfall: 'log has only 4 of the 5 archived entries: it lags or was rolled back',
+  });
 });
 
 it('continues an archive whose files exceed its checkpoints only with the same history', async () => {
