@@ -8,7 +8,7 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { addSignatures } from '../crypto/note.ts';
 import { QedError } from '../base/errors.ts';
 import { createArchiver, type Archiver } from './archiver.ts';
-import { chunkPath, decodeChunk, encodeChunk, PAYLOADS } from './chunks.ts';
+import { chunkPath, decodeChunk, encodeChunk, HEADERS, PAYLOADS } from './chunks.ts';
 import { verifyTiles } from '../replay/verify-tiles.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { openTree } from '../replay/tile-reader.ts';
@@ -302,7 +302,8 @@ describe(`an archiver, seed ${seed}`, () => {
       expect(repaired.filter((written) => before.has(written))).toEqual([path]);
       expect(await eventsIn(files)).toEqual(await eventsIn(memoryFiles({ content: before })));
       // A flip can also add items beyond the end of the log, which the next test covers.
-      const itemsOf = (content: typeof before) => decodeChunk(PAYLOADS, content.get(path)!)?.length;
+      const itemsOf = (content: typeof before) =>
+        (decodeChunk(PAYLOADS, content.get(path)!) ?? decodeChunk(HEADERS, content.get(path)!))?.length;
       if (itemsOf(files.content) !== itemsOf(before)) files.content.set(path, before.get(path)!);
       for (const added of repaired) if (!before.has(added)) files.content.delete(added);
       expect(digestsOf(files.content)).toEqual(digestsOf(before));
@@ -315,8 +316,12 @@ describe(`an archiver, seed ${seed}`, () => {
     await createArchiver({ ...options, source: serving(events, 2) }).advance();
     const forged = [...events.slice(0, 253), undefined, itemOf('forged'), { erasedBy: 7 }];
     files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, forged));
+    const headersOf = () => decodeChunk(HEADERS, files.content.get(chunkPath(HEADERS, 0))!)!;
+    const extra = headersOf()[0]!;
+    files.content.set(chunkPath(HEADERS, 0), encodeChunk(HEADERS, [...headersOf(), extra]));
     await createArchiver({ ...options, source: serving(events, 7) }).advance();
     expect(await eventsIn(files)).toEqual(events);
+    expect(headersOf()[253]).not.toEqual(extra);
   });
 
   it('rejects a payload that does not match its entry', async () => {
