@@ -220,8 +220,7 @@ function describeMissing(now: z.output<typeof statusResponse>): string[] {
       `Lost:         released events were missing from the log at ${new Date(now.lostAt).toISOString()}`,
     );
   if (now.refused > 0) lines.push(`Rejected:     ${now.refused}; see refused.ndjson in the spool`);
-  if (now.alerts > 0)
-    lines.push(`Alerts:       ${now.alerts} receipts had a wrong time or an unstored payload`);
+  if (now.alerts > 0) lines.push(`Alerts:       ${now.alerts} receipts had a wrong time`);
   return lines;
 }
 

@@ -23,7 +23,7 @@ it.each([
   [{}, 0, 'Delivered 3 of 3 events'],
   [{ lostAt: 0 }, 2, 'missing from the log'],
   [{ refused: 1 }, 2, 'Delivered 2 of 3 events'],
-  [{ alerts: 1 }, 2, 'an unstored payload'],
+  [{ alerts: 1 }, 2, 'a wrong time'],
 ])('drain exits with 0 only if every event is proven as sent: %j', (changes, code, text) =>
   withProcesses(async ({ start }) => {
     const server = createServer((_request, response) =>

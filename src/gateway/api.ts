@@ -109,11 +109,7 @@ function registerMetrics(registry: Registry, { status, readinessError }: Gateway
   gauge('qed_gateway_taken', 'Events accepted by the gateway: the next offset.', (now) => now.next);
   gauge('qed_gateway_waiting', 'Events that are not proven to be in the log yet.', (now) => now.waiting);
   gauge('qed_gateway_retained', 'Delivered events that are not archived yet.', (now) => now.retained);
-  gauge(
-    'qed_gateway_receipt_alerts',
-    'Receipts with a wrong time or an unstored payload.',
-    (now) => now.alerts,
-  );
+  gauge('qed_gateway_receipt_alerts', 'Receipts with a wrong time.', (now) => now.alerts);
   gauge('qed_gateway_ready', '1 if the gateway accepts events, else 0.', () => (readinessError() ? 0 : 1));
   gauge(
     'qed_gateway_last_loss_timestamp_seconds',

@@ -77,6 +77,8 @@ export interface DeliveryOptions {
   readonly onEvent: (event: DeliveryEvent) => void;
   /** Resumes in a new range if delivery had stopped before this start. */
   readonly abandonRange?: boolean | undefined;
+  /** Accepts receipts for events whose spooled payloads the log has not stored. */
+  readonly allowNotStored?: boolean | undefined;
   /** Stores an event that the log permanently rejects. */
   readonly storeRejected: (event: SpoolEvent, offset: number, reason: string) => Promise<void>;
 }
@@ -218,9 +220,9 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     if (!isDisputed() || mayAbandon) return;
     throw new QedError(
       'receipt-mismatch',
-      `delivery is stopped: no receipt matches the event at offset ${spool.proven.offset}`,
+      `delivery is stopped: no receipt matches the event at offset ${spool.proven.offset} and its payload`,
       {
-        hint: 'Find the node or proxy that altered it, then restart once with --abandon-range.',
+        hint: 'Find the node or proxy that altered it, then restart once with --abandon-range. If the log stores only digests, use --no-send-events.',
       },
     );
   }
@@ -298,7 +300,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     const sentBefore = sentEnd;
     sentEnd = Math.max(sentEnd, at.offset + events.length);
     try {
-      await confirm(await log.send(events, at));
+      await confirm(requireStored(await log.send(events, at)));
       eventsMax = Math.min(2 * eventsMax, BATCH_EVENTS_MAX);
       return true;
     } catch (error) {
@@ -361,7 +363,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   ): Promise<Inclusion> {
     const since = at.offset > spool.state.rangeStart ? spool.locationOf(at.offset - 1).version + 1 : 0;
     try {
-      return await reader.recover(events, at, since);
+      return requireStored(await reader.recover(events, at, since));
     } catch (error) {
       // Also a receipt that exceeds the response size limit.
       if (events.length > 1 && hasCode(error, 'receipt-mismatch', 'server-failed'))
@@ -370,6 +372,13 @@ export function createDelivery(options: DeliveryOptions): Delivery {
       const { replaces, acceptedAt } = events[0]!;
       return replaces ? provePrefix([{ ...replaces, acceptedAt }], at, reader) : NOT_INCLUDED;
     }
+  }
+
+  /** The spool has the only copy of a payload that a proxy has replaced with its digest. */
+  function requireStored({ locations, alerts }: Inclusion): Inclusion {
+    const notStored = alerts.find(({ code }) => code === 'payload-not-stored');
+    if (notStored && !options.allowNotStored) throw new QedError('receipt-mismatch', notStored.message);
+    return { locations, alerts: alerts.filter((alert) => alert !== notStored) };
   }
 
   async function confirm({ locations, alerts }: Inclusion): Promise<void> {

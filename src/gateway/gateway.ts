@@ -119,7 +119,7 @@ export interface GatewayStatus {
   readonly trouble: string | null;
   /** Events permanently rejected by the log. */
   readonly refused: number;
-  /** Receipts with a wrong time or an unstored payload. */
+  /** Receipts with a wrong time. */
   readonly alerts: number;
   readonly isDraining: boolean;
 }
@@ -249,6 +249,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     }),
     onEvent,
     abandonRange: options.abandonRange,
+    allowNotStored: options.sendEvents === false,
     storeRejected: (event, offset, reason) => storeRejected(directory, event, offset, reason),
   });
   let deliveryFailure: { readonly since: number; readonly error: unknown } | undefined;

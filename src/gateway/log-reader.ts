@@ -175,6 +175,7 @@ export function archiveReader(tree: Tree, headers: HeaderReader): LogReader {
     async recover(events, { range, secret, offset }, since) {
       const saltKey = gatewaySaltKey(hash, secret, range);
       const locations: Location[] = [];
+      let notStored: QedError | undefined;
       for await (const [logged, entry] of scan(since, KIND.client)) {
         if (!equalBytes(logged.header.salt, saltsOf(hash, saltKey, offset + locations.length, 1))) continue;
         if (!(await matches(logged, events[locations.length]!)))
@@ -182,10 +183,12 @@ export function archiveReader(tree: Tree, headers: HeaderReader): LogReader {
             'receipt-mismatch',
             `the archive has another event at version ${logged.version}`,
           );
+        if (events[locations.length]!.event && !logged.header.stored)
+          notStored ??= new QedError('payload-not-stored', `version ${logged.version} has no stored payload`);
         locations.push({ version: logged.version, range, batchId: archivedBatchId(entry) });
         if (locations.length === events.length) break;
       }
-      return { locations, alerts: [] };
+      return { locations, alerts: notStored ? [notStored] : [] };
     },
   };
 }

@@ -94,6 +94,7 @@ it.each([
   ['user:mallory', 'user:alice'],
   ['"user:mallory"', ''],
   ['theft', 'gift'],
+  ['"event":"theft"', `"eventDigest":"${encodeHex(nativeDigest('theft'))}"`],
   ['acme', 'other'],
   [',"tenant":"acme"', ''],
 ])('keeps the event and stops, also after a restart, if %s becomes "%s"', (from, to) =>
@@ -143,21 +144,23 @@ it.each([429, 503])('retries after %i, and recovers the receipt of a lost respon
   }),
 );
 
-it.each<[string, number, Intercept]>([
-  ['receipt-time', 3_600_000, honest],
-  ['receipt-time', -3_600_000, honest],
-  [
-    'payload-not-stored',
-    0,
-    (body, pass) => pass(body.replace('"event":"a"', `"eventDigest":"${encodeHex(nativeDigest('a'))}"`)),
-  ],
-])('alerts with %s and does not resend: clock offset %i', (code, skew, intercept) =>
+it('accepts an unstored payload without resending it once payloads are no longer sent', () =>
+  withLog(async ({ start, find }) => {
+    const digest = `"eventDigest":"${encodeHex(nativeDigest('a'))}"`;
+    const gateway = await start((body, pass) => pass(body.replace('"event":"a"', digest)));
+    await gateway.add('a', { labels });
+    await expectStopped(gateway);
+    await (await start(honest, { sendEvents: false })).drain();
+    expect(await find('user:mallory')).toHaveLength(1);
+  }));
+
+it.each([3_600_000, -3_600_000])('alerts and does not resend if the clock is off by %i ms', (skew) =>
   withLog(
     async ({ start, find, alerts }) => {
-      const gateway = await start(intercept);
+      const gateway = await start(honest);
       await gateway.add('a', { labels });
       await gateway.drain();
-      expect([alerts, gateway.status().alerts]).toEqual([[code], 1]);
+      expect([alerts, gateway.status().alerts]).toEqual([['receipt-time'], 1]);
       expect(await find('user:mallory')).toHaveLength(1);
     },
     () => Date.now() + skew,

@@ -105,7 +105,7 @@ const stateSchema = z.strictObject({
   lostAt: z.int().optional(),
   /** The number of permanently rejected events. */
   refused: z.int(),
-  /** The number of receipts with a wrong time or an unstored payload. */
+  /** The number of receipts with a wrong time. */
   alerts: z.int(),
   /** A receipt failed for events before this offset. Delivery stops until they are proven. */
   disputedEnd: z.int().optional(),

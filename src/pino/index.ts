@@ -238,7 +238,8 @@ function checkTenantOption(tenant: unknown): void {
 /** Resolves when the batch may be deleted. */
 type Append = (batch: Batch) => Promise<void>;
 
-function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTransportOptions): Append {
+function createAppend(settings: PinoTransportOptions): Append {
+  const { endpoints, trust, apiKey, tenant, transport } = settings;
   const log = createClient({ endpoints, trust, apiKey, transport, deadlineMs: DEADLINE_MS });
   const select = tenantSelector(apiKey);
   let reported: readonly unknown[] = [];
@@ -265,6 +266,11 @@ function createAppend({ endpoints, trust, apiKey, tenant, transport }: PinoTrans
     if (trust === 'none') return;
     if (!included) throw new QedError('receipt-mismatch', 'the receipt does not prove the lines');
     const alerts = verdict.checks.filter(({ status }) => status !== 'verified');
+    // The spool has the only copy of a line that a proxy has replaced with its digest.
+    if (settings.sendEvents !== false && alerts.some(({ code }) => code === 'payload-not-stored'))
+      throw new QedError('receipt-mismatch', 'the log has stored only the digest of a line', {
+        hint: 'If it is a digest-only log, set sendEvents: false.',
+      });
     for (const { code, message } of alerts) if (!reported.includes(code)) warn(message);
     reported = alerts.map(({ code }) => code);
   };

@@ -85,6 +85,18 @@ it('stops at a failed receipt, and resumes once the batch has a new name', () =>
     expect(await textsOf(log)).toContain('theft');
   }, stored));
 
+it('keeps a line that the log did not store, unless only digests are to be sent', () =>
+  withTestServer(
+    async (log) => {
+      writeFileSync(join(spoolOf(log), ORPHAN), 'a\n');
+      await run(log, '');
+      expect(readdirSync(spoolOf(log))).toHaveLength(1);
+      await run(log, '', { sendEvents: false });
+      expect([readdirSync(spoolOf(log)), await textsOf(log)]).toEqual([[], [undefined]]);
+    },
+    { storeEvents: false },
+  ));
+
 it('does not resend a batch whose receipt is signed by another key', () =>
   withTestServer(async (log) => {
     const { vkey: trust } = createLogSigner(log.vkey.split('+')[0]!, keyOfSeed(77));

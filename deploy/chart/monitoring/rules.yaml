@@ -185,7 +185,7 @@ groups:
         expr: increase(qed_gateway_receipt_alerts[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'The log misdated events from {{ $labels.instance }}, or did not store their payloads'
+          summary: 'The log misdated events from {{ $labels.instance }}'
           runbook: docs/guides/operations.md#qedgatewayreceiptalerts
       - alert: QedGatewayRefused
         expr: qed_gateway_refused > 0
