@@ -4,6 +4,10 @@ import { type Verifier } from '../../src/crypto/vkey.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { openFiles, locationOptions, type LocationFlags } from './locations.ts';
 
+/** For commands that verify only the signatures of stored snapshots. */
+export const CONSISTENCY_NOT_CHECKED =
+  'Not checked: that snapshots of different sizes belong to one history.';
+
 export const confirmOptions = {
   'confirm-with': {
     type: 'string',
