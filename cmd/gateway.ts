@@ -4,7 +4,6 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import { RANGE_MAX } from '../src/protocol/writer-identity.ts';
 import { policyFor } from '../src/crypto/policy.ts';
 import { parseBoundCredential } from '../src/client/bound-credential.ts';
-import { formatVkey } from '../src/crypto/vkey.ts';
 import type { QedError } from '../src/base/errors.ts';
 import { singleKey } from '../src/http/auth.ts';
 import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } from '../src/http/listen.ts';
@@ -279,7 +278,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
     tenant: flags.tenant,
     sendEvents: flags['send-events'],
     abandonRange: flags['abandon-range'],
-    trust: log && { log, policy: policyFor(policies, formatVkey(log)) },
+    trust: log && { log, policy: policyFor(policies, log) },
     policies,
     follow: flags['follow-successor'],
     acceptLoss: flags['accept-loss'],

@@ -181,7 +181,7 @@ export function openSeries(options: SeriesOptions): Series {
 
   function clientOf(log: Verifier, own: Partial<ClientOptions>): Client {
     const vkey = formatVkey(log);
-    const trusted: Trust = { log, policy: policyFor(policies, log.name) };
+    const trusted: Trust = { log, policy: policyFor(policies, log) };
     const headStore = headStoreOf?.(vkey);
     return createClient({ ...shared, tenant, endpoints, transport, trust: trusted, headStore, ...own });
   }
@@ -193,7 +193,7 @@ export function openSeries(options: SeriesOptions): Series {
     resolved: readonly string[],
   ): Promise<void> {
     const log = parseVkey(vkey);
-    const isCosigned = end.note === undefined && needsQuorum(policyFor(policies, origin));
+    const isCosigned = end.note === undefined && needsQuorum(policyFor(policies, log));
     const others = isCosigned || resolved.length < 2 ? [] : resolved;
     const responses = await Promise.allSettled(
       others.map((endpoint) => clientOf(log, { endpoints: [endpoint], discover: false }).end(ANY_END)),

@@ -187,7 +187,7 @@ quorum nodes
  * The policy for one of several logs: the one that names it in a `log` line, else one without such
  * lines. Undefined if there are no policies at all.
  */
-export function policyFor(policies: readonly Policy[], origin: string): Policy | undefined {
+export function policyFor(policies: readonly Policy[], { name: origin }: Verifier): Policy | undefined {
   const names = ({ logs }: Policy): boolean => logs.some(({ verifier }) => verifier.name === origin);
   const policy = policies.find(names) ?? policies.find(({ logs }) => logs.length === 0);
   if (policy || policies.length === 0) return policy;

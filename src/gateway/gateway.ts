@@ -431,7 +431,8 @@ function trustOf(
   const given = typeof trust === 'string' ? { log: parseVkey(trust) } : trust;
   if (given && !predecessors.includes(formatVkey(given.log))) return given;
   if (vkey === undefined) return undefined;
-  return { log: parseVkey(vkey), policy: policyFor(policiesOf({ trust, ...options }), vkey) };
+  const log = parseVkey(vkey);
+  return { log, policy: policyFor(policiesOf({ trust, ...options }), log) };
 }
 
 /** Back in a log that it has left, the gateway would consider all later events lost. */

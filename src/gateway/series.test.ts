@@ -3,18 +3,19 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { disksOf, openTestSeries, type TestSeries } from '../../testutils/fixtures/series.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { parsePolicy, type Policy } from '../crypto/policy.ts';
 import { createGateway } from './gateway.ts';
 
 /** Starts the gateway, delivers one event, and stops it. */
-type Deliver = (trust: string) => Promise<void>;
+type Deliver = (trust: string, policies?: readonly Policy[]) => Promise<void>;
 
 function inSecondLog(work: (series: TestSeries, deliver: Deliver) => Promise<void>): Promise<void> {
   return withTempDir(async (spool) => {
     const series = await openTestSeries();
     const { logs, transport } = series;
-    const deliver: Deliver = async (trust) => {
+    const deliver: Deliver = async (trust, policies) => {
       const to = logs.map(({ url }) => url);
-      const gateway = await createGateway({ to, trust, spool, transport, follow: true });
+      const gateway = await createGateway({ to, trust, spool, transport, follow: true, policies });
       try {
         await gateway.add('paid');
         await until('it is delivered', () => gateway.status().waiting === 0, 20_000);
@@ -49,3 +50,11 @@ it('does not return to a closed log under another key', () =>
     expect(await codeOfPromise(deliver(vkey))).toBe('node-mismatch');
     await deliver(logs[0]!.vkey);
   }));
+
+it('selects the policy of a successor by its log line', () =>
+  inSecondLog(({ logs }, deliver) =>
+    deliver(
+      logs[0]!.vkey,
+      logs.map(({ vkey }) => parsePolicy(`log ${vkey}\nquorum none\n`)),
+    ),
+  ));
