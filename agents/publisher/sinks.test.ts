@@ -1,6 +1,6 @@
 // Tests each kind of sink: its content after normal use, after a crash in the middle, after a
 // repeated batch, and when it already has another history.
-import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
 import { formatLine } from '../../src/gossip/snapshots.ts';
@@ -182,6 +182,36 @@ describe('an SQLite database', () => {
       expect(await codeOfPromise(sink.send(entries(3, 4), 2, never))).toBe('store-locked');
     }));
 
+  it('rolls back a commit that was interrupted at any write', () =>
+    withTempDir(async (directory) => {
+      const path = join(directory, 'a.db');
+      const sink = openSink(path);
+      await sink.send(entries(0, 10), null, never);
+      const crashed: string[] = [];
+      const { writeSync } = fs;
+      fs.writeSync = (...args: unknown[]) => {
+        for (const use of ['checked', 'resumed']) {
+          const copy = join(directory, `${crashed.length}.${use}`);
+          for (const suffix of ['', '-journal']) fs.copyFileSync(path + suffix, copy + suffix);
+          crashed.push(copy);
+        }
+        return Number(Reflect.apply(writeSync, fs, args));
+      };
+      await sink.send(entries(10, 20), 9, never).finally(() => (fs.writeSync = writeSync));
+      await sink.close();
+      expect(crashed.length).toBeGreaterThan(0);
+      for (const copy of crashed) {
+        const isResumed = copy.endsWith('resumed');
+        if (isResumed) {
+          const resumed = openSink(copy);
+          await resumed.send(entries(10, 20), 9, never);
+          await resumed.close();
+        }
+        const { snapshots } = await checkSink({ kind: 'sqlite', path: copy }, log.trust);
+        expect(snapshots).toBe(isResumed ? 20 : 10);
+      }
+    }));
+
   it('fails verification after a row is edited', () =>
     withTempDir(async (directory) => {
       const { default: sqlite } = await import('node-sqlite3-wasm');
@@ -189,6 +219,19 @@ describe('an SQLite database', () => {
         ['UPDATE snapshots SET version = 77 WHERE version = 1', 'store-corrupt'],
         ['UPDATE snapshots SET id = -7, version = 77 WHERE version = 1', 'store-corrupt'],
         ["UPDATE snapshots SET signatures = '' WHERE version = 1", 'store-corrupt'],
+        ["UPDATE snapshots SET payload = payload || char(0) || 'forged'", 'store-corrupt'],
+        ["UPDATE snapshots SET signatures = signatures || char(0) || 'forged'", 'store-corrupt'],
+        ['ALTER TABLE snapshots RENAME TO t; CREATE VIEW snapshots AS SELECT * FROM t', 'store-corrupt'],
+        [
+          'ALTER TABLE snapshots RENAME payload TO p; ALTER TABLE snapshots ADD payload AS (p)',
+          'store-corrupt',
+        ],
+        [
+          `CREATE INDEX i ON snapshots (version + 1); PRAGMA writable_schema = ON;
+           UPDATE sqlite_schema SET sql = 'CREATE INDEX i ON snapshots (version)' WHERE name = 'i'`,
+          'store-corrupt',
+        ],
+        ['PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL', 'store-failed'],
         [
           'UPDATE snapshots SET payload = replace(payload, \'"time":17\', \'"time":16\')',
           'snapshot-mismatch',

@@ -9,7 +9,7 @@
 // The WebAssembly build of SQLite locks with a PATH.lock directory, which other programs ignore and
 // which survives a kill. The owner therefore writes its PID to PATH.holder, so that stale locks can
 // be removed. Other programs should read a copy or wait until the publisher stops.
-import { existsSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -100,6 +100,8 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
         if (db && inodeNow() !== inode) close();
         if (!db) {
           db = await openDatabase(path);
+          db.exec('PRAGMA synchronous = FULL');
+          db.exec(TABLE);
           inode = inodeNow();
         }
         insert(db, entries);
@@ -125,17 +127,39 @@ export function signaturesOf(line: string): string {
   return checkpoint.slice(checkpoint.lastIndexOf('\n\n') + 2);
 }
 
-async function openDatabase(path: string): Promise<Database> {
+/** The caller must call `releaseDatabase`, also if this fails. */
+export async function openDatabase(path: string): Promise<Database> {
   holdDatabase(path);
   // Loaded lazily: only the SQLite sink needs it.
   const { default: sqlite } = await import('node-sqlite3-wasm');
   const db = new sqlite.Database(path);
-  db.exec('PRAGMA synchronous = FULL');
-  db.exec(TABLE);
+  try {
+    rollBackJournal(db);
+  } catch (error) {
+    db.close();
+    throw error;
+  }
   return db;
 }
 
-export function holdDatabase(path: string): void {
+/**
+ * SQLite rolls back an interrupted commit at the first read, unless a writer holds the lock. This
+ * build takes its own lock directory for a writer's, so the directory is hidden during that read.
+ */
+function rollBackJournal(db: Database): void {
+  const { accessSync } = fs;
+  fs.accessSync = (path, mode) => {
+    if (String(path).endsWith('.lock')) throw new Error('no other process holds the lock');
+    accessSync(path, mode);
+  };
+  try {
+    db.get('PRAGMA schema_version');
+  } finally {
+    fs.accessSync = accessSync;
+  }
+}
+
+function holdDatabase(path: string): void {
   const holderPath = `${path}.holder`;
   const holder = existsSync(holderPath) ? Number(readFileSync(holderPath, 'utf8')) : undefined;
   if (holder !== undefined && holder !== process.pid && isRunning(holder)) {

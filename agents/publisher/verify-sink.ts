@@ -2,6 +2,7 @@
 // may have two histories, and the columns of a database must match its payload.
 import { createReadStream, existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -9,7 +10,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { requireSnapshots, verifyLine } from '../store/verify.ts';
 import { type SinkName } from './sink.ts';
-import { holdDatabase, releaseDatabase, signaturesOf } from './sqlite-sink.ts';
+import { openDatabase, releaseDatabase, signaturesOf } from './sqlite-sink.ts';
 
 export interface SinkChecked {
   readonly snapshots: number;
@@ -65,18 +66,23 @@ function linesOf(sink: SinkName): AsyncIterable<string> {
 }
 
 async function* sqliteLines(path: string): AsyncGenerator<string> {
-  const { default: sqlite } = await import('node-sqlite3-wasm');
-  holdDatabase(path);
-  const db = new sqlite.Database(path, { fileMustExist: true });
+  let db: Database | undefined;
   try {
+    db = await openDatabase(path);
+    checkTable(db);
     // One scan without a condition, so that no row can be skipped because of its id.
-    const statement = db.prepare('SELECT version, payload, signatures FROM snapshots ORDER BY id');
+    const statement = db.prepare(`
+      SELECT version, payload, signatures, octet_length(payload) + octet_length(signatures) AS bytes
+      FROM snapshots ORDER BY id`);
     try {
-      for (const { version, payload, signatures } of statement.iterate()) {
+      for (const { version, payload, signatures, bytes } of statement.iterate()) {
         if (typeof payload !== 'string')
           throw new QedError('store-corrupt', 'the payload column is not text');
         const line = parseLine(payload);
-        if (line.snapshot.version !== version || signaturesOf(payload) !== signatures) {
+        const expected = signaturesOf(payload);
+        // This build reads text only up to a zero byte, but other programs read all of it.
+        const isWhole = bytes === Buffer.byteLength(payload + expected);
+        if (line.snapshot.version !== version || expected !== signatures || !isWhole) {
           throw new QedError(
             'store-corrupt',
             `the columns of version ${line.snapshot.version} do not match its payload`,
@@ -87,10 +93,23 @@ async function* sqliteLines(path: string): AsyncGenerator<string> {
     } finally {
       statement.finalize();
     }
+  } catch (cause) {
+    if (cause instanceof QedError) throw cause;
+    throw new QedError('store-failed', `cannot read ${path}: ${String(cause)}`, { cause });
   } finally {
-    db.close();
+    db?.close();
     releaseDatabase(path);
   }
+}
+
+/** A view, a generated column or a false index could show other readers different rows. */
+function checkTable(db: Database): void {
+  const isPlain =
+    db.get('PRAGMA table_list(snapshots)')?.['type'] === 'table' &&
+    db.all('PRAGMA table_xinfo(snapshots)').every(({ hidden }) => hidden === 0);
+  if (!isPlain) throw new QedError('store-corrupt', 'snapshots is not a plain table');
+  if (db.get('PRAGMA integrity_check(1)')?.['integrity_check'] !== 'ok')
+    throw new QedError('store-corrupt', 'the database fails its integrity check');
 }
 
 async function* wsLines(url: string): AsyncGenerator<string> {
