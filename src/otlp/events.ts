@@ -31,21 +31,21 @@ type Json = Readonly<Record<string, unknown>>;
 
 /** Parses everything except the records. Throws if the input is not a log export. */
 export function openExport(read: ReadMessage, input: unknown): readonly Group[] {
-  const groups = (read('Request', input).resourceLogs ?? []).flatMap(
-    ({ resource = {}, scopeLogs = [], schemaUrl }) => {
-      const origin = plainMessage({ ...resource, schemaUrl });
-      return scopeLogs.map(({ scope = {}, logRecords = [], schemaUrl: scopeSchemaUrl }): Group => ({
-        read,
-        resource: origin,
-        scope: plainMessage({ ...scope, schemaUrl: scopeSchemaUrl }),
-        records: logRecords,
-      }));
-    },
-  );
-  const bytes = groups.reduce((sum, { resource, scope, records }) => {
-    const each = RECORD_BYTES_MIN + canonicalJson(resource).length + canonicalJson(scope).length;
-    return sum + records.length * each;
-  }, 0);
+  const groups: Group[] = [];
+  let bytes = 0;
+  for (const { resource: fields, scopeLogs = [], schemaUrl } of read('Request', input).resourceLogs ?? []) {
+    const scopes = scopeLogs.filter(({ logRecords = [] }) => logRecords.length > 0);
+    if (scopes.length === 0) continue;
+    const resource = plainMessage({ ...fields, schemaUrl });
+    // Measured once, because a large resource can have any number of scopes.
+    const resourceBytes = canonicalJson(resource).length;
+    for (const each of scopes) {
+      const scope = plainMessage({ ...each.scope, schemaUrl: each.schemaUrl });
+      const records = each.logRecords!;
+      bytes += records.length * (RECORD_BYTES_MIN + resourceBytes + canonicalJson(scope).length);
+      groups.push({ read, resource, scope, records });
+    }
+  }
   if (bytes <= REPEATED_BYTES_MAX) return groups;
   throw new QedError(
     'body-too-large',

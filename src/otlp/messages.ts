@@ -73,6 +73,8 @@ export const MESSAGES = {
 
 /** Maximum message nesting. Each array or map value uses up to three levels. */
 export const DEPTH_MAX = 200;
+/** Bounds the time and memory of decoding: an empty value takes two bytes and compresses well. */
+export const VALUES_MAX = 2_000_000;
 
 export type MessageName = keyof typeof MESSAGES;
 export type ScalarName = keyof Scalars;

@@ -7,7 +7,7 @@ import { derivedNames } from '../../testutils/chaos/fuzz/label-rules.ts';
 import { PRESETS } from '../features/label-rules/presets.ts';
 import { openExport, readEvents } from './events.ts';
 import { readJson } from './json.ts';
-import { isMessage, MESSAGES, type Fields, type MessageName } from './messages.ts';
+import { isMessage, MESSAGES, VALUES_MAX, type Fields, type MessageName } from './messages.ts';
 import { readProtobuf, writeProtobuf } from './protobuf.ts';
 
 const WIRE_TYPES: Readonly<Record<string, number>> = { bool: 0, integer: 0, time: 1, double: 1, flags: 5 };
@@ -265,6 +265,22 @@ describe('the readers', () => {
     const scopeLogs = [{ logRecords: Array.from({ length: 1000 }, () => ({})) }];
     const request = encode('Request', { resourceLogs: [{ resource, scopeLogs }] });
     expect(() => openExport(readProtobuf, request)).toThrow(/Export fewer|repeat/);
+  });
+
+  it('measure a resource once, however many scopes it has', () => {
+    let reads = 0;
+    const resource = {
+      entityRefs: [Object.defineProperty({}, 'type', { enumerable: true, get: () => ++reads })],
+    };
+    const scopeLogs = Array.from({ length: 100 }, () => ({ logRecords: [{}] }));
+    const read = (() => ({ resourceLogs: [{ resource, scopeLogs }] })) as unknown as typeof readJson;
+    expect(openExport(read, undefined)).toHaveLength(100);
+    expect(reads).toBe(1);
+  });
+
+  it('limit the number of protobuf values', () => {
+    const empties = Buffer.alloc(2 * (VALUES_MAX + 1), Uint8Array.of(10, 0));
+    expect(() => openExport(readProtobuf, empties)).toThrow(`more than ${VALUES_MAX} values`);
   });
 });
 

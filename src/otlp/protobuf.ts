@@ -8,6 +8,7 @@ import {
   isMessage,
   MESSAGES,
   missingContent,
+  VALUES_MAX,
   type Fields,
   type Message,
   type MessageName,
@@ -18,6 +19,11 @@ interface Field {
   readonly name: string;
   readonly kind: string;
   readonly isRepeated: boolean;
+}
+
+/** Shared by a message and all messages in it. */
+interface Count {
+  values: number;
 }
 
 const byNumber = new Map(
@@ -34,17 +40,17 @@ const byNumber = new Map(
 
 export function readProtobuf<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
   if (!(input instanceof Uint8Array)) throw malformed('expected bytes');
-  return readFields(name, input, 0) as Message<Name>;
+  return readFields(name, input, 0, { values: 0 }) as Message<Name>;
 }
 
 function readFields(
   message: MessageName,
   bytes: Uint8Array,
   depth: number,
+  count: Count,
 ): Readonly<Record<string, unknown>> {
   if (depth > DEPTH_MAX) throw malformed(`it is nested more than ${DEPTH_MAX} levels deep`);
   const fields = byNumber.get(message)!;
-  const view = viewOf(bytes);
   const read: Record<string, unknown> = {};
   let at = 0;
   let hasUnknownFields = false;
@@ -76,21 +82,22 @@ function readFields(
     }
     if (wireType === 1) {
       const start = take(8);
-      if (kind === 'double') return exactNumber(view.getFloat64(start, true));
-      return kind === 'time' ? String(view.getBigUint64(start, true)) : undefined;
+      if (kind === 'double') return exactNumber(viewOf(bytes).getFloat64(start, true));
+      return kind === 'time' ? String(viewOf(bytes).getBigUint64(start, true)) : undefined;
     }
     if (wireType === 5) {
       const start = take(4);
-      return kind === 'flags' ? view.getUint32(start, true) : undefined;
+      return kind === 'flags' ? viewOf(bytes).getUint32(start, true) : undefined;
     }
     if (wireType !== 2) throw malformed(`unknown wire type ${wireType}`);
     const length = Number(varint());
     const start = take(length);
     if (kind === undefined) return undefined;
-    return fromBytes(kind, bytes.subarray(start, start + length), depth);
+    return fromBytes(kind, bytes.subarray(start, start + length), depth, count);
   }
 
   while (at < bytes.length) {
+    if (++count.values > VALUES_MAX) throw malformed(`it has more than ${VALUES_MAX} values`);
     const tag = Number(varint());
     const field = fields.get(Math.floor(tag / 8));
     const value = valueOf(field?.kind, tag % 8);
@@ -107,8 +114,8 @@ function readFields(
   return read;
 }
 
-function fromBytes(kind: string, bytes: Uint8Array, depth: number): unknown {
-  if (isMessage(kind)) return readFields(kind, bytes, depth + 1);
+function fromBytes(kind: string, bytes: Uint8Array, depth: number, count: Count): unknown {
+  if (isMessage(kind)) return readFields(kind, bytes, depth + 1, count);
   if (kind === 'record') return bytes;
   if (kind === 'hex') return encodeHex(bytes);
   if (kind === 'base64') return encodeBase64(bytes);

@@ -6,6 +6,7 @@ import { JSON_TYPE, sendJson, type App } from '../http/create-server.ts';
 import { truncateRecord } from '../ingest/truncate.ts';
 import { openExport, readEvents } from '../otlp/events.ts';
 import { readJson } from '../otlp/json.ts';
+import { VALUES_MAX } from '../otlp/messages.ts';
 import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import { octets } from '../http/schemas.ts';
@@ -21,7 +22,7 @@ import {
 
 const PROTOBUF = 'application/x-protobuf';
 /** The reader limits the depth of each record, so that one value cannot fail the whole request. */
-const JSON_LIMITS: JsonLimits = { depthMax: Infinity, valuesMax: 2_000_000 };
+const JSON_LIMITS: JsonLimits = { depthMax: Infinity, valuesMax: VALUES_MAX };
 
 export function otlpRoute(app: App, add: AddPart): void {
   const append = createAppendRecords(add);
