@@ -325,6 +325,21 @@ describe('members', () => {
     await stopAll(nodes);
   });
 
+  it.each(['voter', 'new learner'])('follow a leader that joined while they were down: %s', async (role) => {
+    const nodes = await startCluster(['a', 'b', ...(role === 'voter' ? ['c'] : [])]);
+    const [a, late] = [nodes[0]!, nodes[2] ?? (await createTestNode('c'))];
+    if (role === 'voter') await stopNode(late);
+    const joined = role === 'voter' ? undefined : await join(a, late);
+    const d = await createTestNode('d');
+    const log = await startNode(d, await join(a, d));
+    await until(() => log.members().some(({ nodeId, isVoter }) => nodeId === 'd' && isVoter), 'd votes');
+    await log.transferLeadership('d');
+    await append(d, 'x');
+    await startNode(late, joined);
+    await until(() => late.records.includes('x'), 'c catches up');
+    await stopAll([a, nodes[1]!, late, d]);
+  });
+
   it('rejoin with a new id after WAL loss; the last voter cannot be removed', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;

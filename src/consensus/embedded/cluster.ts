@@ -8,8 +8,11 @@ import { QedError } from '../../base/errors.ts';
 import { createCredentials } from '../peers/mutual-tls.ts';
 import {
   checkNode,
+  emptyTable,
+  formatTable,
   knownMembers,
   memberByKey,
+  parseTable,
   sameRecord,
   type MemberRecord,
   type NodeRecord,
@@ -18,6 +21,7 @@ import {
 import { decodeMessage, encodeMessage } from '../peers/message-codec.ts';
 import { type Caller } from '../peers/peer-server.ts';
 import { openTransport, type Transport } from '../peers/transport.ts';
+import { NONE } from '../raft/message.ts';
 import { watchRaft } from '../trace/raft-events.ts';
 import { nodeDisk, type Disk } from '../../storage/disk.ts';
 import { openWal } from '../wal/wal.ts';
@@ -34,6 +38,8 @@ export interface EmbeddedEngineOptions
 }
 
 const PING_MS = 1_000;
+const MEMBERS_PATH = 'member-table';
+const MEMBERS_LIMITS = { bytesMax: 256 * 1024, timeoutMs: 2_000, isFrequent: true } as const;
 
 /** True if there is no log in the directory yet. This creates and locks the directory. */
 export async function isNewLog(directory: string): Promise<boolean> {
@@ -51,6 +57,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   let transport: Transport | undefined;
   /** Earliest tick for the next address announcement. */
   let announceAt = 0;
+  /** The newest member table that a peer has reported. */
+  let reported = emptyTable;
   let closing: Promise<void> | undefined;
 
   const log = await openLog({
@@ -69,7 +77,9 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     onTick() {
       commands.promote();
       announce();
-      if (driver.ticks % pingTicks === 0) transport?.ping();
+      if (driver.ticks % pingTicks !== 0) return;
+      transport?.ping();
+      if (driver.leader === NONE) discoverMembers();
     },
     onMembers,
     logger: (level, line) => onEvent({ kind: 'raft', level, line }),
@@ -98,6 +108,30 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   const known = (): readonly MemberRecord[] => knownMembers(memberState());
 
+  /** The known members and those that were added after the end of the local log. */
+  function connectable(): readonly MemberRecord[] {
+    const local = known();
+    const isLater = ({ id }: MemberRecord): boolean =>
+      id >= memberState().table.nextId && !local.some((member) => member.id === id);
+    return [...local, ...reported.members.filter(isLater)];
+  }
+
+  /** Only the leader sends the log, so a leader that joined later must be learned from a peer. */
+  function discoverMembers(): void {
+    for (const peer of known().filter(({ id }) => id !== ownId && isConnected(id)))
+      transport
+        ?.peer(peer)
+        .fetch(MEMBERS_PATH, MEMBERS_LIMITS)
+        .then(onReported, () => undefined);
+  }
+
+  function onReported(bytes: Uint8Array): void {
+    const table = parseTable(bytes);
+    if (!table || table.nextId < reported.nextId || closing || log.status().failure) return;
+    reported = table;
+    transport?.setPeers(connectable());
+  }
+
   function nameOf(id: number): string {
     return id === ownId ? self.nodeId : (known().find((member) => member.id === id)?.nodeId ?? `${id}`);
   }
@@ -117,7 +151,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   function callersOf(key: Uint8Array): readonly Caller[] {
     const hasKey = ({ nodeKey: other }: Pick<NodeRecord, 'nodeKey'>): boolean => equalBytes(other, key);
     return [
-      ...known()
+      ...connectable()
         .filter(hasKey)
         .map(({ id }) => ({ id, isRemoved: false })),
       ...memberState()
@@ -127,7 +161,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   }
 
   function onMembers({ table }: MembershipSnapshot): void {
-    transport?.setPeers(known());
+    transport?.setPeers(connectable());
     if (table.removed.some(({ id }) => id === ownId)) onRemoved();
     onEvent({ kind: 'members', members: members() });
   }
@@ -186,7 +220,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       callersOf,
       onMessage: receive,
       onCommand: commands.execute,
-      onFetch: options.serve,
+      onFetch: async (path) =>
+        path === MEMBERS_PATH ? formatTable(memberState().table) : options.serve(path),
       onRejected: (reason, remote) => onEvent({ kind: 'peer-refused', why: reason, remote }),
       onConnected: log.refreshStatus,
       onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),
