@@ -5,6 +5,7 @@ import { repeat, sleep } from '../../base/sleep.ts';
 import { type Node, type NodeContext, type Service } from '../../node/node.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { createPurgeLease } from '../../node/recovery/purge-lease.ts';
+import { confirmCurrent } from '../../node/safety/confirm-current.ts';
 
 const POLL_MS = 250;
 const RETRY_MS = 10_000;
@@ -12,7 +13,7 @@ const LINEARIZE_MS = 5_000;
 /** How long a node deletes before it confirms again that it has missed no hold. */
 const EXPIRE_MS = 1_000;
 
-export function purgeService({ reader }: Node, context: NodeContext): Service {
+export function purgeService(node: Node, context: NodeContext): Service {
   const { state, pipeline, now, health, checkClock, metrics, onEvent } = context;
   const { payloads } = state;
   const lease = createPurgeLease(() => performance.now());
@@ -34,7 +35,7 @@ export function purgeService({ reader }: Node, context: NodeContext): Service {
     if (!health.status().isStateUsable) return false;
     await checkClock(before + SKEW_MS);
     // A lagging node may not have applied a hold yet. The state of a closed log is final.
-    if (!reader.isClosed) await withTimeout(LINEARIZE_MS, signal, reader.linearize);
+    if (!node.reader.isClosed) await withTimeout(LINEARIZE_MS, signal, (stop) => confirmCurrent(node, stop));
     await payloads.expire(before, AbortSignal.timeout(EXPIRE_MS));
     return true;
   }

@@ -11,6 +11,7 @@ import { includingRetired } from '../../crypto/retired-key.ts';
 import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type Node } from '../node.ts';
+import { confirmCurrent } from '../safety/confirm-current.ts';
 import { createArchiver, type Archiver } from '../../archive/archiver.ts';
 import {
   createBackup,
@@ -139,7 +140,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       checkpointAt: async (version) => (await node.reader.covering(version)).signedSnapshot.checkpoint,
       checkClock: node.checkClock,
       async committedSize() {
-        await node.reader.linearize(AbortSignal.timeout(LINEARIZE_MS));
+        await confirmCurrent(node, AbortSignal.timeout(LINEARIZE_MS));
         return (node.reader.version ?? -1) + 1;
       },
     });
