@@ -7,6 +7,9 @@ SELECT pg_create_logical_replication_slot('audit_' || oid, 'pgoutput')
 FROM pg_database WHERE datname = current_database();
 
 CREATE OR REPLACE FUNCTION audit(event jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  -- The relay skips digests that are already logged, so other writers must not predict them.
+  salt text := replace(gen_random_uuid()::text, '-', '');
 BEGIN
   -- One NULL operand makes a whole expression NULL, and the transaction would commit unlogged.
   IF event IS NULL THEN RAISE null_value_not_allowed USING MESSAGE = 'audit: the event is NULL'; END IF;
@@ -17,5 +20,5 @@ BEGIN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'audit: the replication slot is missing or lost';
   END IF;
   -- Messages are bytes, which the server does not convert from the encoding of the database.
-  PERFORM pg_logical_emit_message(true, 'audit', convert_to(event::text, 'UTF8'));
+  PERFORM pg_logical_emit_message(true, 'audit', convert_to(salt || event::text, 'UTF8'));
 END $$;

@@ -28,9 +28,11 @@ function commitTimeOf({ data }) {
 function eventOf({ lsn, data }, time) {
   // The content follows the prefix and a 4-byte length.
   const content = new TextDecoder('utf-8', { fatal: true }).decode(data.subarray(14 + PREFIX.length));
+  const [, salt, event] = /^([0-9a-f]{32})(.*)$/s.exec(content) ?? [];
+  if (!salt) throw new Error('a message was not written by audit()');
   return {
-    text: `{"lsn":"${lsn}","time":"${time}","event":${content}}`,
-    labels: JSON.parse(content)?.labels ?? [],
+    text: `{"lsn":"${lsn}","time":"${time}","salt":"${salt}","event":${event}}`,
+    labels: JSON.parse(event)?.labels ?? [],
   };
 }
 

@@ -84,15 +84,18 @@ if (binaries === undefined) {
           await third.kill('SIGKILL');
           await until('the slot is free', isSlotFree);
           const event = '{"number":61,"labels":["account:42"]}';
+          const salt = '0'.repeat(32);
           const output = sql(
-            `BEGIN; SELECT pg_logical_emit_message(true, 'audit', '${event}'); ${pay(62)}
+            `BEGIN; SELECT pg_logical_emit_message(true, 'audit', '${salt}${event}'); ${pay(62)}
            SELECT pg_current_xact_id() AS id \\gset
            COMMIT; ${pay(63)}
            SELECT to_char(pg_xact_commit_timestamp(:'id') AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`,
           );
           const [lsn] = /\w+\/\w+/.exec(output)!;
           const time = output.split('\n').at(-1)!;
-          await log.add(`{"lsn":"${lsn}","time":"${time}","event":${event}}`, { labels: ['account:42'] });
+          await log.add(`{"lsn":"${lsn}","time":"${time}","salt":"${salt}","event":${event}}`, {
+            labels: ['account:42'],
+          });
           startRelay();
           await until('the next transaction is in the log', async () => (await payments()).includes(63));
           expect(await payments()).toEqual(upTo(64));
@@ -154,6 +157,43 @@ if (binaries === undefined) {
         const { version } = await createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY }).info();
         expect(version).toBe(1);
       }),
+    ));
+
+  it('logs an event whose digest another writer has predicted', () =>
+    withTestServer(({ url, vkey }) =>
+      withProcesses((processes, directory) =>
+        withPostgres(
+          binaries,
+          async ({ url: DATABASE_URL, sql }) => {
+            const example = copyExample('postgres', directory);
+            sql(readFileSync(join(example, 'audit.sql'), 'utf8'));
+            const event = '{"labels": ["user:mallory"]}';
+            const output = sql(
+              `BEGIN; SELECT audit('${event}'); SELECT pg_current_wal_insert_lsn();
+               SELECT pg_current_xact_id() AS id \\gset
+               COMMIT;
+               SELECT to_char(pg_xact_commit_timestamp(:'id') AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`,
+            );
+            const [lsn] = /\w+\/\w+/.exec(output)!;
+            const time = output.split('\n').at(-1)!;
+            const log = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+            await log.add(`{"lsn":"${lsn}","time":"${time}","event":${event}}`);
+
+            const isConfirmed = `SELECT confirmed_flush_lsn >= '${sql('SELECT pg_current_wal_flush_lsn()')}' FROM pg_replication_slots`;
+            const relay = processes.start([], {
+              script: join(example, 'relay.js'),
+              env: { DATABASE_URL, QED_URL: url, QED_VKEY: vkey, QED_API_KEY: API_KEY },
+            });
+            await until('the event is confirmed', () => sql(isConfirmed) === 't');
+            await relay.kill('SIGKILL');
+            const found: unknown[] = [];
+            for await (const { text } of log.find('user:mallory')) found.push(JSON.parse(text!));
+            const salt: unknown = expect.stringMatching(/^[0-9a-f]{32}$/);
+            expect(found).toEqual([{ lsn, time, salt, event: { labels: ['user:mallory'] } }]);
+          },
+          ['track_commit_timestamp=on'],
+        ),
+      ),
     ));
 
   it('rejects an event if no slot would deliver it', () =>
