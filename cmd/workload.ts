@@ -31,6 +31,9 @@ const options = {
   },
   'sample-every': { type: 'number', default: 100, describe: 'Verify one in this many responses; 0 disables' },
   ...connectionOptions,
+  // Declared so that checkFlags also rejects them in the environment and in --config.
+  policy: { ...connectionOptions.policy, hidden: true },
+  'max-age': { ...connectionOptions['max-age'], hidden: true },
 } as const satisfies Record<string, Options>;
 
 type Flags = InferredOptionTypes<typeof options>;
@@ -46,6 +49,7 @@ interface WorkloadResult {
   readonly latencyMs: Readonly<Record<'p50' | 'p90' | 'p99' | 'p999' | 'max', number>>;
   readonly errors: Readonly<Record<string, number>>;
   readonly sampled: number;
+  readonly verified: number;
   readonly refused: readonly string[];
 }
 
@@ -86,7 +90,7 @@ async function runWorkload(flags: Flags, context: ProcessContext): Promise<void>
       eventBytes: flags['event-bytes'],
       preload: flags.preload,
     });
-    const tally: Tally = { requests: 0, events: 0, errors: new Map(), sampled: 0, refused: [] };
+    const tally: Tally = { requests: 0, events: 0, errors: new Map(), sampled: 0, verified: 0, refused: [] };
     const [all, recent] = [createLatencies(), createLatencies()];
     const watch = startWatch(tally, recent, context);
     const seconds = await runLoad(
@@ -111,6 +115,9 @@ async function runWorkload(flags: Flags, context: ProcessContext): Promise<void>
 }
 
 function checkFlags(flags: Flags): void {
+  // Samples are verified without further requests, so they cannot wait for cosignatures.
+  if (flags.policy !== undefined || flags['max-age'] !== undefined)
+    throw usage('qed workload does not support --policy or --max-age');
   const whole = (
     name: 'connections' | 'batch' | 'event-bytes' | 'labels' | 'preload',
     min: number,
@@ -151,7 +158,7 @@ function startWatch(tally: Tally, recent: Latencies, context: ProcessContext): {
 }
 
 function summarize(flags: Flags, seconds: number, tally: Tally, latencies: Latencies): WorkloadResult {
-  const { requests, events, errors, sampled, refused } = tally;
+  const { requests, events, errors, sampled, verified, refused } = tally;
   const at = (share: number): number => rounded(latencies.quantile(share));
   return {
     kind: flags.kind,
@@ -164,6 +171,7 @@ function summarize(flags: Flags, seconds: number, tally: Tally, latencies: Laten
     latencyMs: { p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max: rounded(latencies.max()) },
     errors: Object.fromEntries(errors),
     sampled,
+    verified,
     refused,
   };
 }
@@ -184,7 +192,7 @@ function describe({ kind, connections, seconds, latencyMs, errors, ...result }: 
     `  latency    p50 ${time(latencyMs.p50)}  p90 ${time(latencyMs.p90)}  p99 ${time(latencyMs.p99)}  ` +
       `p99.9 ${time(latencyMs.p999)}  max ${time(latencyMs.max)}`,
     `  errors     ${codes.length === 0 ? 'none' : codes.join(', ')}`,
-    `  verified   ${number(result.sampled - result.refused.length)} of ${number(result.sampled)} sampled`,
+    `  verified   ${number(result.verified)} of ${number(result.sampled)} sampled`,
     ...rejections,
   ].join('\n');
 }

@@ -1,6 +1,7 @@
 // Runs each workload type against a real server. Invalid proofs must fail the run.
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
 import { createClient } from '../../src/client/client.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -12,6 +13,7 @@ interface Metrics {
   events: number;
   errors: Record<string, number>;
   sampled: number;
+  verified: number;
   refused: string[];
   latencyMs: { p50: number; p99: number; max: number };
 }
@@ -25,6 +27,7 @@ async function load({ url, vkey }: Pick<TestServer, 'url' | 'vkey'>, ...flags: s
 it.each<[string, string[], number]>([
   ['add', ['--event-bytes', '5', '-c', '4'], 1],
   ['bulk', ['--batch', '20', '--event-bytes', '30'], 20],
+  ['bulk', ['--batch', '20', '--labels', '3'], 20],
   ['digests', ['--batch', '20'], 20],
   ['membership', [], 0],
   ['incremental', [], 0],
@@ -108,6 +111,41 @@ it('fails on invalid proofs', async () => {
     server.closeAllConnections();
     server.close();
   }
+});
+
+it.each(['add', 'bulk', 'digests'])('%s: rejects replayed responses and counts them all', async (kind) => {
+  await withTestServer(async (log) => {
+    let first: Promise<string> | undefined;
+    const server = createServer((incoming, outgoing) => {
+      void buffer(incoming).then(async (body) => {
+        const names = ['content-type', 'api-key', 'idempotency-key'].filter(
+          (name) => name in incoming.headers,
+        );
+        const headers = Object.fromEntries(names.map((name) => [name, String(incoming.headers[name])]));
+        first ??= fetch(`${log.url}${incoming.url}`, { method: 'POST', headers, body }).then((one) =>
+          one.text(),
+        );
+        outgoing.writeHead(201, { 'content-type': 'application/json' }).end(await first);
+      });
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    try {
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const flags = `--kind ${kind} --batch 2 -n 15 -c 1 --sample-every 1`.split(' ');
+      const { metrics, exitCode } = await load({ url, vkey: log.vkey }, ...flags);
+      expect(exitCode).toBe(1);
+      expect(metrics).toMatchObject({ sampled: 15, verified: 1 });
+    } finally {
+      server.closeAllConnections();
+      server.close();
+    }
+  });
+});
+
+it.each(['--policy file', '--max-age 5'])('rejects %s, which samples would ignore', async (flags) => {
+  const ran = await runCommand(addWorkload, ['workload', ...flags.split(' ')]);
+  expect(ran.exitCode).toBe(64);
+  expect(ran.err).toContain('does not support --policy or --max-age');
 });
 
 it.each(['--batch 0', '--connections x', '--duration -1', '--kind nothing', '--event-bytes 0'])(

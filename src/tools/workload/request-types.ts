@@ -5,6 +5,12 @@
 import { randomFillSync } from 'node:crypto';
 import { fieldOf } from '../../base/json.ts';
 import {
+  checkAppendResponse,
+  parseAppendResponse,
+  type SentEvent,
+} from '../../protocol/proofs/receipt-verify.ts';
+import { IDEMPOTENCY_KEY_BYTES } from '../../client/session.ts';
+import {
   verifyIncremental,
   verifyMembership,
   verifySignedSnapshot,
@@ -13,7 +19,7 @@ import {
 } from '../../protocol/proofs/verify.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { type Client } from '../../client/client.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { type RawRequest } from './connection.ts';
 
 export const KINDS = ['add', 'bulk', 'digests', 'membership', 'incremental', 'mixed'] as const;
@@ -23,11 +29,11 @@ export interface WorkloadRequest extends RawRequest {
   /** How many events it adds. */
   readonly events: number;
   /** Throws if the response fails verification. Undefined without a trusted vkey. */
-  readonly check: ((json: unknown) => void) | undefined;
+  readonly check?: ((json: unknown) => void) | undefined;
 }
 
 /** Makes the next request of one connection. The body is valid only until the next call. */
-export type RequestGenerator = () => WorkloadRequest;
+export type RequestGenerator = (isSampled: boolean) => WorkloadRequest;
 
 export interface KindOptions {
   readonly client: Client;
@@ -71,9 +77,9 @@ function mixed(makers: Record<Exclude<Kind, 'mixed'>, () => RequestGenerator>): 
   ];
   const turns = [add, add, membership, add, incremental, add, membership, add, bulk, add];
   let turn = randomBelow(turns.length);
-  return () => {
+  return (isSampled) => {
     turn = (turn + 1) % turns.length;
-    return turns[turn]!();
+    return turns[turn]!(isSampled);
   };
 }
 
@@ -99,44 +105,53 @@ async function preload({ client, preload: count }: KindOptions): Promise<Known> 
 function addRequests(options: KindOptions): RequestGenerator {
   const body = encodeUtf8('x'.repeat(options.eventBytes));
   const headers = headersFor('application/octet-stream', options);
-  const check = checkAdded(options);
-  return () => {
+  const sent = () => [{ payloadDigest: options.primitives.hash.digest(body) }];
+  return (isSampled) => {
     writeRandomHex(body, 0, Math.min(body.length, RANDOM_DIGITS));
-    return { path: '/events', headers, body, events: 1, check };
+    return withReceiptCheck({ path: '/events', headers, body, events: 1 }, isSampled, sent, options);
   };
 }
 
 function bulkRequests(options: KindOptions): RequestGenerator {
   const event = 'x'.repeat(options.eventBytes);
   // Models many users and few actions. Items have equal length, so event offsets are fixed.
-  const items = Array.from({ length: options.batch }, (_, i) => {
-    const names = Array.from({ length: options.labels }, (_, label) => {
+  const labels = Array.from({ length: options.batch }, (_, i) =>
+    Array.from({ length: options.labels }, (_, label) => {
       const values = label % 2 === 0 ? 1000 : 10;
       return `label ${10 + label}: ${1000 + (i % values)}`;
-    });
-    return JSON.stringify(names.length > 0 ? { event, labels: names } : event);
-  });
+    }),
+  );
+  const items = labels.map((names) => JSON.stringify(names.length > 0 ? { event, labels: names } : event));
   const body = encodeUtf8(`{"events":[${items.join()}]}`);
   const headers = headersFor('application/json', options);
-  const check = checkAdded(options);
   const [first, step] = [body.indexOf(0x78), items[0]!.length + 1];
-  return () => {
+  const sent = () =>
+    labels.map((names, i) => {
+      const payload = body.subarray(first + i * step, first + i * step + options.eventBytes);
+      return { payloadDigest: options.primitives.hash.digest(payload), labels: names };
+    });
+  return (isSampled) => {
     // The events count up from a random number, which is cheaper than a random number for each.
     const start = randomBelow(2 ** 47);
     for (let i = 0; i < options.batch; i++) {
       writeHex(body, first + i * step, Math.min(options.eventBytes, RANDOM_DIGITS), start + i);
     }
-    return { path: '/events/bulk', headers, body, events: options.batch, check };
+    const request = { path: '/events/bulk', headers, body, events: options.batch };
+    return withReceiptCheck(request, isSampled, sent, options);
   };
 }
 
 function digestRequests(options: KindOptions): RequestGenerator {
   const body = new Uint8Array(options.batch * DIGEST_BYTES);
   const headers = headersFor('application/octet-stream', options);
-  const check = checkAdded(options);
-  return () => {
+  const sent = () =>
+    Array.from({ length: options.batch }, (_, i) => ({
+      payloadDigest: body.subarray(i * DIGEST_BYTES, (i + 1) * DIGEST_BYTES),
+    }));
+  return (isSampled) => {
     randomFillSync(body);
-    return { path: '/events/bulk/digests', headers, body, events: options.batch, check };
+    const request = { path: '/events/bulk/digests', headers, body, events: options.batch };
+    return withReceiptCheck(request, isSampled, sent, options);
   };
 }
 
@@ -174,13 +189,23 @@ function incrementalRequests(options: KindOptions, snapshots: readonly Snapshot[
   };
 }
 
-/** Checks that the log has signed a snapshot for the events. */
-function checkAdded({ trust, primitives }: KindOptions): ((json: unknown) => void) | undefined {
-  if (trust === undefined) return undefined;
-  return (json) => {
-    const signed = fieldOf(json, 'signedSnapshot');
-    verifySignedSnapshot(signed, trust, primitives);
+/** A sampled append has an idempotency key, which ties its receipt to this request. */
+function withReceiptCheck(
+  request: Omit<WorkloadRequest, 'check'>,
+  isSampled: boolean,
+  sent: () => readonly Pick<SentEvent, 'payloadDigest' | 'labels'>[],
+  { trust, primitives }: KindOptions,
+): WorkloadRequest {
+  if (!isSampled || trust === undefined) return request;
+  const idempotencyKey = randomFillSync(new Uint8Array(IDEMPOTENCY_KEY_BYTES));
+  const check = (json: unknown): void => {
+    verifySignedSnapshot(fieldOf(json, 'signedSnapshot'), trust, primitives);
+    // Only inclusion is checked: the log may store only digests.
+    const events = sent().map((event) => ({ ...event, isPayloadSent: false }));
+    const query = { events, idempotencyKey, now: Date.now() };
+    checkAppendResponse(parseAppendResponse(json), query, primitives.hash);
   };
+  return { ...request, headers: [...request.headers, 'idempotency-key', encodeHex(idempotencyKey)], check };
 }
 
 function headersFor(type: string, { apiKey }: KindOptions): readonly string[] {

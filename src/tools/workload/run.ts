@@ -32,7 +32,8 @@ export interface Tally {
   /** Failed requests by error code. */
   readonly errors: Map<string, number>;
   sampled: number;
-  /** Verification errors of sampled responses. */
+  verified: number;
+  /** The first verification errors of sampled responses. */
   readonly refused: string[];
 }
 
@@ -67,7 +68,7 @@ export async function runLoad(
       if (at > performance.now()) await sleep(at - performance.now(), stop.signal);
       if (stop.signal.aborted) return;
       const isSampled = options.sampleEvery > 0 && issued % options.sampleEvery === 0;
-      const request = nextRequest();
+      const request = nextRequest(isSampled);
       const reply = await connection.send(request, isSampled);
       const took = performance.now() - at;
       if (reply.status >= 200 && reply.status < 300) {
@@ -94,6 +95,7 @@ function sample({ bytes }: Reply, check: (json: unknown) => void, tally: Tally):
   tally.sampled += 1;
   try {
     check(decodeJson(bytes));
+    tally.verified += 1;
   } catch (error) {
     if (tally.refused.length < REJECTIONS_MAX)
       tally.refused.push(error instanceof Error ? error.message : String(error));
