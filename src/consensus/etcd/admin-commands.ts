@@ -5,7 +5,7 @@ import { QedError } from '../../base/errors.ts';
 import { type MemberRecord } from '../peers/members.ts';
 import { type ClusterEngine } from '../cluster-engine.ts';
 import { txnResponse, type EtcdClient } from './client.ts';
-import { one, remove, type EpochKeys } from './key-layout.ts';
+import { isPresent, one, remove, type EpochKeys } from './key-layout.ts';
 import { type LeaderLease } from './leader-lease.ts';
 
 export interface AdminCommandsOptions {
@@ -16,6 +16,8 @@ export interface AdminCommandsOptions {
   readonly ownId: number;
   readonly members: () => readonly MemberRecord[];
   readonly isConnected: (id: number) => boolean;
+  /** Whether the member is known to have the records that were deleted from etcd. */
+  readonly hasCompacted: (member: MemberRecord) => Promise<boolean>;
   /** The node id of the leader. */
   readonly leader: () => string | undefined;
   readonly failure: () => QedError | undefined;
@@ -63,9 +65,20 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
         throw new QedError('bad-request', `${nodeId} is the last node and cannot be removed`, {
           hint: 'Start another node first.',
         });
-      const success = [keys.members, keys.durable].map((prefix) => remove(one(prefix + nodeId)));
-      await client.call('kv/txn', { success }, txnResponse, signal);
+      // Compacted records exist only on nodes, and the data of a removed node gets deleted.
       await poll();
+      const others = members().filter((member) => member.nodeId !== nodeId);
+      const holder = others[(await Promise.all(others.map(options.hasCompacted))).indexOf(true)];
+      if (!holder)
+        throw new QedError('bad-request', `cannot remove ${nodeId}: no other reachable node has caught up`, {
+          hint: 'Start the other nodes and let them catch up. If their data is lost, see docs/guides/recovery.md.',
+        });
+      const compare = [isPresent(keys.members + holder.nodeId)];
+      const success = [keys.members, keys.durable].map((prefix) => remove(one(prefix + nodeId)));
+      const { succeeded } = await client.call('kv/txn', { compare, success }, txnResponse, signal);
+      await poll();
+      if (!succeeded)
+        throw new QedError('busy', `cannot remove ${nodeId}: the members changed`, { hint: 'Try again.' });
     },
   };
 }

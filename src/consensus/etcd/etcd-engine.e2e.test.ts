@@ -251,6 +251,25 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await until('b has the rest', () => b.records.length === 11);
   });
 
+  it('does not remove the last node that has the compacted records', async () => {
+    const [a, b, c] = [await openOne('a'), await openOne('b'), await openOne('c')];
+    await c.log.close();
+    await addSome(a, 'compacted', 3);
+    await until('b catches up', () => b.records.length === 3 && a.log.members().length === 3);
+    for (const { log } of [a, b]) await log.compact(a.records.at(-1)!.index);
+    const keys = new LogKeys('qed', 'example.org/log').of(nodes.entered('a').life);
+    await until('the records are deleted', async () => {
+      const { kvs } = (await etcd.call('kv/range', under(keys.records))) as { kvs?: unknown[] };
+      return kvs === undefined;
+    });
+    await add(a, 'later');
+    await until('a is connected to b', () => b.log.quorumPeers() === 1);
+    await b.log.remove('b');
+    await expect(a.log.remove('a')).rejects.toThrow('no other reachable node has caught up');
+    await a.log.remove('c');
+    await until('only a is left', () => a.log.members().length === 1);
+  });
+
   it('stops when an uncompacted record is missing', async () => {
     const a = await openOne('a');
     await addSome(a, 'before');

@@ -240,6 +240,19 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     }
   }
 
+  async function hasCompacted(member: MemberRecord): Promise<boolean> {
+    if (!view) return false;
+    // Includes a compaction that is about to start.
+    const revision = Math.max(view.compacted, quorumDurableRevision(view));
+    if (revision === 0) return true;
+    if (member.id === ownId) return records.applied >= epoch.base + revision;
+    const position = await requireTransport()
+      .peer(member)
+      .fetch(POSITION_PATH, { bytesMax: U64_BYTES, timeoutMs: CONTACT_TIMEOUT_MS })
+      .then(readU64, () => undefined);
+    return (position ?? 0) >= epoch.base + revision;
+  }
+
   // --- status
 
   function status(): ClusterStatus {
@@ -297,6 +310,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     ownId,
     members: known,
     isConnected: (id) => transport?.isConnected(id) === true,
+    hasCompacted,
     leader: () => leaderName(view?.leader),
     failure: () => failure,
     poll,
