@@ -106,6 +106,12 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       return [first, await read('b'), await read('c')];
     };
 
+    /** Until then, the loss of one node can be the loss of the quorum. */
+    const untilAllVote = (nodes: readonly Reader[]): Promise<void> =>
+      until('all have a vote', () =>
+        nodes.every(({ log }) => log.members().length === 3 && log.members().every(({ isVoter }) => isVoter)),
+      );
+
     it('delivers the same records in the same order to all nodes', async () => {
       const random = seededRandom(3);
       const nodes = await three();
@@ -155,6 +161,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
     it('resumes after a restart and compacts only records stored by a majority', async () => {
       const [a, b, c] = await three();
       for (let at = 0; at < 30; at++) await add(a, `before ${at} ${'x'.repeat(100)}`);
+      await untilAllVote([a, b, c]);
       const before = c.position();
       await c.close();
       for (let at = 0; at < 30; at++) await add(b, `after ${at} ${'x'.repeat(100)}`);
@@ -177,9 +184,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       await until('all nodes see the leader', () =>
         nodes.every(({ log }) => log.leader()?.nodeId === first!.name),
       );
-      await until('all have a vote', () =>
-        nodes.every(({ log }) => log.members().length === 3 && log.members().every(({ isVoter }) => isVoter)),
-      );
+      await untilAllVote(nodes);
       await first!.log.resign();
       await until('leadership moves', () => leaders().some((one) => one !== first));
       const second = leaders().find((one) => one !== first)!;

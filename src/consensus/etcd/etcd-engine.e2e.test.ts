@@ -265,6 +265,7 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await add(a, 'later');
     await until('a is connected to b', () => b.log.quorumPeers() === 1);
     await b.log.remove('b');
+    await until('a sees the removal', () => a.log.members().length === 2);
     await expect(a.log.remove('a')).rejects.toThrow('no other reachable node has caught up');
     await a.log.remove('c');
     await until('only a is left', () => a.log.members().length === 1);
