@@ -48,7 +48,7 @@ const amount = { type: 'number', exclusiveMinimum: 0 };
 
 function ownAccount({ params, user }) {
   const found = accounts[params.id];
-  if (found && found.owner === user?.name) return found;
+  if (user && found?.owner === user.name) return found;
   throw Object.assign(new Error('This is not your account.'), { statusCode: 403 });
 }
 

@@ -114,6 +114,12 @@ if (browser === undefined) {
         );
         await page.unrouteAll({ behavior: 'ignoreErrors' });
 
+        const anonymous = await fetch(`${url!}/accounts/__proto__`);
+        expect([anonymous.status, await anonymous.text()]).toEqual([
+          403,
+          expect.stringContaining('not your'),
+        ]);
+
         // Only this application may embed it, and only administrators get a token.
         const policy = (await page.request.get(`http://127.0.0.1:${port}/`)).headers()[
           'content-security-policy'
