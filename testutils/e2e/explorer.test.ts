@@ -7,8 +7,10 @@ import { join } from 'node:path';
 import { type Browser, type Page } from 'playwright-core';
 import { sleep } from '../../src/base/sleep.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
+import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { demoEvents } from '../../src/tools/demo/events.ts';
+import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { API_KEY, NOW, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { startBrowser } from './browser.ts';
 import {
@@ -412,6 +414,25 @@ describeInBrowser((browserPath) => {
       await page.goto(link.replace(/vkey=.*/, `vkey=${broken}`));
       await waitForText(page, 'This link is incomplete or malformed');
     }
+  });
+
+  it('applies the key and the policy that the user has entered to a viewer link', async () => {
+    await client.add('one', { tenant: 'initech' });
+    const { link } = await client.createViewerToken({ tenant: 'initech' });
+    const policy = `witness absent ${createCosigner('absent', keyOfSeed(8)).vkey}\nquorum absent\n`;
+    const other = createLogSigner(log.vkey.split('+')[0]!, keyOfSeed(9)).vkey;
+    for (const [entered, status] of [
+      [{ vkey: log.vkey }, 'verified'],
+      [{ vkey: other }, 'failed'],
+      [{ vkey: log.vkey, policy }, 'incomplete'],
+    ] as const) {
+      await page.goto(`${log.url}/healthcheck`);
+      const pinned = JSON.stringify(JSON.stringify({ ...entered, by: 'person', since: 0 }));
+      await page.evaluate(`localStorage.setItem('qed.trust', ${pinned})`);
+      await page.goto(link);
+      await waitForVerdict(page, status, /./);
+    }
+    await page.evaluate("localStorage.removeItem('qed.trust')");
   });
 
   it('renews the token of an embedded viewer, but only for the same scope', async () => {

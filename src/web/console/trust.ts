@@ -42,6 +42,12 @@ export function chooseKey(storage: BrowserStorage, reportedVkey: string, now: nu
   return pinnedKey;
 }
 
+/** The key or policy that the user entered, which a viewer link must not override. */
+export function enteredKey(storage: BrowserStorage): PinnedKey | undefined {
+  const pinnedKey = loadPinnedKey(storage);
+  return pinnedKey?.by === 'person' ? pinnedKey : undefined;
+}
+
 /** Throws if browser storage is full or disabled. */
 export function pinKey(storage: BrowserStorage, pinnedKey: PinnedKey): void {
   try {

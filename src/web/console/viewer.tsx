@@ -1,5 +1,5 @@
-// The page behind a viewer link: the audit trail of one tenant or label. It trusts only the link's
-// vkey, and neither reads nor changes the operator's API key and pins.
+// The page behind a viewer link: the audit trail of one tenant or label. It trusts the link's vkey
+// unless the user has entered a key or policy. It never uses the operator's API key or changes pins.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { createClient, type Client } from '../../client/client.ts';
@@ -12,7 +12,7 @@ import { formatView, parseView, type View } from '../explorer/query.ts';
 import { Contradiction } from './components.tsx';
 import { parseRoute, useHead } from './hooks.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
-import { createHeadStore, trustOf, type BrowserStorage } from './trust.ts';
+import { createHeadStore, enteredKey, trustOf, type BrowserStorage } from './trust.ts';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
@@ -84,6 +84,8 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
   const [attempt, setAttempt] = useState(0);
   const [tokens, setTokens] = useState(0);
   const renewal = useMemo(() => createRenewal(base, link.token), []);
+  const entered = useMemo(() => enteredKey(storage), []);
+  const { vkey } = entered ?? link;
   const client = useMemo(() => {
     try {
       return createClient({
@@ -91,8 +93,8 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
         discover: false,
         apiKey: link.token,
         transport: renewal.transport,
-        trust: trustOf(link),
-        headStore: createHeadStore(storage, link.vkey, `qed.viewer-head ${link.vkey}`),
+        trust: trustOf(entered ?? link),
+        headStore: createHeadStore(storage, vkey, `qed.viewer-head ${vkey}`),
         onEvidence: setEvidence,
       });
     } catch {
@@ -120,7 +122,8 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
           <Trail
             key={attempt}
             client={client}
-            link={link}
+            link={{ ...link, vkey }}
+            keySource={entered ? 'your Trust settings' : 'the link'}
             tokens={tokens}
             hasEvidence={evidence !== undefined}
             onRestart={() => setAttempt((count) => count + 1)}
@@ -136,13 +139,14 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
 interface TrailProps {
   readonly client: Client;
   readonly link: ViewerLink;
+  readonly keySource: string;
   /** The number of renewals. */
   readonly tokens: number;
   readonly hasEvidence: boolean;
   readonly onRestart: () => void;
 }
 
-function Trail({ client, link: { label, vkey }, tokens, hasEvidence, onRestart }: TrailProps) {
+function Trail({ client, link: { label, vkey }, keySource, tokens, hasEvidence, onRestart }: TrailProps) {
   const head = useHead(client);
   const [view, setView] = useState(() => parseView(parseRoute(location.hash).query));
   function navigate(next: View): void {
@@ -169,7 +173,7 @@ function Trail({ client, link: { label, vkey }, tokens, hasEvidence, onRestart }
       }
       basis={
         <p class="long">
-          The log key comes from the link: <code>{vkey}</code>
+          The log key comes from {keySource}: <code>{vkey}</code>
         </p>
       }
       renderDenied={({ code }) =>
