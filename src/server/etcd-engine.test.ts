@@ -122,6 +122,26 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
   }),
 );
 
+itHere('neither removes nor rebuilds the only reachable node with the records that etcd lacks', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const embedded = await cluster.start('a', { ...on, engine: 'embedded' });
+    await untilAdded(embedded, 'one');
+    await cluster.stop(embedded);
+    const a = await cluster.start('a', { ...on, isMoved: true });
+    const b = await cluster.start('b', on);
+    await until('b catches up', () => isReady(b) && has(b, 'one'));
+    await cluster.stop(b);
+    await expect(a.node.cluster.admin.remove('a')).rejects.toThrow('no other reachable node has caught up');
+    await cluster.stop(a);
+    const rebuild = () => cluster.start('a', { ...on, isRebuilt: true });
+    await expect(rebuild()).rejects.toThrow('no other reachable node has caught up');
+
+    await cluster.start('b', on);
+    const rebuilt = await rebuild();
+    await until('a catches up', () => isReady(rebuilt) && has(rebuilt, 'one'));
+  }),
+);
+
 itHere('stops serving reads on a removed node, and on one that the log has left', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const [a, b, c] = [

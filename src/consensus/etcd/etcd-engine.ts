@@ -242,15 +242,9 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
 
   async function hasCompacted(member: MemberRecord): Promise<boolean> {
     if (!view) return false;
-    // Includes a compaction that is about to start.
-    const revision = Math.max(view.compacted, quorumDurableRevision(view));
-    if (revision === 0) return true;
-    if (member.id === ownId) return records.applied >= epoch.base + revision;
-    const position = await requireTransport()
-      .peer(member)
-      .fetch(POSITION_PATH, { bytesMax: U64_BYTES, timeoutMs: CONTACT_TIMEOUT_MS })
-      .then(readU64, () => undefined);
-    return (position ?? 0) >= epoch.base + revision;
+    const index = compactedIndex(epoch, view);
+    if (member.id === ownId) return records.applied >= index;
+    return hasApplied(requireTransport().peer(member), index);
   }
 
   // --- status
@@ -422,4 +416,52 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     },
     close: () => (closing ??= close()),
   };
+}
+
+/**
+ * Records up to this index exist only on nodes: they precede a migration or recovery, or are
+ * compacted. Includes a compaction that is about to start.
+ */
+function compactedIndex({ base }: Epoch, view: ClusterView): number {
+  return base + Math.max(view.compacted, quorumDurableRevision(view));
+}
+
+async function hasApplied(peer: ReturnType<Transport['peer']>, index: number): Promise<boolean> {
+  if (index === 0) return true;
+  const position = await peer
+    .fetch(POSITION_PATH, { bytesMax: U64_BYTES, timeoutMs: CONTACT_TIMEOUT_MS })
+    .then(readU64, () => undefined);
+  return (position ?? 0) >= index;
+}
+
+/** Whether a peer of the stopped member `ownId` responds and has the records that etcd lacks. */
+export async function hasCaughtUpPeer(
+  epoch: Epoch,
+  view: ClusterView,
+  ownId: number,
+  nodeKey: Parameters<typeof createCredentials>[0],
+): Promise<boolean> {
+  const transport = await openTransport({
+    credentials: createCredentials(nodeKey),
+    ownId,
+    address: '127.0.0.1:0',
+    now: clock.now,
+    random: Math.random,
+    tickMs: POLL_MS / 10,
+    callersOf: () => [],
+    onMessage: () => false,
+    onCommand: () => Promise.reject(new QedError('busy', 'this node is starting')),
+    onFetch: () => Promise.resolve(undefined),
+    onRejected: () => undefined,
+    onConnected: () => undefined,
+    onUnreachable: () => undefined,
+    onRemoved: () => undefined,
+  });
+  try {
+    const index = compactedIndex(epoch, view);
+    const peers = view.members.filter(({ id }) => id !== ownId).map((member) => transport.peer(member));
+    return (await Promise.all(peers.map((peer) => hasApplied(peer, index)))).includes(true);
+  } finally {
+    await transport.close();
+  }
 }

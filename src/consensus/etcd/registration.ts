@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { nodeClock } from '../../base/clock.ts';
 import { decodeJson, equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
-import { checkMemberConflict, MEMBERS_MAX, type MemberRecord, type NodeRecord } from '../peers/members.ts';
+import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/members.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, txnResponse, type EtcdClient } from './client.ts';
 import {
@@ -113,20 +113,6 @@ export function findOpenEpoch(
   return withClient(options, async (client, keys) => {
     const { life: epoch } = await readEpoch(client, keys, options.mac);
     return epoch?.isOpen ? epoch : undefined;
-  });
-}
-
-/** The nodes that are registered now; none if the log is not on this etcd. */
-export function findNodes(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
-): Promise<readonly MemberRecord[]> {
-  const { mac } = options;
-  return withClient(options, async (client, keys) => {
-    const { life: epoch } = await readEpoch(client, keys, mac);
-    if (!epoch?.isOpen) return [];
-    const success = [range(under(keys.of(epoch).members))];
-    const { responses } = await client.call('kv/txn', { success }, txnResponse);
-    return (responses[0]?.kvs ?? []).flatMap((kv) => parseMember(epoch, kv, mac) ?? []);
   });
 }
 

@@ -11,12 +11,16 @@ import { type LastRecord } from '../../consensus/cluster-engine.ts';
 import { openEmbeddedEngine } from '../../consensus/embedded/cluster.ts';
 import {
   registerInEtcd,
-  findNodes,
   findOpenEpoch,
   inspectEtcd,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
-import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
+import {
+  hasCaughtUpPeer,
+  openEtcdEngine,
+  type Registration,
+  type EtcdConfig,
+} from '../../consensus/etcd/etcd-engine.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
@@ -218,15 +222,21 @@ async function lastRecordOf(
   return undefined;
 }
 
-/** A node may discard its data only if other nodes are registered. */
+/** A node may discard its data only if another node can supply the records that etcd lacks. */
 export async function checkOthers(
   etcd: EtcdConfig,
-  identity: Pick<Identity, 'origin' | 'signer' | 'nodeId'>,
+  identity: Pick<Identity, 'origin' | 'signer' | 'nodeId' | 'nodeKey'>,
 ): Promise<void> {
-  const nodes = await findNodes(await resolveEtcdTarget(etcd, identity));
-  if (nodes.some((node) => node.nodeId !== identity.nodeId)) return;
-  throw new QedError('unreachable', 'cannot rebuild: no other node of this log is registered in etcd', {
-    hint: 'Check --etcd-endpoints, --etcd-prefix and --origin.',
+  const view = await inspectEtcd(await resolveEtcdTarget(etcd, identity));
+  if (!view?.life?.isOpen || view.members.every(({ nodeId }) => nodeId === identity.nodeId))
+    throw new QedError('unreachable', 'cannot rebuild: no other node of this log is registered in etcd', {
+      hint: 'Check --etcd-endpoints, --etcd-prefix and --origin.',
+    });
+  // Peers reject other keys. A removal or recovery has left the records with a member.
+  const own = view.members.find(({ nodeKey }) => equalBytes(nodeKey, publicKeyOf(identity.nodeKey)));
+  if (!own || (await hasCaughtUpPeer(view.life, view, own.id, identity.nodeKey))) return;
+  throw new QedError('unreachable', 'cannot rebuild: no other reachable node has caught up', {
+    hint: 'Start the other nodes and let them catch up. If their data is lost, see docs/guides/recovery.md.',
   });
 }
 
