@@ -1,5 +1,5 @@
 // The page behind a viewer link: the audit trail of one tenant or label. It trusts the link's vkey
-// unless the user has entered a key or policy. It never uses the operator's API key or changes pins.
+// unless the user has entered a key or policy. It never uses the operator's API key.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { createClient, type Client } from '../../client/client.ts';
