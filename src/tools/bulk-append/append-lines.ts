@@ -102,6 +102,7 @@ export async function appendLines(
             sendEvents: progress.sendEvents,
             sentAt,
             after,
+            hasReceipt: progress.versionLast !== null,
           });
     if (found) resumedAt += pending.events;
     const { versionFirst, versionLast, signedSnapshot, verdict } =

@@ -7,11 +7,11 @@ import { findChunk } from './find-chunk.ts';
 const payloads = ['one', 'two'].map(encodeUtf8);
 const SENT = { payloads, labels: [['a'], []], tenants: [undefined, 'acme'], sendEvents: true };
 
-function findAfter(logged: BulkOptions) {
+function findAfter(logged: BulkOptions, { sentAt = (): number => 0, hasReceipt = false } = {}) {
   return withTestServer(async ({ url, vkey }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.addBulk(payloads, logged);
-    return findChunk(client, { ...SENT, sentAt: 0, after: -1 });
+    return findChunk(client, { ...SENT, sentAt: sentAt(), after: -1, hasReceipt });
   });
 }
 
@@ -22,4 +22,18 @@ it('finds a chunk with labels and several tenants', async () => {
 
 it('does not accept the same payloads without their labels', async () => {
   await expect(findAfter({ tenants: SENT.tenants })).rejects.toThrow('cannot determine');
+});
+
+describe('events that are dated before the chunk was sent', () => {
+  const logged = { labels: SENT.labels, tenants: SENT.tenants };
+  const sentAt = () => Date.now() + 1_000;
+
+  it('may be from an earlier run if the size of the log may have been replayed', async () => {
+    await expect(findAfter(logged, { sentAt })).rejects.toThrow('may repeat earlier events');
+  });
+
+  it('are accepted within the clock skew if they follow a receipt', async () => {
+    const found = await findAfter(logged, { sentAt, hasReceipt: true });
+    expect(found).toMatchObject({ versionFirst: 1, versionLast: 2 });
+  });
 });

@@ -12,11 +12,15 @@ interface SentChunk {
   readonly sentAt: number;
   /** Events up to this version were logged before the chunk was sent. */
   readonly after: number;
+  /** Whether a receipt proves `after`. Any other response may have been replayed. */
+  readonly hasReceipt: boolean;
 }
 
 /** Returns undefined if the chunk is absent. Throws if neither outcome can be proven. */
 export async function findChunk(client: Client, chunk: SentChunk) {
-  const { payloads, tenants, sentAt, after } = chunk;
+  const { payloads, tenants, sentAt, after, hasReceipt } = chunk;
+  // Without a receipt, only the time excludes the same events from an earlier run.
+  const timeMin = hasReceipt ? sentAt - SKEW_MS : sentAt;
   // The version at which the chunk starts, according to each event.
   const starts = new Set<number>();
   let proven;
@@ -35,7 +39,7 @@ export async function findChunk(client: Client, chunk: SentChunk) {
       for (const [i, found] of proven.events.entries()) {
         // A request is atomic, so one absent event suffices.
         if (!found) return undefined;
-        starts.add(found.time < sentAt - SKEW_MS ? -1 : found.version - page[i]!);
+        starts.add(found.time < timeMin ? -1 : found.version - page[i]!);
       }
     }
   }
