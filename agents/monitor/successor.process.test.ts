@@ -109,12 +109,40 @@ it.each([false, true])('switches unless the last response is a fork (%s)', (isFo
       --successor-config ${config} --every 0.1 --bind 127.0.0.1:0 --metrics-addr 127.0.0.1:0`);
 
     await until('the outcome', () => says('watching example.org/2') || says('Review and acknowledge'));
-    expect([says('ALERT tampering'), existsSync(join(state, 'followed.vkey'))]).toEqual([
+    expect([says('ALERT tampering'), existsSync(join(state, 'followed.json'))]).toEqual([
       isForked,
       !isForked,
     ]);
     await killAll();
   }),
+);
+
+it.each(['monitor', 'auditor'])(
+  'the %s reports a successor of another final state after the switch',
+  (role) =>
+    withTempDir(async (directory) => {
+      const [series, forked] = [await openTestSeries(), await openTestSeries()];
+      opened.push(series.close, forked.close);
+      const old = series.logs[0]!;
+      await old.add('hidden by the fork');
+      const [next, other] = [await series.rollOver(), await forked.rollOver()];
+      const [state, config] = [join(directory, 'old'), join(directory, 'next.json')];
+      const oldUrl = await serve(() => Promise.resolve(listing(old)));
+      const nextUrl = await serve(() =>
+        Promise.resolve(listing(existsSync(join(state, 'followed.json')) ? other : next)),
+      );
+      writeFileSync(
+        config,
+        JSON.stringify({ bind: '127.0.0.1:0', 'metrics-addr': '127.0.0.1:0', qedUrls: nextUrl }),
+      );
+      const agent = start(`agent ${role} --qedUrls ${oldUrl} --vkey ${old.vkey} --state ${state}
+      --successor-config ${config} --bind 127.0.0.1:0 --metrics-addr 127.0.0.1:0`);
+      await until('the alert', () =>
+        agent.output().includes('ALERT inconsistent: the log contradicts version'),
+      );
+      expect(agent.output()).toContain('which proved the succession');
+      await killAll();
+    }),
 );
 
 /** A closed log of three entries. `fork` is another first entry, signed by the same key. */

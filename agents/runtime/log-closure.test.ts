@@ -24,7 +24,7 @@ const follow = (
   next: ClosureOptions['next'],
   of = series,
   signal = stop.signal,
-): Promise<string | undefined> => {
+): ReturnType<typeof waitForSuccessor> => {
   const [{ vkey, url }] = of.logs as [(typeof of.logs)[0]];
   const agent = {
     trustResolver: { log: { verifier: parseVkey(vkey), vkey, how: 'given' } },
@@ -89,7 +89,7 @@ it('follows the successor once the log is verified and no alert is open', async 
   health = 'ready';
   await says('once every signed state is read and verified');
   isSettled = true;
-  await expect(following).resolves.toBe(next.vkey);
+  await expect(following).resolves.toMatchObject({ vkey: next.vkey });
   await says('start the agent with --successor-config');
   stop.abort();
   await expect(stays).resolves.toBeUndefined();

@@ -3,7 +3,12 @@
 // failing check, open alert or tampering case.
 import { sleep } from '../../src/base/sleep.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
-import { formatSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import {
+  formatSignedSnapshot,
+  parseSignedSnapshot,
+  type SignedSnapshot,
+  type SignedSnapshotJson,
+} from '../../src/protocol/proofs/proof.ts';
 import { openSeries } from '../../src/client/series.ts';
 import { type Policy } from '../../src/crypto/policy.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -29,6 +34,12 @@ export interface ClosureOptions {
   readonly everyMs?: number;
 }
 
+export interface Successor {
+  readonly vkey: string;
+  /** The successor's state in which the succession was proven. */
+  readonly head: SignedSnapshotJson;
+}
+
 const EVERY_MS = 2_000;
 
 /** The closing time and final size for GET /status, or null while the log is open. */
@@ -37,8 +48,8 @@ export function closedOf(head: SignedSnapshot | undefined): unknown {
   return { time: head.snapshot.time, size: head.snapshot.version + 1 };
 }
 
-/** Resolves with the successor's vkey, or undefined if aborted. */
-export async function waitForSuccessor(options: ClosureOptions): Promise<string | undefined> {
+/** Resolves with the successor, or undefined if aborted. */
+export async function waitForSuccessor(options: ClosureOptions): Promise<Successor | undefined> {
   const { agent, head, isSettled, next, signal, everyMs = EVERY_MS } = options;
   const { logger, trustResolver, conditions } = agent;
   let lastMessage = '';
@@ -64,10 +75,10 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<string 
       logOnce(`${closed}. The agent continues once every signed state is read and verified`);
     else {
       const found = await findSuccessor(options, log.vkey, last);
-      if (typeof found === 'string') {
+      if (!(found instanceof QedError)) {
         // The log controls how long the search takes.
         if (agent.health() !== 'ready' || conditions.isFailing() || !isSettled()) continue;
-        logger.info(`${closed}, and verified. Continuing with ${found}`);
+        logger.info(`${closed}, and verified. Continuing with ${found.vkey}`);
         return found;
       }
       logOnce(`${closed}. Cannot continue yet: ${found.message}`);
@@ -79,7 +90,7 @@ async function findSuccessor(
   { agent, next }: ClosureOptions,
   trust: string,
   last: SignedSnapshot,
-): Promise<string | QedError> {
+): Promise<Successor | QedError> {
   const { source, transport, primitives } = agent;
   const endpoints = [...new Set([...source.urls, ...(next?.urls ?? [])])];
   const { apiKey } = source;
@@ -96,7 +107,9 @@ async function findSuccessor(
       headStoreOf: (vkey) => (vkey === trust ? verified : undefined),
     });
     const [, following] = await series.logs();
-    return following?.vkey ?? new QedError('log-closed', 'the log has no successor');
+    if (!following) return new QedError('log-closed', 'the log has no successor');
+    const head = parseSignedSnapshot(await following.client.head());
+    return { vkey: following.vkey, head: formatSignedSnapshot(head) };
   } catch (error) {
     if (error instanceof QedError) return error;
     throw error;

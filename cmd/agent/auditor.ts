@@ -51,7 +51,7 @@ export function addAuditor(agent: Argv): Argv {
 
 type Flags = InferredOptionTypes<typeof options>;
 
-async function run(flags: Flags, following: Flags | undefined): Promise<string | undefined> {
+async function run(flags: Flags, following: Flags | undefined): ReturnType<typeof runAgent> {
   const { startAuditor } = await import('../../agents/auditor/auditor.ts');
   const qedUrls = readUrls(flags.qedUrls, '--qedUrls');
   const pubUrls = readUrls(flags.pubUrls, '--pubUrls');

@@ -19,6 +19,7 @@ import {
 
 const table = { ...agentOptions(8100), ...qedUrlsOption } as const;
 type Flags = Parameters<Parameters<typeof runSeries<typeof table>>[2]>[0];
+const head = { checkpoint: 'verified' } as NonNullable<Flags['succession']>;
 
 it('follows successor logs and restarts at the latest one', () =>
   withTempDir(async (directory) => {
@@ -36,10 +37,11 @@ it('follows successor logs and restarts at the latest one', () =>
     const first = { ...flagsOf(0), vkey: 'first', 'api-key': 'secret', alertsUrls } as unknown as Flags;
     const runs: (readonly [string | undefined, unknown, string | undefined])[] = [];
     /** Every log except the last closes immediately. */
-    const run = ({ vkey, qedUrls, 'api-key': key }: Flags, next: AgentFlags | undefined) => {
+    const run = ({ vkey, qedUrls, 'api-key': key, succession }: Flags, next: AgentFlags | undefined) => {
+      expect(succession).toEqual(vkey === 'first' ? undefined : head);
       runs.push([vkey, qedUrls, key]);
       if (next) expect(next.alertsUrls).toEqual(alertsUrls);
-      return Promise.resolve(next && `after ${vkey}`);
+      return Promise.resolve(next && { vkey: `after ${vkey}`, head });
     };
     await runSeries(table, first, run);
     const last = ['after after first', ['http://log-2:8800'], 'secret'];
@@ -48,7 +50,10 @@ it('follows successor logs and restarts at the latest one', () =>
       ['after first', ['http://log-1:8800'], 'secret'],
       last,
     ]);
-    expect(readFileSync(join(states[0]!, 'followed.vkey'), 'utf8')).toBe('after first\n');
+    expect(JSON.parse(readFileSync(join(states[0]!, 'followed.json'), 'utf8'))).toEqual({
+      vkey: 'after first',
+      head,
+    });
 
     runs.length = 0;
     await runSeries(table, first, run);
@@ -64,7 +69,8 @@ it('follows only the successor whose vkey the file names', () =>
     const config = join(directory, 'next.json');
     writeFileSync(config, JSON.stringify({ vkey: expected }));
     const first = { state: directory, 'successor-config': config } as unknown as Flags;
-    const follow = (vkey?: string) => runSeries(table, first, (_now, next) => Promise.resolve(next && vkey));
+    const follow = (vkey?: string) =>
+      runSeries(table, first, (_now, next) => Promise.resolve(next && { vkey: vkey!, head }));
     await expect(follow(other)).rejects.toMatchObject({ code: 'node-mismatch' });
     await follow(expected);
   }));

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
-import type { ClosureOptions } from '../../agents/runtime/log-closure.ts';
+import type { ClosureOptions, Successor } from '../../agents/runtime/log-closure.ts';
 import { writeFileAtomic } from '../../src/base/atomic-file.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
@@ -117,7 +117,10 @@ export const qedUrlsOption = {
 
 export const endpointsOption = (describe: string) => ({ endpoints: { ...list, describe } }) as const;
 
-export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>>;
+export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>> & {
+  /** Not a flag: set after a switch to a successor log. */
+  readonly succession?: Successor['head'];
+};
 
 export interface RoleOptions {
   readonly role: AgentOptions['role'];
@@ -139,7 +142,7 @@ export interface Role {
 
 /**
  * Runs an agent and, with --successor-config, another for each successor log. `run` resolves with
- * the successor's vkey, or undefined on shutdown.
+ * the successor, or undefined on shutdown.
  */
 export async function runSeries<Table extends Record<string, Options>>(
   table: Table,
@@ -147,21 +150,23 @@ export async function runSeries<Table extends Record<string, Options>>(
   run: (
     flags: InferredOptionTypes<Table> & AgentFlags,
     next: (InferredOptionTypes<Table> & AgentFlags) | undefined,
-  ) => Promise<string | undefined>,
+  ) => Promise<Successor | undefined>,
 ): Promise<void> {
   for (let now = flags; ;) {
     const config = now['successor-config'];
     const next = config === undefined ? undefined : await readFollowing(table, now, config);
     const expected = next?.vkey === undefined ? undefined : vkeysOf(readVkey(next.vkey));
-    const vkey = (await readFollowed(now)) ?? (await run(now, next));
-    if (vkey === undefined || !next) return;
+    const successor = (await readFollowed(now)) ?? (await run(now, next));
+    if (!successor || !next) return;
+    const { vkey, head } = successor;
     if (expected && !expected.includes(vkey))
       throw new QedError('node-mismatch', `the successor is ${vkey}, but ${config} names another vkey`, {
         hint: 'Confirm the successor with the log operator. After a key rotation, name a file with the output of qed client vkey.',
       });
-    if (now.state !== undefined) await writeFileAtomic(join(now.state, FOLLOWED), `${vkey}\n`);
+    if (now.state !== undefined)
+      await writeFileAtomic(join(now.state, FOLLOWED), `${JSON.stringify(successor)}\n`);
     if (stop.signal.aborted) return;
-    now = { ...next, vkey: next.vkey ?? vkey };
+    now = { ...next, vkey: next.vkey ?? vkey, succession: head };
   }
 }
 
@@ -169,12 +174,15 @@ export async function runSeries<Table extends Record<string, Options>>(
 const stop = new AbortController();
 let stopped: Promise<void> | undefined;
 
-/** File in the state directory that records the successor's vkey after a switch. */
-const FOLLOWED = 'followed.vkey';
+/** File in the state directory that records the successor after a switch. */
+const FOLLOWED = 'followed.json';
 
-async function readFollowed({ state, 'successor-config': config }: AgentFlags): Promise<string | undefined> {
+async function readFollowed({
+  state,
+  'successor-config': config,
+}: AgentFlags): Promise<Successor | undefined> {
   if (state === undefined || config === undefined || !existsSync(join(state, FOLLOWED))) return undefined;
-  return (await readFile(join(state, FOLLOWED), 'utf8')).trim();
+  return JSON.parse(await readFile(join(state, FOLLOWED), 'utf8')) as Successor;
 }
 
 /** API keys, CA certificates and alert receivers are inherited unless the file overrides them. */
@@ -202,7 +210,7 @@ export async function runAgent(
   flags: AgentFlags,
   options: RoleOptions,
   start: (agent: Agent) => Promise<Role>,
-): Promise<string | undefined> {
+): Promise<Successor | undefined> {
   const { role, port, qedUrls, next, policy, provesRotations = false } = options;
   hardenProcess(`qed agent ${role}`);
   const name = flags.node ?? `${role}0`;
@@ -215,6 +223,8 @@ export async function runAgent(
       hint: `Specify log nodes with ${role === 'monitor' ? '--endpoints' : '--qedUrls'}, or members of gossip with --join.`,
     });
   const state = flags.state;
+  const { parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
+  const proven = flags.succession && parseSignedSnapshot(flags.succession).snapshot;
   const { openAgent } = await import('../../agents/runtime/agent.ts');
   const agent = await openAgent({
     role,
@@ -247,13 +257,18 @@ export async function runAgent(
     stopped ??= waitForShutdown().then(() => stop.abort());
     const { waitForSuccessor } = await import('../../agents/runtime/log-closure.ts');
     const { watchHead } = await import('../../agents/runtime/log/head-watcher.ts');
-    const { head, isSettled } = running;
+    const { watchSuccession } = await import('../../agents/runtime/log/succession-watcher.ts');
+    const { head } = running;
+    const succession = watchSuccession({ agent, head, proven });
+    const isSettled = (): boolean => running.isSettled() && succession.isSettled();
     const stopWatch = watchHead({ agent, head, provesRotations });
     const closure = { agent, head, isSettled, next, signal: stop.signal };
-    const vkey = await waitForSuccessor(closure).finally(stopWatch);
+    const successor = await waitForSuccessor(closure).finally(() =>
+      Promise.all([stopWatch(), succession.stop()]),
+    );
     await running.close();
     // Closing waits for the last responses, and the log can put a fork in them.
-    if (vkey === undefined || (agent.health() === 'ready' && isSettled())) return vkey;
+    if (!successor || (agent.health() === 'ready' && isSettled())) return successor;
     if (stop.signal.aborted) return undefined;
     if (state === undefined && agent.health() === 'tampering')
       throw new QedError('consistency-mismatch', 'tampering was proven before the switch to the successor');

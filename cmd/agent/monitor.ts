@@ -62,7 +62,7 @@ export function addMonitor(agent: Argv): Argv {
 
 type Flags = InferredOptionTypes<typeof options>;
 
-async function run(flags: Flags, following: Flags | undefined): Promise<string | undefined> {
+async function run(flags: Flags, following: Flags | undefined): ReturnType<typeof runAgent> {
   const { startMonitor } = await import('../../agents/monitor/monitor.ts');
   const endpoints = readUrls(flags.endpoints, '--endpoints');
   const stores = readUrls(flags.pubUrls, '--pubUrls');

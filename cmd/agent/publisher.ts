@@ -49,7 +49,7 @@ export function addPublisher(agent: Argv): Argv {
 
 type Flags = InferredOptionTypes<typeof options>;
 
-async function run(flags: Flags, following: Flags | undefined): Promise<string | undefined> {
+async function run(flags: Flags, following: Flags | undefined): ReturnType<typeof runAgent> {
   const { startPublisher } = await import('../../agents/publisher/publisher.ts');
   const sinks = splitList(flags.sink).map(parseSinkName);
   const endpoints = readUrls(flags.endpoints, '--endpoints');

@@ -15,7 +15,7 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { parsePolicy, type Policy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { formatBoundCredential } from './bound-credential.ts';
-import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
+import { openSeries, seriesVerdict, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 import { closeLog, closingProof } from '../features/closing/service.ts';
@@ -152,6 +152,9 @@ describe('a series of logs', () => {
     const apiKey = formatBoundCredential('secret', { name: 'acme', key: new Uint8Array(16) });
     const bound = open({ ...by, apiKey, findByName: true });
     expect((await bound.logs()).map(({ client }) => client.tenant)).toEqual(['acme', 'acme', 'acme']);
+    expect(seriesVerdict(await bound.logs(), undefined, []).notChecked).toContain(
+      'whether the tenant key is valid in example.org/2',
+    );
     expect(await bound.membership({ event: 'in the third' })).toMatchObject({ exists: false });
     series.hosts.delete('example.org');
   });

@@ -62,6 +62,8 @@ export interface SeriesLog {
   readonly origin: string;
   readonly vkey: string;
   readonly client: Client;
+  /** True if queries use the caller's tenant key, instead of deriving one from this log's secret. */
+  readonly hasTenantKey: boolean;
   /** Undefined while the log is open. */
   readonly end: LogEnd | undefined;
 }
@@ -145,7 +147,7 @@ export function openSeries(options: SeriesOptions): Series {
 
     async function open(log: Verifier): Promise<SeriesLog> {
       const vkey = formatVkey(log);
-      const found = { origin: log.name, vkey, end: undefined };
+      const found = { origin: log.name, vkey, hasTenantKey: typeof tenant === 'object', end: undefined };
       const own = resolved.get(log.name);
       if (own) return { ...found, client: clientOf(log, { endpoints: own }) };
       const url = `https://${log.name}`;
@@ -329,6 +331,9 @@ export function seriesVerdict(
   const caveats = logs
     .filter(({ end }) => end?.closedAt === null)
     .map(({ origin }) => `events that ${origin} has lost`);
+  // A bound credential cannot read the secret, and a wrong tenant key proves every query empty.
+  for (const { origin } of logs.filter(({ hasTenantKey }) => hasTenantKey && logs.length > 1))
+    caveats.push(`whether the tenant key is valid in ${origin}`);
   // No entry records an end after a loss, so no snapshot can prove that there is none.
   for (const { origin } of logs.filter(({ end }) => !end))
     caveats.push(`whether a successor unknown to its nodes has replaced ${origin} after a loss`);
