@@ -52,6 +52,8 @@ export interface NextLog {
   /** The name of the closed log, and its last version. */
   readonly old: string;
   readonly last: number;
+  /** The successor's verified key rotations. Without them, a retired key would be trusted again. */
+  readonly followed?: SpoolState['followed'];
 }
 
 export type DeliveryEvent =
@@ -142,7 +144,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     await spool.save({
       vkey: next.vkey,
       predecessors: [...predecessors, vkey],
-      followed: undefined,
+      followed: next.followed,
       // Deterministic, so that events shared by copies of a spool are logged once.
       secret: encodeHex(successorSecret(hash, decodeHex(old)!, next.vkey)),
       range: undefined,

@@ -13,7 +13,7 @@ import { createClient, openSession } from '../client/client.ts';
 import { resolveEndpoints } from '../client/endpoint-resolver.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
 import { openSeries } from '../client/series.ts';
-import { type HeadStore } from '../client/verified-head.ts';
+import { rotationOnlyStore, type HeadStore } from '../client/verified-head.ts';
 import { get, linearizableSession, postJson, type Session } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeHex, decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
@@ -228,6 +228,12 @@ export function createLogClient(options: LogClientOptions): LogClient {
         );
       const { trust, headStore } = verification(options.trust()!);
       const trusted = formatVkey(trust.log);
+      const followed = new Map<string, string>();
+      const rotationsOf = (log: string): HeadStore =>
+        rotationOnlyStore(
+          () => followed.get(log),
+          (text) => Promise.resolve(followed.set(log, text)),
+        );
       const series = openSeries({
         ...shared,
         endpoints,
@@ -235,7 +241,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
         ...options.follow,
         primitives,
         // Prevents the holder of a retired key from closing the log.
-        headStoreOf: (log) => (log === trusted ? headStore : undefined),
+        headStoreOf: (log) => (log === trusted ? headStore : rotationsOf(log)),
       });
       const [closed, next] = await series.logs();
       if (!closed?.end) {
@@ -245,7 +251,12 @@ export function createLogClient(options: LogClientOptions): LogClient {
       }
       if (!next) throw new QedError('log-closed', `${vkey} was closed without a successor`);
       const { end } = closed;
-      const successor = { vkey: next.vkey, old: closed.origin, last: end.size - 1 };
+      const successor = {
+        vkey: next.vkey,
+        old: closed.origin,
+        last: end.size - 1,
+        followed: followed.get(next.vkey),
+      };
       const position = await getJson('/gateways/0', row).catch((error: unknown) => {
         if (!hasCode(error, 'log-closed')) throw error;
       });

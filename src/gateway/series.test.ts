@@ -4,6 +4,13 @@ import { disksOf, openTestSeries, type TestSeries } from '../../testutils/fixtur
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { parsePolicy, type Policy } from '../crypto/policy.ts';
+import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
+import { memoryKeys, openTestApi } from '../../testutils/fixtures/test-node.ts';
+import { createLogSigner } from '../crypto/signer.ts';
+import { closingProof, initSuccessor } from '../features/closing/service.ts';
+import { rotateKey } from '../features/rotation/service.ts';
+import { openEnd } from '../protocol/proofs/succession.ts';
 import { createGateway } from './gateway.ts';
 
 /** Starts the gateway, delivers one event, and stops it. */
@@ -58,3 +65,36 @@ it('selects the policy of a successor by its log line', () =>
       logs.map(({ vkey }) => parsePolicy(`log ${vkey}\nquorum none\n`)),
     ),
   ));
+
+it('does not deliver to a key that the successor retired before the switch', () =>
+  withTempDir(async (spool) => {
+    const series = await openTestSeries();
+    const { node: old, vkey: trust } = series.logs[0]!;
+    const thief = await series.rollOver();
+    const [origin, keys] = ['example.org/2', [keyOfSeed(102)]];
+    const disks = disksOf(origin, 102);
+    const identity = { ...disks.identity, signer: memoryKeys(keys, origin) };
+    const real = await openTestApi({ disks: { ...disks, identity }, storeEvents: true });
+    const { size, root } = openEnd(closingProof(old), old.identity.signer.verifier);
+    const config = { view: old.reader.view, time: Date.now(), isClosed: true };
+    await initSuccessor(real.node, { origin: old.identity.origin, size, root }, config);
+    keys.push(keyOfSeed(7));
+    await rotateKey(real.node, { vkey: createLogSigner(origin, keyOfSeed(7)).vkey, until: 0 });
+    let sent = 0;
+    let isSwitched = false;
+    series.hosts.set('log2.example.org', (method, url, ...rest) => {
+      isSwitched ||= url.includes('/gateways');
+      if (url.includes('/events/bulk') || url.includes('/receipt')) sent += 1;
+      return injectTransport((isSwitched ? thief : real).app)(method, url, ...rest);
+    });
+    const to = series.logs.map(({ url }) => url);
+    const gateway = await createGateway({ to, trust, spool, transport: series.transport, follow: true });
+    try {
+      await gateway.add('paid');
+      await until('a retry or a delivery', () => sent > 1 || gateway.status().waiting === 0, 20_000);
+      expect(gateway.status().waiting).toBe(1);
+    } finally {
+      await gateway.close();
+      await Promise.all([real.close(), series.close()]);
+    }
+  }));
