@@ -62,7 +62,7 @@ export interface SeriesLog {
   readonly origin: string;
   readonly vkey: string;
   readonly client: Client;
-  /** True if queries use the caller's tenant key, instead of deriving one from this log's secret. */
+  /** True if queries use the caller's tenant key, which is not checked against this log. */
   readonly hasTenantKey: boolean;
   /** Undefined while the log is open. */
   readonly end: LogEnd | undefined;
