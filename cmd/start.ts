@@ -110,9 +110,9 @@ function buildRebuild(command: Argv) {
       "use the node's usual flags plus its peers' addresses",
     )
     .epilogue(
-      'Use this when a node is corrupt or has diverged. Once a peer responds, the database and WAL ' +
+      'Use this when a node is corrupt or has diverged. Once its peers can replace them, the database and WAL ' +
         'are moved aside and the node rejoins, fetching and verifying all entries. It keeps ' +
-        'its keys and ID. Delete the old data when it is no longer needed for investigation. Use qed start for later restarts.',
+        'its keys and ID. Keep the old data until the node is ready. Use qed start for later restarts.',
     );
 }
 

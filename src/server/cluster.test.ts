@@ -410,6 +410,27 @@ it('rebuilds only if a source is available and the data is not in use', () =>
     await expectAgreement([a, b], ['x']);
   }));
 
+it('keeps its data until the other nodes have a leader, because they may lack records', () =>
+  withTestCluster(async (cluster) => {
+    const [a, b, c] = await startThree(cluster);
+    await cluster.stop(c);
+    await addWithRetry([a, b], 'x');
+    await Promise.all([cluster.stop(a), cluster.stop(b)]);
+    const lagging = await cluster.start('c');
+    const events: string[] = [];
+    const rebuilding = cluster.start('a', {
+      ...joining(lagging),
+      isRebuilt: true,
+      onEvent: ({ kind }) => void events.push(kind),
+    });
+    await until('a retries', () => events.includes('join-retried'));
+    const isMovedEarly = events.includes('data-moved-aside');
+    const restarted = await cluster.start('b');
+    const rebuilt = await rebuilding;
+    expect(isMovedEarly).toBe(false);
+    await expectAgreement([rebuilt, restarted, lagging], ['x']);
+  }));
+
 it.each<[string, Partial<ServerOptions>]>([
   ['a rebuild', { isRebuilt: true }],
   ['a move to etcd', { engine: 'etcd', isMoved: true }],

@@ -23,6 +23,7 @@ import {
   type FoundCluster,
   type JoinContext,
   type JoinOptions,
+  waitForLeader,
 } from './join.ts';
 import {
   formatAddress,
@@ -215,6 +216,7 @@ async function discardData(raftPath: string, options: OpenNodeOptions): Promise<
   const cluster = join && (await findCluster(join, createJoinContext(options)));
   const identity = openIdentity({ ...options, cluster });
   if (isOnEtcd) await checkOthers(etcd, identity);
+  else if (join) await waitForLeader(join, identity.nodeId, createJoinContext(options));
   onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
   // The rotations are gone with the database, and the node may no longer have its first key.
   saveFirstKey(path, identity);
