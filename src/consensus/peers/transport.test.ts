@@ -225,11 +225,14 @@ describe('peer server', () => {
   }
 
   it('times out handshakes, headers and idle streams', async () => {
-    await withServer({ handshakeMs: 60, idleTimeoutMs: 60 }, async (port, member) => {
+    await withServer({ handshakeMs: 60 }, async (port, member) => {
       await drain(connectPlain(port, '127.0.0.1'));
       const slow = tlsTo(port, member);
       slow.write('POST /stream HTTP/1.1\r\nx-qed-');
       await drain(slow);
+    });
+    // This handshake must complete, even on a busy machine.
+    await withServer({ handshakeMs: 60_000, idleTimeoutMs: 60 }, async (port, member) => {
       const silent = tlsTo(port, member);
       silent.write(
         'POST /stream HTTP/1.1\r\nhost: x\r\nx-qed-member: 2\r\ntransfer-encoding: chunked\r\n\r\n',
