@@ -1,5 +1,5 @@
-// Truncates a record that exceeds the event size limit. Rejecting it would let whoever controls one
-// of its values keep it out of the log, because shippers drop rejected records.
+// Truncates a record that exceeds the event size limit. Shippers drop rejected records, so a
+// rejection would let an attacker who controls one value keep the record out of the log.
 import { concatAll, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
