@@ -209,7 +209,7 @@ function describeResult(
 
 function archiveLine(archived: boolean | undefined, { wait }: Flags): string {
   if (archived === undefined) return 'No erasure was logged, so the archive was not checked.';
-  if (archived) return 'The erasure is in the archive.';
+  if (archived) return 'Not verified: the node reports that the erasure is in the archive.';
   return `Incomplete: the erasure did not reach the archive within ${wait} s, so a restore could undo it.`;
 }
 

@@ -21,7 +21,6 @@ import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { mgmtRequest, mgmtOptions, parseResponse, UNVERIFIED } from '../cli/admin.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { checkArchiveFormat } from '../../src/archive/format-file.ts';
@@ -171,8 +170,6 @@ const verify: Command<typeof verifyOptions> = {
             }
           });
     printBackup(context, flags, { name: name ?? null, events, payloads });
-    // The node's report is unsigned, so this command has verified nothing.
-    if (flags.archive === undefined) context.exit(EXIT_INCOMPLETE);
   },
 };
 
@@ -226,7 +223,8 @@ function printBackup(
     ),
     `${UNVERIFIED} To check it, run qed archive backup verify ${name} with --from and --vkey.`,
   ];
-  context.exit(VERDICT_EXIT_CODES[verdict.status]);
+  // The node's report is unsigned, so this command has verified nothing.
+  context.exit(EXIT_INCOMPLETE);
   print(context, flags.json, { ...backup, verified: false }, lines.join('\n'));
 }
 

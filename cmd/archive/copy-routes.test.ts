@@ -50,9 +50,9 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
     const { server, url, text, qed } = await startLog(context, stored);
     const counts = { present: stored ? 3 : 0, erased: 0, expired: 0, withheld: 0 };
     const management = `--mgmt-endpoint http://${server.addresses.mgmtAddr!} ${KEY}`;
-    const report = { ...success(counts), verified: false };
+    const report = { ...success(counts), verified: false, exitCode: 2 };
     expect(await qed(`archive backup create --name b ${management}`)).toMatchObject(report);
-    expect(await qed(`archive backup verify b ${management}`)).toMatchObject({ ...report, exitCode: 2 });
+    expect(await qed(`archive backup verify b ${management}`)).toMatchObject(report);
     expect((await text(`archive backup verify b ${management}`)).out).not.toMatch(/Checked|OK/);
     for (const line of [
       `archive backup create --name b --to ~/backup --source ${url} ${KEY}`,
@@ -65,6 +65,9 @@ it.each([true, false])('copies and counts payloads on every route (stored: %s)',
       `archive restore --from ${url} -p ~/from-node ${KEY}`,
     ])
       expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...success(counts) });
+    expect(await qed('archive restore --from ~/copy --backup b -p ~/missing')).toMatchObject(
+      incomplete('not-found'),
+    );
     for (const name of ['from-copy', 'from-node']) {
       const { node } = await context.start(name);
       expect((await node.reader.payloads([2]))[0]?.payload).toEqual(stored ? encodeUtf8('three') : undefined);

@@ -123,7 +123,7 @@ export async function deleteBackup({ files, log: known, hash }: BackupsOptions, 
   const path = backupPath(name);
   await checkArchiveFormat(files);
   const file = await files.get(path);
-  if (!file) throw unknown(files, name);
+  if (!file) throw missingFile(files, path);
   const log = await resolveCurrentKey(files, known);
   const records = new Map([[path, file]]);
   const { size } = largestIn(records, log);
@@ -153,7 +153,7 @@ export async function verifyBackup(
   await checkArchiveFormat(files);
   const path = name === undefined ? CHECKPOINT : backupPath(name);
   const note = await readNote(files, path);
-  if (note === undefined) throw name === undefined ? missingFile(files, path) : unknown(files, name);
+  if (note === undefined) throw missingFile(files, path);
   return verifyCopy(options, note, onProgress);
 }
 
@@ -254,11 +254,5 @@ async function currentSize(files: Files, log: Verifier): Promise<number> {
 function taken({ name: archive }: Files, name: string): QedError {
   return new QedError('backup-exists', `backup ${name} already exists in ${archive}`, {
     hint: 'Choose another name.',
-  });
-}
-
-function unknown({ name: archive }: Files, name: string): QedError {
-  return new QedError('not-found', `${archive} has no backup ${name}`, {
-    hint: 'Run qed archive backup list to see the available backups.',
   });
 }

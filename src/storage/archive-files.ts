@@ -66,6 +66,11 @@ export function missingFile({ name }: Files, path: string): QedError {
     return new QedError('not-found', `there is no archive at ${name}: it has no checkpoint`, {
       hint: 'Check the location. If files were lost, recreate them from a node with qed archive sync.',
     });
+  // No signed file refers to a backup, so its absence is no damage.
+  if (path.startsWith('backups/'))
+    return new QedError('not-found', `${name} has no backup ${path.slice('backups/'.length)}`, {
+      hint: 'Run qed archive backup list to see the available backups.',
+    });
   return new QedError('archive-damaged', `${path} of ${name} is missing`, {
     hint: REPAIR,
   });
