@@ -4,9 +4,9 @@
 import { Mutex } from '../base/mutex.ts';
 import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeUtf8, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
+import { encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../crypto/note.ts';
-import { keyAfter, vkeysOf } from '../crypto/log-key.ts';
+import { keyAfter } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../base/errors.ts';
@@ -41,11 +41,10 @@ import {
   shortfallOf,
   type Largest,
 } from './largest-checkpoint.ts';
-import { checkArchiveFormat, FORMAT, FORMAT_CONTENT } from './format-file.ts';
+import { checkArchiveFormat } from './format-file.ts';
+import { claimArchive } from './owner-file.ts';
 import { createPrivateWriter, type PrivateWriterOptions } from './private-writer.ts';
 import { checkUnrecordedTiles } from './unrecorded-tiles.ts';
-
-export const OWNER = 'log.vkey';
 
 export interface ArchiverOptions extends PrivateWriterOptions {
   readonly log: Verifier;
@@ -54,8 +53,6 @@ export interface ArchiverOptions extends PrivateWriterOptions {
    * archived in resumable steps.
    */
   readonly checkpointAt?: ((version: number) => Promise<string | undefined>) | undefined;
-  /** The source is the log's leader, which cannot lag. Allows replacing a corrupt `next`. */
-  readonly isLeader?: boolean | undefined;
   /** Events per step. */
   readonly stepEvents?: number | undefined;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
@@ -144,7 +141,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       const rotations = await openRotationCopy({ source, files, hash });
       const target = { ...(await openTarget(note, rotations)), note };
       if (target.size === 0) return undefined;
-      if (!isClaimed) await claim();
+      if (!isClaimed) await claimArchive(files, log);
       isClaimed = true;
       const ownRecords = await readRecords(files, !done);
       const stored = largestIn(ownRecords, log);
@@ -338,32 +335,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     return { ...headIn(files, { size, root }), file, note: note ?? '', origin };
   }
 
-  /** Binds the archive to this log and checks that the store enforces conditional writes. */
-  async function claim(): Promise<void> {
-    const vkeys = vkeysOf(log);
-    await files.put(FORMAT, FORMAT_CONTENT, 'new');
-    await files.put(OWNER, encodeUtf8(`${vkeys.at(-1)!}\n`), 'new');
-    const found = await files.get(OWNER);
-    if (!found || !vkeys.includes(decodeUtf8(found.bytes)?.trimEnd() ?? ''))
-      throw new QedError('archive-foreign', `${files.name} is the archive of another log`, {
-        hint: 'Use another directory or prefix.',
-      });
-    const isIgnored =
-      (await files.put(OWNER, found.bytes, 'new')) ||
-      (await files.put(OWNER, found.bytes, { tag: '"another"' }));
-    if (isIgnored)
-      throw new QedError('store-failed', `${files.name} does not enforce conditional writes`, {
-        hint: 'Pass --no-conditional-writes and run only one archiver.',
-      });
-  }
-
   async function repair(): Promise<readonly string[]> {
     const note = await readNote(source, CHECKPOINT);
     if (note === undefined) return [];
     await checkFormats();
     const rotations = await openRotationCopy({ source, files, hash, repair: true });
     const target = await openTarget(note, rotations);
-    await claim();
+    await claimArchive(files, log);
     const current = await readCurrent();
     const stored = largestIn(await readRecords(files), log);
     const repaired: string[] = [];

@@ -2,17 +2,12 @@
 // Every operation is idempotent. A true tombstone is final, so a lagging archiver cannot undo it.
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { QedError } from '../base/errors.ts';
-import { encodeHex } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
 import { erasureCovers } from '../protocol/system-events/erasure.ts';
-import {
-  effectivePolicy,
-  heldSince,
-  outlivesExpiry,
-  retentionEvent,
-} from '../protocol/system-events/retention.ts';
-import { isTenantName } from '../protocol/tenant.ts';
+import { type LogView } from '../protocol/system-events/index.ts';
+import { effectivePolicy, heldSince, outlivesExpiry } from '../protocol/system-events/retention.ts';
+import { isDefaultTenant, isTenantName } from '../protocol/tenant.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { emptyCounts, payloadProblem, type PayloadCounts } from '../replay/payload-rules.ts';
@@ -20,6 +15,7 @@ import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
 import { deadlineOf } from '../storage/segments/payload-block.ts';
 import { chunkPath, HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
+import { policyOf, type LoggedConfig } from './logged-config.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import {
   asErasure,
@@ -37,6 +33,9 @@ export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | '
   readonly files: WritableFiles;
   readonly source: PrivateSource;
   readonly state: SyncState;
+  readonly config: LoggedConfig;
+  /** The source has enforced the policies on its erasures. */
+  readonly isLeader: boolean;
   readonly now: () => number;
   /** For a repair: reads the largest size that the archive shows the log to have signed. */
   readonly signedSize?: () => Promise<number>;
@@ -47,7 +46,7 @@ const CONCURRENCY = 8;
 
 /** Copies versions [from, to), and counts what the archive then has for them. */
 export async function copyRange(context: CopyContext, from: number, to: number): Promise<PayloadCounts> {
-  const { source, state } = context;
+  const { source, state, config } = context;
   const secretAt = state.secretVersion ?? Infinity;
   let secret = secretAt < from ? tenantSecretIn(await eventsIn(source, secretAt, secretAt + 1)) : undefined;
   const counts = emptyCounts();
@@ -56,14 +55,24 @@ export async function copyRange(context: CopyContext, from: number, to: number):
   try {
     for await (const events of bundlesIn(source, from, to)) {
       secret ??= tenantSecretIn(events);
+      // Without the secret, the stored payloads of tenants would appear corrupt and be replaced.
+      if (!secret && events.some(({ header }) => !isDefaultTenant(header.tenantId)))
+        secret = await config.secretBefore(source, events[0]!.version);
       await limiter.run(() => copyBundle(events));
       for (const event of events) {
         // A hold applies to the missing payloads of the bundles in flight too.
         if (event.kind === KIND.retention) await limiter.end();
+        config.observe(event);
+        // This copy may be the last one, so the log key alone must not be enough to empty it.
+        if (event.kind === KIND.erasure && !context.isLeader)
+          await checkErasure(
+            source,
+            event,
+            await config.policiesBefore(source, event.version),
+            context.now(),
+          );
         if (event.version >= state.size) {
-          // This copy may be the last one, so the log key alone must not be enough to empty it.
           checkExpiry(event, viewOf(state));
-          if (event.kind === KIND.erasure) await checkErasure(source, event, viewOf(state), context.now());
           trackConfig(state, event, context.now());
         }
         if (event.kind === KIND.erasure) await limiter.end().then(() => erase(context, event));
@@ -85,7 +94,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     if ('erasedBy' in stored) return stored;
     const tenant = isTenantName(stored.tenant) ? tenantOf(stored.tenant) : undefined;
     // An erasure that is yet to be copied may violate a policy. It is applied once it is checked.
-    if (offered && (erasureIn(offered) ?? -1) < state.size) return offered;
+    if (offered && (erasureIn(offered) ?? -1) < (createFrom ?? state.size)) return offered;
     return payloadProblem(source.hash, event, stored, tenant) === undefined ? stored : offered;
   }
 
@@ -194,33 +203,23 @@ function rangeOf(events: readonly ReplayedEvent[]): { readonly from: number; rea
   return { from: events[0]!.version, to: events.at(-1)!.version + 1 };
 }
 
-function holdStartOf(state: SyncState, tenantId: Uint8Array): number | null {
-  return heldSince(effectivePolicy(viewOf(state), tenantId));
+function holdStartOf(view: LogView, tenantId: Uint8Array): number | null {
+  return heldSince(effectivePolicy(view, tenantId));
 }
 
 /** Records a missing payload that is past its expiry. Returns true if a known hold covers it. */
 function trackExpired(state: SyncState, { version, header }: ReplayedEvent, now: number): boolean {
   const group = groupOf(version);
   state.missingUntil.set(group, Math.max(state.missingUntil.get(group) ?? 0, header.expiresAt));
-  return outlivesExpiry(header.expiresAt, holdStartOf(state, header.tenantId), now);
+  return outlivesExpiry(header.expiresAt, holdStartOf(viewOf(state), header.tenantId), now);
 }
 
-function trackConfig(
-  state: SyncState,
-  { version, time, kind, header, payload }: ReplayedEvent,
-  now: number,
-): void {
-  if (kind === KIND['tenant-secret']) state.secretVersion ??= version;
-  if (kind !== KIND.retention || !payload) return;
-  const { hold = true, lifetimeMs = 0, minimumAgeMs = 0 } = retentionEvent.decode(payload) ?? {};
-  state.policies.push({
-    version,
-    time,
-    tenantId: encodeHex(header.tenantId),
-    hold,
-    lifetimeMs,
-    minimumAgeMs,
-  });
+function trackConfig(state: SyncState, event: ReplayedEvent, now: number): void {
+  if (event.kind === KIND['tenant-secret']) state.secretVersion ??= event.version;
+  const policy = policyOf(event);
+  if (!policy) return;
+  const { time, hold } = policy;
+  state.policies.push(policy);
   for (const [group, expiresAt] of state.missingUntil) {
     if (!outlivesExpiry(expiresAt, time, now)) state.missingUntil.delete(group);
     else if (hold) state.withheld.add(group);
@@ -257,17 +256,18 @@ function scheduleExpiry(
 
 /** Deletes the payloads of a group that expired by `before` and are not held. */
 export async function expireGroup(
-  { files, source, state }: CopyContext,
+  { files, source, state, config }: CopyContext,
   group: number,
   before: number,
 ): Promise<void> {
+  const view = await config.policiesBefore(source, source.tree.size);
   state.deadlines.delete(group);
   for await (const events of bundlesIn(source, group, group + GROUP_VERSIONS)) {
     const expired = new Set<number>();
     for (const event of events) {
       const { expiresAt, tenantId } = event.header;
       if (expiresAt === 0 || expiresAt > before) scheduleExpiry(state, event);
-      else if (holdStartOf(state, tenantId) !== null) state.held.add(group);
+      else if (holdStartOf(view, tenantId) !== null) state.held.add(group);
       else expired.add(event.version);
     }
     const itemAt = (version: number, stored: PayloadItem) =>

@@ -12,7 +12,7 @@ import { createArchiver, type ArchiverOptions } from './archiver.ts';
 import { verifyBackup } from './backups.ts';
 import { chunkPath, encodeChunk, PAYLOADS } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
-import { SYNC_STATE, updateState } from './sync-state.ts';
+import { SYNC_STATE, updateState, type SyncState } from './sync-state.ts';
 
 const [START, lifetimeMs] = [1_000_000, 10_000];
 const DUE = START + lifetimeMs + SKEW_MS;
@@ -138,24 +138,33 @@ it('reports expired payloads that it keeps because the log is idle', async () =>
   expect((await archiver(files, 4).advance())?.deferredExpiry).toBeUndefined();
 });
 
-it('reports held payloads as withheld after a forged state has let them expire', async () => {
-  const held = signedLog([...batches.slice(0, 4), payloadRequest(['last'])], {
-    timeOf: (index) => (index <= 4 ? START : DUE),
+describe('a forged state deletes nothing', () => {
+  it.each<[string, (state: SyncState) => unknown]>([
+    ['lifting', ({ policies }) => (policies.at(-1)!.hold = false)],
+    ['omitting', ({ policies }) => policies.splice(0)],
+  ])('by %s a hold', async (_, forge) => {
+    const held = signedLog([...batches.slice(0, 4), payloadRequest(['last'])], {
+      timeOf: (index) => (index <= 4 ? START : DUE),
+    });
+    const files = memoryFiles();
+    await archiver(files, 0, { source: filesOfLog(held, 4), now: () => START }).advance();
+    await updateState(files, (state) => Promise.resolve(void forge(state)));
+    await archiver(files, 0, { source: filesOfLog(held) }).advance();
+    expect(await storedIn(files)).toEqual([2, 3]);
   });
-  const files = memoryFiles();
-  await archiver(files, 0, { source: filesOfLog(held, 4), now: () => START }).advance();
-  await updateState(files, ({ policies }) => {
-    for (const policy of policies) policy.hold = false;
-    return Promise.resolve();
+
+  it('by omitting the tenant secret', async () => {
+    const files = memoryFiles();
+    const many = signedLog([secret, payloadRequest(['a', 'b', 'c'], { tenants: ['t', 't', 't'] })]);
+    const source = filesOfLog(many, 2, { ...readersOf(() => many), payloads: NO_PAYLOADS });
+    await archiver(files, 0, { source: filesOfLog(many, 1) }).advance();
+    const earlier = files.content.get('checkpoint')!;
+    await archiver(files, 0, { source: filesOfLog(many) }).advance();
+    files.content.set('checkpoint', earlier);
+    await updateState(files, (state) => Promise.resolve(void (state.secretVersion = null)));
+    await archiver(files, 0, { source }).advance();
+    expect(await storedIn(files)).toEqual([1, 2, 3]);
   });
-  await archiver(files, 0, { source: filesOfLog(held) }).advance();
-  expect(await storedIn(files)).toEqual([]);
-  const { payloads } = await verifyBackup(location(files), undefined, () => undefined);
-  expect(payloads).toMatchObject({ expired: 0, withheld: 2 });
-  const repairing = archiver(files, 0, { source: filesOfLog(held) });
-  await repairing.repair();
-  await repairing.advance();
-  expect(await storedIn(files)).toEqual([2, 3]);
 });
 
 it('expires the payloads of an idle log after the state was lost', async () => {

@@ -12,6 +12,7 @@ import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { bundleEnd, chunkPath, HEADERS } from './chunks.ts';
 import { largestIn, readAllRecords, readDeclaredSizes, readRecords } from './largest-checkpoint.ts';
+import { LoggedConfig } from './logged-config.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { copyRange, expireGroup, type CopyContext } from './private-copy.ts';
 import { NO_PAYLOADS, openPrivateReaders } from './private-reader.ts';
@@ -23,6 +24,8 @@ export interface PrivateWriterOptions {
   readonly source: Files;
   readonly files: WritableFiles;
   readonly hash: Hash;
+  /** The source is the log's leader, which cannot lag. Allows replacing a corrupt `next`. */
+  readonly isLeader?: boolean | undefined;
   /** Default: `payloads`. */
   readonly scope?: CopyScope | undefined;
   readonly now?: (() => number) | undefined;
@@ -71,14 +74,15 @@ const MAINTENANCE_MS = 1_000;
 const PAUSE_FACTOR = 4;
 
 export function createPrivateWriter(options: PrivateWriterOptions, log: () => Verifier): PrivateWriter {
-  const { source, files, hash, scope = 'payloads', now = Date.now, isContinuous } = options;
+  const { source, files, hash, scope = 'payloads', now = Date.now, isContinuous, isLeader = false } = options;
   if (scope === 'public') return publicOnly(files);
   const readers = { ...openPrivateReaders(source), ...(scope === 'headers' && { payloads: NO_PAYLOADS }) };
+  const config = new LoggedConfig();
   let known = emptyState();
   let pausedUntil = 0;
 
   function contextOf(tree: Tree, state: SyncState, newestTree?: OpenRecorded): CopyContext {
-    return { files, state, now, source: { ...readers, hash, tree, newestTree } };
+    return { files, state, config, isLeader, now, source: { ...readers, hash, tree, newestTree } };
   }
 
   async function update(
@@ -187,6 +191,7 @@ async function expire(
   const isCurrent = !isClockWrong && (isClosed(last) || (await committedSize?.()) === size);
   const time = isCurrent ? now : Math.min(now, last.time);
   for (const group of dueGroups(state, time)) {
+    if (!(await context.config.scan(source, size, isOver))) break;
     if (await mayLackHold()) break;
     await expireGroup(context, group, time - SKEW_MS);
     if (isOver()) break;

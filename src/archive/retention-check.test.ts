@@ -11,6 +11,7 @@ import { emptyCounts } from '../replay/payload-rules.ts';
 import { createArchiver } from './archiver.ts';
 import { verifyBackup } from './backups.ts';
 import { copyVerdict } from './copy-verdict.ts';
+import { updateState } from './sync-state.ts';
 
 const [START, DAY] = [1_000_000, 86_400_000];
 const batches = [retention(), payloadRequest(['kept']), erasureOf(1)];
@@ -52,6 +53,16 @@ describe.each([
     expect(await codeOf(one.advance())).toBe(code);
     expect((await archivedPayloads(files, 2))[1]).toHaveProperty('payload');
   });
+
+  it.each([{ policies: [] }, { size: 3 }])(
+    'does not reach a copy with the forged state %j',
+    async (forged) => {
+      const files = await earlierCopy(log);
+      await updateState(files, (state) => Promise.resolve(void Object.assign(state, forged)));
+      expect(await codeOf(archiver(files, log).advance())).toBe(code);
+      expect((await archivedPayloads(files, 2))[1]).toHaveProperty('payload');
+    },
+  );
 
   it('is not verified in a backup', async () => {
     expect(await codeOf(verify(log))).toBe(code);

@@ -1,5 +1,6 @@
 // `private/state`: the archiver's pending work. No verifier reads it. If it is missing or fails
-// its checksum, the archiver rebuilds it by copying from version 0 again.
+// its checksum, the archiver rebuilds it by copying from version 0 again. It is unsigned, so it
+// schedules deletions but never justifies one: see logged-config.ts.
 import { z } from 'zod';
 import { fieldsOf } from '../base/json.ts';
 import { decodeHex, decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
@@ -57,10 +58,10 @@ export function emptyState(): SyncState {
   };
 }
 
-const views = new WeakMap<SyncState, { readonly view: LogView; readonly count: number }>();
+const views = new WeakMap<object, { readonly view: LogView; readonly count: number }>();
 
 /** The state's retention policies, without their tenant names. */
-export function viewOf(state: SyncState): LogView {
+export function viewOf(state: Pick<SyncState, 'policies'>): LogView {
   let { view, count } = views.get(state) ?? { view: EMPTY_VIEW, count: 0 };
   while (count < state.policies.length) {
     const { tenantId, ...policy } = state.policies[count++]!;

@@ -1,6 +1,6 @@
 // Reads and checks the audit target: the latest checkpoint, and archive metadata that no checkpoint
 // covers.
-import { OWNER } from '../../../src/archive/archiver.ts';
+import { OWNER } from '../../../src/archive/owner-file.ts';
 import { verifyClosure } from '../../../src/archive/successor-file.ts';
 import { corruptFile, type Files } from '../../../src/storage/archive-files.ts';
 import { type Tree } from '../../../src/replay/tile-reader.ts';

@@ -1,0 +1,28 @@
+// `log.vkey`: names the log that an archive belongs to.
+import { QedError } from '../base/errors.ts';
+import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { vkeysOf } from '../crypto/log-key.ts';
+import { type Verifier } from '../crypto/vkey.ts';
+import { type WritableFiles } from '../storage/archive-files.ts';
+import { FORMAT, FORMAT_CONTENT } from './format-file.ts';
+
+export const OWNER = 'log.vkey';
+
+/** Binds the archive to this log and checks that the store enforces conditional writes. */
+export async function claimArchive(files: WritableFiles, log: Verifier): Promise<void> {
+  const vkeys = vkeysOf(log);
+  await files.put(FORMAT, FORMAT_CONTENT, 'new');
+  await files.put(OWNER, encodeUtf8(`${vkeys.at(-1)!}\n`), 'new');
+  const found = await files.get(OWNER);
+  if (!found || !vkeys.includes(decodeUtf8(found.bytes)?.trimEnd() ?? ''))
+    throw new QedError('archive-foreign', `${files.name} is the archive of another log`, {
+      hint: 'Use another directory or prefix.',
+    });
+  const isIgnored =
+    (await files.put(OWNER, found.bytes, 'new')) ||
+    (await files.put(OWNER, found.bytes, { tag: '"another"' }));
+  if (isIgnored)
+    throw new QedError('store-failed', `${files.name} does not enforce conditional writes`, {
+      hint: 'Pass --no-conditional-writes and run only one archiver.',
+    });
+}
