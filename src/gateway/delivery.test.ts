@@ -197,6 +197,19 @@ describe('a gateway switches to a new range without loss', () => {
     },
   );
 
+  it.each(['a lost request', 'a restart'])('if a copy has an identical event, after %s', async (how) => {
+    const { log, gateway, random } = await atWork();
+    const faults = { ...noFaults, losesRequest: () => how === 'a lost request' && log.late.length === 0 };
+    let copy = await start(copyOf(gateway.disk), log, random, faults);
+    await deliverAll(copy);
+    for (const one of [gateway, copy]) await take(one, 'same');
+    while (await gateway.delivery.step());
+    if (how === 'a restart') copy = await start(copyOf(copy.disk), log, random);
+    else while (log.late.length === 0) await stepAnyway(copy);
+    await deliverAll(copy);
+    expect(log.digests().filter((digest) => digest === digestOf('same'))).toHaveLength(2);
+  });
+
   it('if the log was rolled back: it reports this and delivers the spooled events', async () => {
     const { log, gateway } = await atWork();
     // Rolls back to just after the claim.

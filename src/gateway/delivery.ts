@@ -19,6 +19,7 @@ import {
   endOfPrefix,
   leaveReasons,
   rejectionNotice,
+  saltSecretOf,
   successorSecret,
   type LeaveReason,
   type RangeStatus,
@@ -106,15 +107,15 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   let eventsMax = BATCH_EVENTS_MAX;
   let hasArchive = true;
   let locatedAt = -Infinity;
-  /** No request can have logged later events. An identical one is from a copy of the spool. */
-  let sentEnd = spool.next.offset;
 
   const secret = (): Uint8Array => decodeHex(spool.state.secret)!;
-  const positionIn = (range: number): RangePosition => ({
-    range,
-    secret: secret(),
-    offset: spool.proven.offset,
-  });
+
+  function positionIn(range: number): RangePosition {
+    const { offset } = spool.proven;
+    const nonce = spool.state.starts?.findLast((start) => start.offset <= offset)?.nonce;
+    const saltSecret = nonce === undefined ? secret() : saltSecretOf(hash, secret(), nonce);
+    return { range, secret: secret(), saltSecret, offset };
+  }
 
   function isDisputed(): boolean {
     return spool.proven.offset < (spool.state.disputedEnd ?? 0);
@@ -299,15 +300,11 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   async function send(range: number): Promise<boolean> {
     const at = positionIn(range);
     const events = await readBatch(eventsMax);
-    const sentBefore = sentEnd;
-    sentEnd = Math.max(sentEnd, at.offset + events.length);
     try {
       await confirm(requireStored(await log.send(events, at)));
       eventsMax = Math.min(2 * eventsMax, BATCH_EVENTS_MAX);
       return true;
     } catch (error) {
-      // Nothing was appended. If an earlier attempt may have been, the error is `outcome-unknown`.
-      if (hasCode(error, 'offset-mismatch', 'log-closed')) sentEnd = sentBefore;
       if (hasCode(error, 'receipt-mismatch', 'proof-malformed'))
         await spool.save({ disputedEnd: at.offset + events.length });
       // After any error: a proxy may also drop the connection of a request that is too large.
@@ -318,11 +315,13 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     }
   }
 
-  /** The first pending events that fit one request. */
+  /** The first pending events that fit one request. They share a nonce. */
   async function readBatch(limit: number): Promise<readonly AcceptedEvent[]> {
     const events: AcceptedEvent[] = [];
     let [labels, bytes] = [0, 0];
-    for await (const event of spool.read(spool.proven.offset, limit)) {
+    const { offset } = spool.proven;
+    const end = spool.state.starts?.find((start) => start.offset > offset)?.offset ?? Infinity;
+    for await (const event of spool.read(offset, Math.min(limit, end - offset))) {
       labels += event.labels.length;
       bytes += bytesInJson(event);
       if (events.length > 0 && (labels > REQUEST_LABELS_MAX || bytes > BYTES_MAX)) break;
@@ -346,9 +345,8 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     onEvent({ kind: 'refused', offset, error });
   }
 
-  /** Confirms pending events before `limit`, up to the first one that the log does not prove. */
-  async function recover(range: number, limit: number, reader: LogReader): Promise<void> {
-    const end = Math.min(limit, sentEnd);
+  /** Confirms pending events before `end`, up to the first one that the log does not prove. */
+  async function recover(range: number, end: number, reader: LogReader): Promise<void> {
     while (spool.proven.offset < end) {
       const events = await readBatch(Math.min(end - spool.proven.offset, BATCH_EVENTS_MAX));
       const inclusion = await provePrefix(events, positionIn(range), reader);

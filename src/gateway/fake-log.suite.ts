@@ -54,13 +54,13 @@ export class FakeLog {
   }
 
   /** A closed log rejects all requests, including delayed ones. */
-  add({ range, secret, offset, digests }: FakeRequest): boolean {
+  add({ range, secret, saltSecret, offset, digests }: FakeRequest): boolean {
     const row = this.#row(range);
     const isNext = row?.next === offset && equalBytes(row.secret, secret);
     if (this.successor || (digests ? !isNext : row)) return false;
     const batchId = encodeU64(this.#time++);
     for (const [i, digest] of (digests ?? [undefined]).entries())
-      this.entries.push({ range, secret, offset: offset + i, batchId, digest });
+      this.entries.push({ range, secret, saltSecret, offset: offset + i, batchId, digest });
     return true;
   }
 
@@ -70,7 +70,7 @@ export class FakeLog {
   }
 
   /** Like a receipt, this covers one batch and fails as a whole. */
-  #prove(digests: readonly string[], { range, secret, offset }: RangePosition): Inclusion {
+  #prove(digests: readonly string[], { range, secret, saltSecret, offset }: RangePosition): Inclusion {
     const first = this.entries.findIndex(
       (entry) =>
         entry.digest !== undefined &&
@@ -83,7 +83,7 @@ export class FakeLog {
     const run = this.entries
       .slice(first, first + digests.length)
       .filter((entry) => entry.batchId === batchId);
-    if (run.some(({ digest }, i) => digest !== digests[i]))
+    if (run.some((entry, i) => entry.digest !== digests[i] || !equalBytes(entry.saltSecret, saltSecret)))
       throw new QedError('receipt-mismatch', 'other events');
     return { locations: run.map((_, i) => ({ version: first + i, range, batchId })), alerts: [] };
   }

@@ -41,7 +41,12 @@ function openLossyClient() {
 
 test('a delivery is a write: its outcome is unknown if the response is lost', async () => {
   const events = [{ eventDigest: zeros, labels: [], event: undefined, acceptedAt: 0 }];
-  const sent = openLossyClient().client.send(events, { range: 0, secret: zeros, offset: 0 });
+  const sent = openLossyClient().client.send(events, {
+    range: 0,
+    secret: zeros,
+    saltSecret: zeros,
+    offset: 0,
+  });
   expect(await codeOfPromise(sent)).toBe('outcome-unknown');
 });
 

@@ -189,7 +189,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
       );
     },
     async send(events, at) {
-      const { range, secret, offset } = at;
+      const { range, secret, saltSecret, offset } = at;
       // The log would move these events to the tenant of the key.
       if (credential.tenant !== undefined && events.some(({ tenant }) => tenant === undefined))
         throw new QedError(
@@ -205,6 +205,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
         'content-type': 'application/json',
         'qed-gateway': String(range),
         'qed-gateway-secret': encodeHex(secret),
+        'qed-gateway-salt': encodeHex(saltSecret),
         'qed-gateway-offset': String(offset),
       };
       const body = encodeUtf8(`{"events":[${items.join()}]}`);

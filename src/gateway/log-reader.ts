@@ -31,6 +31,8 @@ import { type AcceptedEvent, type Location } from './spool.ts';
 export interface RangePosition {
   readonly range: number;
   readonly secret: Uint8Array;
+  /** Determines the salts of the events. */
+  readonly saltSecret: Uint8Array;
   readonly offset: number;
 }
 
@@ -76,7 +78,7 @@ export async function acceptReceipt(
   session: Session,
   response: AppendResponse,
   events: readonly AcceptedEvent[],
-  gateway: RangePosition,
+  { range, saltSecret, offset }: RangePosition,
   since: number,
 ): Promise<Inclusion> {
   // First, because a rollback also invalidates the cached tenant secret.
@@ -88,11 +90,12 @@ export async function acceptReceipt(
     labels,
     tenant: tenants.get(tenant),
   }));
+  const gateway = { range, secret: saltSecret, offset };
   const query = { events: sent, gateway, now: session.now(), createdAt: events.at(-1)?.acceptedAt };
   const checked = checkAppendResponse(response, query, hash);
   const batchId = batchIdOf(response.receipt);
   return {
-    locations: checked.events.map(({ version }) => ({ version, range: gateway.range, batchId })),
+    locations: checked.events.map(({ version }) => ({ version, range, batchId })),
     alerts: checked.incomplete,
   };
 }
@@ -172,8 +175,8 @@ export function archiveReader(tree: Tree, headers: HeaderReader): LogReader {
       const { entries } = await tree.bundle(Math.floor(version / TILE_WIDTH));
       return equalBytes(archivedBatchId(entries[version % TILE_WIDTH]!), batchId);
     },
-    async recover(events, { range, secret, offset }, since) {
-      const saltKey = gatewaySaltKey(hash, secret, range);
+    async recover(events, { range, saltSecret, offset }, since) {
+      const saltKey = gatewaySaltKey(hash, saltSecret, range);
       const locations: Location[] = [];
       let notStored: QedError | undefined;
       for await (const [logged, entry] of scan(since, KIND.client)) {

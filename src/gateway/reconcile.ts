@@ -5,6 +5,7 @@ import { concat, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 
 const SUCCESSOR = encodeUtf8('qed gateway successor v1\0');
+const SALT_SECRET = encodeUtf8('qed gateway salt secret v1\0');
 
 /** The state of a range as reported by the log. */
 export interface RangeStatus {
@@ -39,6 +40,11 @@ export const leaveReasons: Readonly<Record<LeaveReason, string>> = {
 /** Derives the gateway's secret for a successor log from its current one. */
 export function successorSecret(hash: Hash, secret: Uint8Array, vkey: string): Uint8Array {
   return hash.digest(concat(SUCCESSOR, secret, encodeUtf8(vkey))).slice(0, SECRET_BYTES);
+}
+
+/** Derives the secret for the salts of the events that were accepted under this nonce. */
+export function saltSecretOf(hash: Hash, secret: Uint8Array, nonce: string): Uint8Array {
+  return hash.digest(concat(SALT_SECRET, secret, encodeUtf8(nonce))).slice(0, SECRET_BYTES);
 }
 
 /** The notice logged instead of a rejected event. */

@@ -79,6 +79,11 @@ const stateSchema = z.strictObject({
   format: z.literal(2),
   /** 16 bytes in hex that prove ownership of the range. */
   secret: z.string(),
+  /**
+   * The first offset of each start, and a random value for the salts of the events from there on.
+   * A receipt thus cannot prove an identical event that a copy of the spool has accepted.
+   */
+  starts: z.array(z.strictObject({ offset: z.int(), nonce: z.string() })).optional(),
   /** The configured range; undefined for automatic assignment. */
   wanted: z.int().optional(),
   /** Undefined until one is chosen. */
@@ -310,8 +315,11 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
     });
   }
 
-  // The secret must not change once it was used.
-  await save({});
+  const starts = (state.starts ?? []).filter(
+    ({ offset }, i, all) => Math.max(offset, state.released.offset) < (all[i + 1] ?? next).offset,
+  );
+  // The secret and the nonce must not change once they were used.
+  await save({ starts: [...starts, { offset: next.offset, nonce: encodeHex(options.random(16)) }] });
 
   return {
     get state() {

@@ -60,6 +60,7 @@ const listQuery = z.object({
 export const gatewayHeaders = z.object({
   'qed-gateway': z.string().optional().describe('for gateways: the range, instead of an idempotency key'),
   'qed-gateway-secret': z.string().optional().describe('the secret of the gateway, as 32 hex digits'),
+  'qed-gateway-salt': z.string().optional().describe('32 hex digits that replace the secret in the salts'),
   'qed-gateway-offset': z.string().optional().describe('the offset of the first event in the range'),
 });
 
@@ -234,10 +235,11 @@ export async function appendAsGateway(
     throw new QedError('bad-request', 'a gateway request must not have an idempotency key');
   const range = rangeOf(headers['qed-gateway'] ?? '');
   const secret = secretOf(headers['qed-gateway-secret']);
+  const saltSecret = secretOf(headers['qed-gateway-salt'] ?? headers['qed-gateway-secret']);
   const offset = decodeDecimal(headers['qed-gateway-offset'] ?? '');
   if (offset === undefined) throw new QedError('bad-request', 'Qed-Gateway-Offset must be a decimal number');
   const owner = ownerOf(nativeHash, secret);
-  const gateway = { range, owner, offset, saltKey: gatewaySaltKey(nativeHash, secret, range) };
+  const gateway = { range, owner, offset, saltKey: gatewaySaltKey(nativeHash, saltSecret, range) };
   const added = await writer.add({ ...events, key: undefined, writer: request.credential.name, gateway });
   if (added.kind === 'conflict') throw offsetMismatch(ownedRow(reader, range, owner), offset);
   return receiptFor(request, reader, added);
