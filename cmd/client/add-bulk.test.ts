@@ -282,14 +282,18 @@ describe('after the idempotency key has expired', () => {
     );
   }
 
-  it.each<[Fault[]]>([[['response lost']], [['request lost']], [['passed', 'request lost']]])(
-    'resumes without duplicates: %j',
-    (faults) =>
-      withTestServer(async (log) => {
-        await interrupt(log, writeLines(log), ...faults);
-        expect(await addBulk(log, log.url, RESUMED)).toMatchObject({ exitCode: 0, err: '' });
-        await expectEachOnce(log);
-      }),
+  it.each<[Fault[], number]>([
+    // No receipt shows that the events that were found are not from an earlier run.
+    [['response lost'], 2],
+    [['request lost'], 0],
+    [['passed', 'response lost'], 0],
+    [['passed', 'request lost'], 0],
+  ])('resumes without duplicates: %j', (faults, exitCode) =>
+    withTestServer(async (log) => {
+      await interrupt(log, writeLines(log), ...faults);
+      expect(await addBulk(log, log.url, RESUMED)).toMatchObject({ exitCode, err: '' });
+      await expectEachOnce(log);
+    }),
   );
 
   it('does not take the digests of another writer for its events', () =>

@@ -34,6 +34,12 @@ describe('events that are dated before the chunk was sent', () => {
 
   it('are accepted within the clock skew if they follow a receipt', async () => {
     const found = await findAfter(logged, { sentAt, hasReceipt: true });
-    expect(found).toMatchObject({ versionFirst: 1, versionLast: 2 });
+    expect(found).toMatchObject({ versionFirst: 1, versionLast: 2, verdict: { status: 'verified' } });
   });
+});
+
+it("is incomplete without a receipt, because the log's clock may be ahead", async () => {
+  const logged = { labels: SENT.labels, tenants: SENT.tenants };
+  const found = await findAfter(logged, { sentAt: () => Date.now() - 60_000 });
+  expect(found?.verdict.status).toBe('incomplete');
 });

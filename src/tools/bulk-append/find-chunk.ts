@@ -1,5 +1,6 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
 import { QedError, usage } from '../../base/errors.ts';
+import { type ClientVerdict } from '../../client/checks.ts';
 import { type Client } from '../../client/client.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { MEMBERSHIPS_MAX } from '../../protocol/proofs/multiproof.ts';
@@ -19,7 +20,7 @@ interface SentChunk {
 /** Returns undefined if the chunk is absent. Throws if neither outcome can be proven. */
 export async function findChunk(client: Client, chunk: SentChunk) {
   const { payloads, tenants, sentAt, after, hasReceipt } = chunk;
-  // Without a receipt, only the time excludes the same events from an earlier run.
+  // Without a receipt, events from before the request are probably those of an earlier run.
   const timeMin = hasReceipt ? sentAt - SKEW_MS : sentAt;
   // The version at which the chunk starts, according to each event.
   const starts = new Set<number>();
@@ -49,8 +50,17 @@ export async function findChunk(client: Client, chunk: SentChunk) {
     throw unknownOutcome('it may repeat earlier events');
   if (!(await hasContent(client, chunk, versionFirst).catch(unlessEmpty)))
     throw unknownOutcome('its digests are logged, but not with its payloads, labels and tenants');
-  const { signedSnapshot, verdict } = proven;
-  return { versionFirst, versionLast: versionFirst + payloads.length - 1, signedSnapshot, verdict };
+  const versionLast = versionFirst + payloads.length - 1;
+  const verdict = hasReceipt ? proven.verdict : unattributed(proven.verdict, versionFirst, versionLast);
+  return { versionFirst, versionLast, signedSnapshot: proven.signedSnapshot, verdict };
+}
+
+/** The log's clock may be ahead, so a time after the request does not exclude an earlier run. */
+function unattributed(verdict: ClientVerdict, from: number, to: number): ClientVerdict {
+  if (verdict.status !== 'verified') return verdict;
+  const message = `versions ${from} to ${to} match the first request, which was not repeated, but may be from an earlier run`;
+  const checks = [...verdict.checks, { name: 'append', status: 'incomplete', message } as const];
+  return { ...verdict, status: 'incomplete', checks };
 }
 
 /** Any writer can log the same digests without payloads or labels, or outside their tenant. */
