@@ -2,6 +2,7 @@
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { errorTable, QedError, reasonOf } from '../base/errors.ts';
 import { gunzip } from '../base/gunzip.ts';
 import { fieldOf } from '../base/json.ts';
@@ -26,6 +27,7 @@ export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;
 const UNPACKED_BYTES_MAX = 128 * 1024 * 1024;
 /** Leaves space in a record for the digests and tenant names of a full batch. */
 const PART_BYTES_MAX = 2 * 1024 * 1024;
+const SLICE_MS = 20;
 const FAILED_REQUESTS_MAX = 1024;
 const KEY_PREFIX = encodeUtf8('qed ingest v1\0');
 
@@ -137,7 +139,7 @@ async function addInParts(
   payloads: Iterable<Payload>,
 ): Promise<void> {
   let number = 0;
-  for (const part of partsOf(payloads)) {
+  for await (const part of partsOf(payloads)) {
     const key = nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
     const eventAt = (at: number) => ({ event: part[at]!, tenant });
     await add(
@@ -148,9 +150,11 @@ async function addInParts(
   }
 }
 
-function* partsOf(payloads: Iterable<Payload>): Generator<Payload[]> {
+/** Records are decoded on demand, and one request can take seconds, so other work runs between. */
+async function* partsOf(payloads: Iterable<Payload>): AsyncGenerator<Payload[]> {
   let part: Payload[] = [];
   let partBytes = 0;
+  let resumedAt = performance.now();
   for (const payload of payloads) {
     const bytes = Buffer.byteLength(payload);
     if (part.length === BATCH_EVENTS_MAX || partBytes + bytes > PART_BYTES_MAX) {
@@ -159,6 +163,9 @@ function* partsOf(payloads: Iterable<Payload>): Generator<Payload[]> {
     }
     part.push(payload);
     partBytes += bytes;
+    if (performance.now() - resumedAt < SLICE_MS) continue;
+    await setImmediate();
+    resumedAt = performance.now();
   }
   if (part.length > 0) yield part;
 }
