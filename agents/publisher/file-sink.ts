@@ -1,6 +1,8 @@
 // Appends snapshots to a JSON Lines file, recreating it after rotation. After a crash, truncates a
 // partial line and skips lines that were written but not yet recorded as delivered.
 import { open, type FileHandle } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { syncDirectory } from '../../src/base/atomic-file.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { sinkError, type Sink } from './sink.ts';
 
@@ -19,19 +21,17 @@ export function openFileSink(path: string): Sink {
 
   async function write(file: FileHandle, entries: readonly SnapshotLine[]): Promise<void> {
     const tail = await readTail(file);
+    const isFirst = !found;
     found ??= new Set(tail.lines);
     const known = found;
     const fresh = entries.filter(({ line }) => !known.has(line));
     found = new Set();
     const bytes = Buffer.from(fresh.map(({ line }) => `${line}\n`).join(''));
     try {
-      let at = 0;
-      while (at < bytes.length) {
-        const { bytesWritten } = await file.write(bytes, at, bytes.length - at, tail.end + at);
-        at += bytesWritten;
-      }
-      await file.truncate(tail.end + bytes.length);
+      if (tail.end < tail.size) await file.truncate(tail.end);
+      for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
       await file.datasync();
+      if (isFirst || tail.end === 0) await syncDirectory(dirname(path));
     } catch (error) {
       // Removes the incomplete batch. If that fails, too, the next attempt finds the complete
       // lines.
@@ -45,7 +45,8 @@ export function openFileSink(path: string): Sink {
     name,
     async send(entries) {
       try {
-        const file = await openOrCreate(path);
+        // In append mode, so that the lines of another writer are not overwritten.
+        const file = await open(path, 'a+', 0o600);
         await write(file, entries).finally(() => file.close());
       } catch (error) {
         throw sinkError(name, error);
@@ -55,13 +56,8 @@ export function openFileSink(path: string): Sink {
   };
 }
 
-async function openOrCreate(path: string): Promise<FileHandle> {
-  await (await open(path, 'a', 0o600)).close();
-  return open(path, 'r+');
-}
-
 /** The last complete lines of the file, and the offset where they end. */
-async function readTail(file: FileHandle): Promise<{ lines: readonly string[]; end: number }> {
+async function readTail(file: FileHandle): Promise<{ lines: readonly string[]; end: number; size: number }> {
   const { size } = await file.stat();
   const from = Math.max(0, size - TAIL_BYTES);
   const bytes = Buffer.alloc(size - from);
@@ -71,5 +67,5 @@ async function readTail(file: FileHandle): Promise<{ lines: readonly string[]; e
   const [partial = ''] = bytes.toString('latin1', end, end + LINE_START.length).split('\0');
   if (!LINE_START.startsWith(partial)) throw new Error('the file ends with text that is not a snapshot');
   const lines = bytes.subarray(0, end).toString().split('\n');
-  return { lines: from === 0 ? lines : lines.slice(1), end: from + end };
+  return { lines: from === 0 ? lines : lines.slice(1), end: from + end, size };
 }

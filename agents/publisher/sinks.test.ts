@@ -466,3 +466,12 @@ it.each([
 it.each(['', 'file:', 'x:y', 'ws:6001', 'ws:a:b', '/a/b'])('rejects "%s" as a sink', (name) => {
   expect(codeOf(() => parseSinkName(name))).toBe('option-malformed');
 });
+
+it('keeps the lines of two file sinks that write to one file', () =>
+  withTempDir(async (directory) => {
+    const path = join(directory, 'a.jsonl');
+    const batches = [entries(0, 5), entries(5, 7)];
+    await Promise.all(batches.map((batch) => openFileSink(path).send(batch, null, never)));
+    const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
+    expect(new Set(lines)).toEqual(new Set(batches.flat().map(({ line }) => line)));
+  }));
