@@ -1,10 +1,12 @@
 // Tests witness policies on a growing log: accepted snapshots, timeouts and cosigned forks.
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { NATIVE, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, NATIVE, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { addSignatures } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
+import { createLogSigner } from '../crypto/signer.ts';
+import { createClient } from './client.ts';
 import { QedError } from '../base/errors.ts';
 import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from './witness-quorum.ts';
 
@@ -156,4 +158,9 @@ it('rejects an invalid cosignature in any position', async () => {
     'signature-invalid',
   );
   expect(at.requested).toBe(0);
+});
+
+it.each(['', 'quorum none\n', null])('rejects the unparsed policy %j', (policy) => {
+  const trust = { log: createLogSigner('example.org/log', keyOfSeed(1)).verifier, policy: policy as never };
+  expect(() => createClient({ endpoints: ['http://127.0.0.1:1'], trust })).toThrow('parsePolicy');
 });

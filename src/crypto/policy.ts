@@ -188,12 +188,19 @@ quorum nodes
  * lines. Undefined if there are no policies at all.
  */
 export function policyFor(policies: readonly Policy[], { name: origin }: Verifier): Policy | undefined {
+  policies.forEach(checkParsed);
   const names = ({ logs }: Policy): boolean => logs.some(({ verifier }) => verifier.name === origin);
   const policy = policies.find(names) ?? policies.find(({ logs }) => logs.length === 0);
   if (policy || policies.length === 0) return policy;
   throw new QedError('vkey-unknown', `no witness policy applies to ${origin}`, {
     hint: 'Add a policy with a matching `log` line. `qed member policy` prints one for a cluster.',
   });
+}
+
+/** JavaScript callers are not type-checked, and an empty text would disable the policy. */
+export function checkParsed(policy: Policy): void {
+  if (typeof policy !== 'object' || (policy as Partial<Policy> | null)?.quorum === undefined)
+    throw new QedError('bad-request', 'a policy must be the result of parsePolicy');
 }
 
 export interface QuorumResult {

@@ -10,7 +10,7 @@ import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { portableHash, type Hash } from '../../crypto/hash.ts';
-import { checkPolicy, type Policy, type QuorumResult } from '../../crypto/policy.ts';
+import { checkParsed, checkPolicy, type Policy, type QuorumResult } from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { trackRetired } from '../../crypto/retired-key.ts';
 import { verificationError, QedError } from '../../base/errors.ts';
@@ -39,7 +39,12 @@ export interface Trust {
 const TRUST_OPTIONS: OptionNames<Trust> = { log: true, policy: true };
 const QUERY_OPTIONS: OptionNames<MembershipQuery> = { eventDigest: true, version: true };
 
-export const checkTrust = (trust: Trust): Trust => rejectUnknownOptions('trust', trust, TRUST_OPTIONS);
+export function checkTrust(trust: Trust): Trust {
+  const { log, policy } = rejectUnknownOptions('trust', trust, TRUST_OPTIONS);
+  if (typeof log !== 'object') throw new QedError('bad-request', 'trust.log must be the result of parseVkey');
+  if (policy !== undefined) checkParsed(policy);
+  return trust;
+}
 
 /**
  * Functions for hashing and checking signatures. The defaults are portable; callers can pass native

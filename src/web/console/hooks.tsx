@@ -1,6 +1,7 @@
 // Shared hooks: clock, hash routing and asynchronous queries.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
+import { needsQuorum } from '../../client/checks.ts';
 import { type Client } from '../../client/client.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
@@ -121,7 +122,10 @@ export function useHead(client: Client, startsEmpty = false): LogHeadState {
     let isEmpty = startsEmpty;
     async function poll(): Promise<void> {
       const late = setTimeout(() => {
-        const error = new QedError('unreachable', 'the node has not responded yet');
+        // With a policy, the call also waits for cosignatures.
+        const error = needsQuorum(client.trust?.policy)
+          ? new QedError('cosignatures-missing', 'waiting for the node, or for the quorum of the policy')
+          : new QedError('unreachable', 'the node has not responded yet');
         if (!stop.signal.aborted) setHead((before) => ({ ...before, error }));
       }, SLOW_RESPONSE_MS);
       try {
