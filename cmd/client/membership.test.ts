@@ -12,8 +12,6 @@ import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 import { addClient } from '../client.ts';
 
-const CAVEAT = 'that the event was logged in this tenant';
-
 /** A default-tenant event that has the digest of the tenant's event. */
 const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>
   concat(encodeUtf8('qed blinding v2\0'), key, nativeHash.digest(encodeUtf8(event)));
@@ -86,17 +84,20 @@ it("does not accept a tenant's digest that was logged in another tenant", () =>
 
     const { verdict } = await client.membership('first', { tenant });
     expect(verdict.checks.at(-1)).toMatchObject({ name: 'tenant', status: 'verified' });
-    expect(verdict.notChecked).not.toContain(CAVEAT);
+    await client.addBulk(['a', 'b'], { tenant });
+    expect((await client.memberships(['b', 'absent', 'first', 'a'], { tenant })).verified).toBe(true);
+    expect(await codeOfPromise(client.memberships(['first', 'paid'], { tenant }))).toBe('tenant-unproven');
   }));
 
-it('says that the tenant was not checked without a query of its events', () =>
+it('is incomplete without a query of its events', () =>
   withTestServer(async ({ url, vkey, directory }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.add('first', { tenant: 'acme' });
     const tenant = await client.tenantKey('acme');
     await client.add(blindingInput('never', tenant));
-    expect((await client.memberships(['never'], { tenant })).verdict.notChecked).toContain(CAVEAT);
-    expect((await client.membership('absent', { tenant })).verdict.notChecked).not.toContain(CAVEAT);
+    const denied = createClient({ endpoints: [url], trust: vkey, tenant });
+    expect((await denied.memberships(['never'])).verdict.status).toBe('incomplete');
+    expect((await denied.membership('absent')).verified).toBe(true);
 
     const [file, tlog] = [join(directory, 'proof.json'), join(directory, 'proof.tlog')];
     const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
@@ -105,8 +106,10 @@ it('says that the tenant was not checked without a query of its events', () =>
       ['series'],
       ['verify', file],
       ['verify', tlog],
-    ])
-      expect((await runClient([...command, ...query, '-e', url, '--vkey', vkey])).out).toContain(CAVEAT);
+    ]) {
+      const { exitCode, out, err } = await runClient([...command, ...query, '-e', url, '--vkey', vkey]);
+      expect([exitCode, out + err]).toEqual([2, expect.stringContaining('only a receipt or a query')]);
+    }
   }));
 
 it('saves no proof that contradicts the receipt of the added event', () =>

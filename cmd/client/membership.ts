@@ -6,7 +6,7 @@ import { type Membership } from '../../src/client/proof-requests.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
-import { printFields, printVerdict } from './print.ts';
+import { exitWith, printFields, printVerdict } from './print.ts';
 import { describeQuery, queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { saveMembership, saveOptions } from './save-proof.ts';
 
@@ -49,6 +49,7 @@ export const membership: Command<typeof options> = {
       );
       if (flags.json) context.out(formatJson(membershipJson(found)));
       else printMembership(found, context);
+      exitWith(found.verdict, flags, context);
       if (!found.exists && !flags.json) await warnIfSuccessor(client, context);
       saveMembership(flags, found, connection.vkey, context);
     } finally {

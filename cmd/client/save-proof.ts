@@ -34,6 +34,8 @@ export function saveMembership(
   context: ProcessContext,
 ): void {
   const tlogPath = flags['save-tlog-proof'];
+  if (wantsProof(flags) && found.verdict.checks.some(({ name }) => name === 'tenant'))
+    context.err('This proof cannot prove the tenant offline. Use add --save-receipt or find --save.');
   if (flags.save !== undefined) saveBundle(flags.save, formatMembershipBundle(found, vkey ?? null), context);
   if (tlogPath === undefined) return;
   const proof = tlogProofOf(found);

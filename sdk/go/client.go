@@ -227,10 +227,6 @@ func notPinned(pinned Snapshot) error {
 // Membership is a verified result of inclusion or absence.
 type Membership struct {
 	Exists bool
-	// TenantUnchecked reports that the digest is in the log, but is not proven to be in the named
-	// tenant: a default-tenant writer can log any digest. Only Client.Membership checks the tenant,
-	// and only if the credential can read the tenant's events.
-	TenantUnchecked bool
 	// Version and Time (log clock) identify the event's first occurrence. Both are zero if it is
 	// absent.
 	Version        int64
@@ -258,9 +254,9 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	if err != nil {
 		return nil, err
 	}
-	found, err := membershipOf(proof, digest, signed, tenant)
-	if err == nil && found.TenantUnchecked {
-		err = c.checkTenant(ctx, found)
+	found, err := membershipOf(proof, digest, signed)
+	if err == nil {
+		err = c.checkTenant(ctx, tenant, []Membership{*found})
 	}
 	if err != nil {
 		return nil, err
@@ -275,31 +271,41 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	return found, nil
 }
 
-// checkTenant verifies that the entry is in the tenant's chain, if the credential can read it.
-func (c *Client) checkTenant(ctx context.Context, found *Membership) error {
-	options := FindOptions{From: found.Version, Before: found.Version + 1, DigestsOnly: true, Tenant: c.tenant}
-	own, err := c.queryLabels(ctx, nil, options)
-	if code := CodeOf(err); code == "unauthorized" || code == "forbidden" {
-		return nil
+// checkTenant verifies that the entries are in the tenant's chain, because a default-tenant writer
+// can log any digest. One query covers consecutive versions.
+func (c *Client) checkTenant(ctx context.Context, tenant keyedTenant, found []Membership) error {
+	present := map[int64]bool{}
+	for _, one := range found {
+		if one.Exists && tenant.name != "" {
+			present[one.Version] = true
+		}
 	}
-	if err != nil {
-		return err
+	for from := range present {
+		if present[from-1] {
+			continue
+		}
+		before := from + 1
+		for present[before] {
+			before++
+		}
+		own, err := c.queryLabels(ctx, nil, FindOptions{From: from, Before: before, DigestsOnly: true, Tenant: c.tenant})
+		if err != nil {
+			return err
+		}
+		if int64(len(own.Events)) != before-from {
+			return fail("tenant-unproven", "a digest in versions %d to %d was first logged outside tenant %q", from, before-1, tenant.name)
+		}
 	}
-	if len(own.Events) == 0 {
-		return fail("tenant-unproven", "the digest was first logged outside tenant %q, at version %d", c.tenant.Name, found.Version)
-	}
-	found.TenantUnchecked = false
 	return nil
 }
 
-func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot, tenant keyedTenant) (*Membership, error) {
+func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot) (*Membership, error) {
 	if err := checkMembership(proof, digest, signed.Snapshot); err != nil {
 		return nil, err
 	}
 	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed}
 	if proof.exists {
 		found.Version, found.Time = *proof.version, time.UnixMilli(proof.entry.Time)
-		found.TenantUnchecked = tenant.name != ""
 	}
 	return found, nil
 }
@@ -349,8 +355,10 @@ func (c *Client) someMemberships(ctx context.Context, events [][]byte) ([]Member
 		found[i] = Membership{EventDigest: digest, SignedSnapshot: signed}
 		if entry, exists := logged[digest]; exists {
 			found[i].Exists, found[i].Version, found[i].Time = true, entry.version, time.UnixMilli(entry.Time)
-			found[i].TenantUnchecked = tenant.name != ""
 		}
+	}
+	if err := c.checkTenant(ctx, tenant, found); err != nil {
+		return nil, err
 	}
 	return found, nil
 }

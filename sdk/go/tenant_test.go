@@ -135,21 +135,24 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 
 	config.Tenant = Tenant{"go-member", key}
 	reader := connect(t, config)
-	if found, err := reader.Membership(ctx, own); err != nil || !found.Exists || found.TenantUnchecked {
-		t.Errorf("own event: %+v, %v", found, err)
+	found, err := reader.Membership(ctx, own)
+	if err != nil || !found.Exists {
+		t.Fatalf("own event: %+v, %v", found, err)
 	}
 	if _, err := reader.Membership(ctx, foreign); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("foreign event: %v", err)
 	}
-	many, err := reader.Memberships(ctx, [][]byte{foreign})
+	_, err = reader.Memberships(ctx, [][]byte{own, []byte("absent")})
 	must(t, err)
+	if _, err := reader.Memberships(ctx, [][]byte{own, foreign}); CodeOf(err) != "tenant-unproven" {
+		t.Errorf("in bulk: %v", err)
+	}
 	config.APIKey = ""
-	public, err := connect(t, config).Membership(ctx, foreign)
-	must(t, err)
-	saved, err := Verifier{VKey: log[1], Tenant: config.Tenant}.Membership(public.Proof, foreign)
-	must(t, err)
-	if !many[0].TenantUnchecked || !public.TenantUnchecked || !saved.TenantUnchecked {
-		t.Errorf("unchecked: %v %v %v", many[0].TenantUnchecked, public.TenantUnchecked, saved.TenantUnchecked)
+	if _, err := connect(t, config).Membership(ctx, foreign); CodeOf(err) != "unauthorized" {
+		t.Errorf("denied query: %v", err)
+	}
+	if _, err := (Verifier{VKey: log[1], Tenant: config.Tenant}).Membership(found.Proof, own); CodeOf(err) != "tenant-unproven" {
+		t.Errorf("offline: %v", err)
 	}
 }
 

@@ -111,11 +111,14 @@ export function inclusionCheck(eventDigest: Uint8Array, version: number): Check 
   return passed('event', `${encodeHex(eventDigest)} is at version ${version}`);
 }
 
-export const TENANT_CAVEAT = 'that the event was logged in this tenant';
-
-/** Only a header names the tenant, and a default-tenant writer can log a tenant's digest. */
-export function presenceCaveats(isPresent: boolean, tenant: unknown): readonly string[] {
-  return isPresent && tenant !== undefined ? [TENANT_CAVEAT] : [];
+/**
+ * Only a header names the tenant, and a default-tenant writer can log a tenant's digest. A proof of
+ * presence alone therefore leaves the tenant check incomplete.
+ */
+export function unprovenTenant(isPresent: boolean, tenant: unknown): readonly Check[] {
+  if (!isPresent || tenant === undefined) return [];
+  const message = "only a receipt or a query of the tenant's events proves that the event is in this tenant";
+  return [{ name: 'tenant', status: 'incomplete', code: 'tenant-unproven', message }];
 }
 
 export function membershipCheck({ eventDigest, exists, version, queryVersion }: ProvenEvent): Check {
@@ -136,7 +139,7 @@ export function appendCheck({ from, to }: Interval): Check {
 }
 
 /** For functions that return no verdict: throws unless every check passed. */
-export function requirePassed(checks: readonly Check[]): void {
+export function requirePassed(checks: readonly CheckResult[]): void {
   const open = checks.find(({ status }) => status !== 'verified');
   if (open) throw new QedError(open.code ?? 'bad-request', `cannot check the ${open.name}: ${open.message}`);
 }

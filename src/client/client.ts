@@ -4,8 +4,8 @@
 // client has verified, and matches the request. A failed check throws a `verification` error;
 // a check that could not run throws another kind. Without trust, results have `verified: false`.
 //
-// Retried appends are logged once. A withheld payload or an inconclusive receipt does not throw:
-// it makes the verdict incomplete.
+// Retried appends are logged once. A withheld payload, an inconclusive receipt or a denied tenant
+// check does not throw: it makes the verdict incomplete.
 import { startTimer } from '../base/timer.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
@@ -41,12 +41,11 @@ import {
   type MembershipQuery,
   type ReadOptions,
   type SnapshotFound,
-  memberships,
   type EventsQuery,
   type Memberships,
   type TenantReadOptions,
 } from './proof-requests.ts';
-import { membership } from './membership.ts';
+import { membership, memberships } from './membership.ts';
 import { createCaller } from './request-retry.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { exportRange, type ExportOptions } from './export.ts';

@@ -10,6 +10,7 @@ import {
   membershipCheck,
   passed,
   rangeCheck,
+  unprovenTenant,
   type Check,
   type CheckName,
 } from './checks.ts';
@@ -56,7 +57,7 @@ export function requestedChecks(request: BundleQuery): readonly CheckName[] {
   const names: CheckName[] = [];
   if (eventDigest !== undefined || version !== undefined) names.push('event');
   if (label !== undefined) names.push('label');
-  // With an event, the tenant only determines its digest.
+  // With an event, the tenant is checked only if the event is present.
   if (tenant !== undefined && !eventDigest) names.push('tenant');
   if (payloadsAsOf) names.push('payloads');
   return names;
@@ -80,7 +81,7 @@ function contentChecks(content: FileContent, request: BundleQuery): readonly Che
     case 'snapshot':
       return [];
     case 'membership':
-      return [membershipCheck(content)];
+      return [membershipCheck(content), ...unprovenTenant(content.exists, request.tenant)];
     case 'incremental':
       return [consistencyCheck(content.start.snapshot.version, content.end.snapshot.version)];
     case 'label':
@@ -96,7 +97,7 @@ function contentChecks(content: FileContent, request: BundleQuery): readonly Che
         countsCheck(content.payloads),
       ];
     case 'tlog-proof':
-      return [presenceCheck(content, content.size - 1, request)];
+      return [presenceCheck(content, content.size - 1, request), ...unprovenTenant(true, request.tenant)];
     case 'receipt': {
       const event = content.events[0]!;
       return [

@@ -1,13 +1,17 @@
-// Looks up one event in the log of a tenant.
+// Looks up events in the log of a tenant.
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
+import { decideVerdict } from '../base/verdict.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 import { blind, type Tenant } from '../protocol/tenant.ts';
-import { passed, TENANT_CAVEAT } from './checks.ts';
+import { passed, type Checked } from './checks.ts';
 import {
   fetchMembership,
+  fetchMemberships,
+  type EventsQuery,
   type Membership,
+  type Memberships,
   type MembershipQuery,
   type TenantReadOptions,
 } from './proof-requests.ts';
@@ -35,7 +39,7 @@ export async function membership(
   const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, resolved);
   const found = await lookUp(blind(hash, eventDigest, resolved));
   if (!resolved) return found;
-  if (found.exists) return checkTenant(session, found, resolved);
+  if (found.exists) return checkTenant(session, found, [found.version!], resolved);
   if (!('orBlinded' in target) || target.orBlinded !== true) return found;
   const logged = await lookUp(eventDigest);
   if (logged.version === null) return found;
@@ -43,32 +47,56 @@ export async function membership(
   const range = { tenant, since: logged.version, order: 'asc', digestsOnly: true } as const;
   for await (const { events } of queryPages(session, [], range))
     if (events.some((event) => equalBytes(event.eventDigest, eventDigest)))
-      return logged.exists ? checkTenant(session, logged, resolved) : logged;
+      return logged.exists ? checkTenant(session, logged, [logged.version], resolved) : logged;
   return found;
 }
 
+export async function memberships(
+  session: Session,
+  requested: EventsQuery,
+  options: TenantReadOptions = {},
+): Promise<Memberships> {
+  const found = await fetchMemberships(session, requested, options);
+  const tenant = await session.resolveTenant(options.tenant);
+  const versions = found.events.flatMap((event) => (event ? [event.version] : []));
+  return tenant && versions.length > 0 ? checkTenant(session, found, versions, tenant) : found;
+}
+
 /**
- * A default-tenant writer can log any digest, so the entry must be in the tenant's chain. If the
- * credential cannot read the chain, the verdict lists the tenant as not checked.
+ * A default-tenant writer can log any digest, so the entries must be in the tenant's chain. If the
+ * query is denied, the verdict stays incomplete, because a proxy can forge the denial.
  */
-async function checkTenant(session: Session, found: Membership, tenant: Tenant): Promise<Membership> {
-  if (!found.verified) return found;
-  const [version, name] = [found.version!, JSON.stringify(tenant.name)];
-  const range = { tenant, since: version, until: version, digestsOnly: true };
-  let count = 0;
-  try {
-    for await (const { events } of queryPages(session, [], range)) count += events.length;
-  } catch (error) {
-    if (error instanceof QedError && ['unauthorized', 'forbidden'].includes(error.code)) return found;
-    throw error;
+async function checkTenant<Found extends Checked>(
+  session: Session,
+  found: Found,
+  versions: readonly number[],
+  tenant: Tenant,
+): Promise<Found> {
+  if (!session.trust) return found;
+  const name = JSON.stringify(tenant.name);
+  const open = new Set(versions.toSorted((a, b) => a - b));
+  for (const since of open) {
+    // One query covers consecutive versions.
+    let until = since;
+    while (open.has(until + 1)) until++;
+    try {
+      for await (const { events } of queryPages(session, [], { tenant, since, until, digestsOnly: true }))
+        for (const { version } of events) open.delete(version);
+    } catch (error) {
+      if (error instanceof QedError && ['unauthorized', 'forbidden'].includes(error.code)) return found;
+      throw error;
+    }
+    if (open.has(since))
+      throw new QedError(
+        'tenant-unproven',
+        `the digest was first logged outside tenant ${name}, at version ${since}`,
+        { hint: "The tenant may have logged the event later. Search the tenant's events instead." },
+      );
   }
-  if (count === 0)
-    throw new QedError(
-      'tenant-unproven',
-      `the digest was first logged outside tenant ${name}, at version ${version}`,
-      { hint: "The tenant may have logged the event later. Search the tenant's events instead." },
-    );
-  const checks = [...found.verdict.checks, passed('tenant', `version ${version} is in tenant ${name}`)];
-  const notChecked = found.verdict.notChecked.filter((one) => one !== TENANT_CAVEAT);
-  return { ...found, verdict: { ...found.verdict, checks, notChecked } };
+  const subject = versions.length === 1 ? `version ${versions[0]} is` : `${versions.length} events are`;
+  const checks = found.verdict.checks.map((check) =>
+    check.name === 'tenant' ? passed('tenant', `${subject} in tenant ${name}`) : check,
+  );
+  const verdict = { ...found.verdict, ...decideVerdict(['tenant'], checks) };
+  return { ...found, verified: verdict.status === 'verified', verdict };
 }

@@ -19,7 +19,7 @@ import {
   conclude,
   consistencyCheck,
   membershipCheck,
-  presenceCaveats,
+  unprovenTenant,
   type Check,
   type Checked,
   passed,
@@ -141,8 +141,8 @@ export async function fetchMembership(
     const exists = first !== null && first <= queryVersion;
     const result = { proof, signedSnapshot, eventDigest, exists, version: first, queryVersion };
     const quorum = await fetchQuorumProof(target, accepted, until);
-    const results = [...checks, membershipCheck(result)];
-    return { ...result, quorum, ...conclude(session, ['event'], results, presenceCaveats(exists, tenant)) };
+    const results = [...checks, membershipCheck(result), ...unprovenTenant(exists, tenant)];
+    return { ...result, quorum, ...conclude(session, ['event'], results) };
   });
 }
 
@@ -280,10 +280,10 @@ export interface Memberships extends SignedMemberships, Checked {
 }
 
 /** Proves membership of up to 1,000 events or digests in one request. */
-export async function memberships(
+export async function fetchMemberships(
   session: Session,
   requested: EventsQuery,
-  options: TenantReadOptions = {},
+  options: TenantReadOptions,
 ): Promise<Memberships> {
   const { hash } = session.primitives;
   if ('eventDigests' in requested) rejectUnknownOptions('memberships', requested, { eventDigests: true });
@@ -307,7 +307,7 @@ export async function memberships(
       'event',
       `${events.filter(Boolean).length} of ${events.length} events are in the log`,
     );
-    const caveats = presenceCaveats(events.some(Boolean), tenant);
-    return { proof, signedSnapshot, events, ...conclude(session, ['event'], [...checks, check], caveats) };
+    const results = [...checks, check, ...unprovenTenant(events.some(Boolean), tenant)];
+    return { proof, signedSnapshot, events, ...conclude(session, ['event'], results) };
   });
 }

@@ -19,9 +19,16 @@ import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { type EventQuery, type Membership } from './proof-requests.ts';
-import { conclude, needsQuorum, passed, QUORUM_CHECK, type Check, type ClientVerdict } from './checks.ts';
+import {
+  conclude,
+  needsQuorum,
+  passed,
+  QUORUM_CHECK,
+  requirePassed,
+  type Check,
+  type ClientVerdict,
+} from './checks.ts';
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
-import { requirePassed } from './checks.ts';
 import { changedField, type FieldRule } from './field-query.ts';
 import { type FindOptions } from './find.ts';
 import { isSameState, type HeadStore } from './verified-head.ts';
@@ -372,6 +379,7 @@ async function queryLog(
     // A lagging node may lack the last entries.
     for (const linearizable of [false, true]) {
       const found = await client.membership(query, { linearizable });
+      requirePassed(found.verdict.checks);
       if (!end || isFinal(found.signedSnapshot.snapshot, end)) return found;
     }
     return queryFailed(origin, finalSnapshotMissing(end!));

@@ -3,14 +3,7 @@
 import { PORTABLE, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { QedError } from '../base/errors.ts';
 import { openBundle, type BundleQuery } from './saved-proof.ts';
-import {
-  conclude,
-  needsQuorum,
-  presenceCaveats,
-  QUORUM_CHECK,
-  signatureCheck,
-  type Checked,
-} from './checks.ts';
+import { conclude, needsQuorum, QUORUM_CHECK, signatureCheck, type Checked } from './checks.ts';
 import { openExport } from './export.ts';
 import { verifyTlogProof } from './tlog-proof.ts';
 import { fileChecks, requestedChecks, type FileContent } from './file-checks.ts';
@@ -73,11 +66,10 @@ function sizeOf(content: FileContent): number {
   return (content.kind === 'incremental' ? content.end : content).snapshot.version + 1;
 }
 
-function caveatsOf(content: FileContent, { eventDigest, label, tenant }: FileRequest): readonly string[] {
+function caveatsOf(content: FileContent, { eventDigest, label }: FileRequest): readonly string[] {
   const { kind } = content;
   const isQuery = kind === 'label' || (kind === 'export' && (content.selection?.query.length ?? 0) > 0);
-  const isPresent = kind === 'tlog-proof' || (kind === 'membership' && content.exists);
-  const caveats = [...presenceCaveats(isPresent, tenant)];
+  const caveats: string[] = [];
   if ((kind === 'membership' || kind === 'receipt') && !eventDigest)
     caveats.push('that this is your event (none was specified)');
   if (isQuery && label === undefined) caveats.push('that this is your label (none was specified)');

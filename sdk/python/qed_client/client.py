@@ -377,25 +377,26 @@ class Client:
         saved = self._session.save(
             "membership", accepted, deadline, request=request, membership=response
         )
-        found = membership_of(digest, proof.entry, accepted.signed, resolved, version)
-        if found.tenant_unchecked:
-            found = self._check_tenant(found, resolved, deadline)
+        found = membership_of(digest, proof.entry, accepted.signed, version)
+        self._check_tenant([found], resolved, deadline)
         return replace(found, proof=saved)
 
     def _check_tenant(
-        self, found: Membership, tenant: Tenant | None, deadline: float
-    ) -> Membership:
-        """Verifies that the entry is in the tenant's chain, if the credential can read it."""
-        query = Query([], tenant, Interval(found.version, found.version), payloads=False)
-        try:
+        self, found: list[Membership], tenant: Tenant | None, deadline: float
+    ) -> None:
+        """Verifies that the entries are in the tenant's chain, because a default-tenant writer can
+        log any digest. One query covers consecutive versions."""
+        if tenant is None:
+            return
+        present = {one.version for one in found if one.exists and one.version is not None}
+        for first in sorted(one for one in present if one - 1 not in present):
+            last = first
+            while last + 1 in present:
+                last += 1
+            query = Query([], tenant, Interval(first, last), payloads=False)
             events = self._session.search(query, deadline, False).events
-        except QedError as error:
-            if error.code in ("unauthorized", "forbidden"):
-                return found
-            raise
-        message = f"the digest was first logged outside the tenant, at version {found.version}"
-        require(len(events) > 0, "tenant-unproven", message)
-        return replace(found, tenant_unchecked=False)
+            message = f"a digest in versions {first} to {last} was first logged outside the tenant"
+            require(len(events) == last - first + 1, "tenant-unproven", message)
 
     def memberships(
         self, payloads: Iterable[bytes | str], *, tenant: str | Tenant | None = None
@@ -412,7 +413,8 @@ class Client:
             response, accepted = self._session.fetch(request, MEMBERSHIPS, deadline)
             logged = check_memberships(response, page, accepted.signed.snapshot)
             signed = accepted.signed
-            found += [membership_of(one, logged.get(one), signed, resolved) for one in page]
+            found += [membership_of(one, logged.get(one), signed) for one in page]
+        self._check_tenant(found, resolved, deadline)
         return found
 
     def snapshot(self, version: int | None = None) -> SignedSnapshot:

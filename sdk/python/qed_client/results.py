@@ -8,7 +8,6 @@ from datetime import datetime
 from typing import Any
 
 from .errors import IncompleteError, QedError, require
-from .headers import Tenant
 from .payloads import LoggedEvent, PayloadStatus
 from .proofs import Entry, SignedSnapshot
 from .times import to_datetime
@@ -27,17 +26,12 @@ class Membership:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: dict[str, Any] | None = field(default=None, repr=False)
     """A saved proof. `memberships` has none."""
-    tenant_unchecked: bool = False
-    """The digest is in the log, but is not proven to be in the named tenant: a default-tenant
-    writer can log any digest. Only `Client.membership` checks the tenant, and only if the
-    credential can read the tenant's events."""
 
 
 def membership_of(
     digest: bytes,
     entry: Entry | None,
     signed: SignedSnapshot,
-    tenant: Tenant | None,
     at: int | None = None,
 ) -> Membership:
     at = signed.snapshot.version if at is None else at
@@ -47,8 +41,7 @@ def membership_of(
     if entry is None:
         return Membership(False, None, None, digest, signed)
     exists, time = entry.version <= at, to_datetime(entry.time)
-    unchecked = exists and tenant is not None
-    return Membership(exists, entry.version, time, digest, signed, tenant_unchecked=unchecked)
+    return Membership(exists, entry.version, time, digest, signed)
 
 
 @dataclass(frozen=True, slots=True)

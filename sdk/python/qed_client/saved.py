@@ -71,7 +71,10 @@ class Verifier:
         response, signed = read_response(saved["membership"], MEMBERSHIP)
         proof, digest = read_membership(response), event_digest(payload, self._tenant)
         check_membership(proof, digest, self._accept(signed, saved).snapshot)
-        return membership_of(digest, proof.entry, signed, self._tenant, version)
+        found = membership_of(digest, proof.entry, signed, version)
+        message = "a membership proof does not prove the tenant: use a receipt or a saved query"
+        require(not found.exists or self._tenant is None, "tenant-unproven", message)
+        return found
 
     def incremental(self, document: object) -> Incremental:
         saved = _read_saved(document, "incremental", "start", "end", "incremental")

@@ -292,13 +292,16 @@ class LiveTest(unittest.TestCase):
         tenant = client.tenant(name)
         client.add(b"qed blinding v2\0" + tenant.key + sha256(b"foreign").digest())
         own = client.membership("own", tenant=tenant)
-        self.assertEqual((own.exists, own.tenant_unchecked), (True, False))
+        self.assertTrue(own.exists and client.memberships(["own"], tenant=tenant)[0].exists)
         with self.assertRaisesRegex(IncompleteError, "tenant-unproven"):
             client.membership("foreign", tenant=tenant)
-        public = Client(endpoint, vkey=vkey, tenant=tenant).membership("foreign")
-        saved = Verifier(vkey=vkey, tenant=tenant).membership(public.proof, "foreign")
-        for found in public, saved, *client.memberships(["foreign"], tenant=tenant):
-            self.assertTrue(found.tenant_unchecked)
+        self.assert_code(
+            "tenant-unproven", lambda: client.memberships(["own", "foreign"], tenant=tenant)
+        )
+        public = Client(endpoint, vkey=vkey, tenant=tenant)
+        offline = Verifier(vkey=vkey, tenant=tenant)
+        self.assert_code("unauthorized", lambda: public.membership("foreign"))
+        self.assert_code("tenant-unproven", lambda: offline.membership(own.proof, "own"))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:

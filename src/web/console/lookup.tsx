@@ -199,6 +199,12 @@ function MembershipResult({
   readonly event?: LoggedEvent | undefined;
   readonly vkey: string;
 }) {
+  if (!found.verified)
+    return (
+      <Note tone="warn" title={INCOMPLETE}>
+        <Checks verdict={found.verdict} />
+      </Note>
+    );
   const now = Date.now();
   const { proof, signedSnapshot, eventDigest, version } = found;
   const { isPresent, title, detail } = describeMembership({ ...found, time: proof.entry?.time ?? null }, now);
