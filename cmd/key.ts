@@ -17,8 +17,8 @@ import { type ProcessContext } from './cli/process-context.ts';
 import { formatTable } from './cli/table.ts';
 import { submitChange } from './client/admin-change.ts';
 import { sendAdminRequest } from './client/admin-request.ts';
-import { connect, connectionOptions, type ConnectionFlags } from './client/connect.ts';
-import { parseResponse } from './cli/admin.ts';
+import { checkGivenTrust, connect, connectionOptions, type ConnectionFlags } from './client/connect.ts';
+import { parseResponse, printUnverified } from './cli/admin.ts';
 
 const nameOption = { type: 'string', describe: 'Name of the key' } as const;
 const withName = (command: Argv) => command.positional('name', nameOption);
@@ -91,6 +91,8 @@ const list: Command<typeof connectionOptions> = {
   options: connectionOptions,
   examples: [['$0 key list', 'names, scopes and tenants']],
   async run(flags, context) {
+    context.hideArguments('qed key');
+    await checkGivenTrust(flags, context);
     const keys = await fetchKeys(flags, context);
     const rows = keys.map(({ name, scopes, tenant, status }) => [
       name,
@@ -98,7 +100,12 @@ const list: Command<typeof connectionOptions> = {
       tenant ?? '-',
       status,
     ]);
-    print(context, flags.json, { keys }, formatTable([['NAME', 'SCOPES', 'TENANT', 'STATUS'], ...rows]));
+    printUnverified(
+      context,
+      flags.json,
+      { keys },
+      formatTable([['NAME', 'SCOPES', 'TENANT', 'STATUS'], ...rows]),
+    );
   },
 };
 
@@ -221,6 +228,7 @@ async function issue(
     },
     matches: (logged, { secret }) =>
       isRequested(logged) && logged.name === name && equalBytes(logged.keyHash!, nativeDigest(secret)),
+    confirmed: ['key', 'secret'],
     nextKey: ({ secret }) => secret,
   });
   // Printed even if unverified: after a rotation, it may be the only admin key.

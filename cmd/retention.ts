@@ -65,6 +65,7 @@ const set: Command<typeof setOptions> = {
           setResponse,
           await apiRequest(flags, context, `/retention${query}`, { ...change, tenant: flags.tenant }),
         ),
+      confirmed: ['policy'],
       async matches(logged, { policy, version }, client) {
         // Omitted settings are compared too, because a proxy could add them to the request.
         const { history, verdict } = await readPolicies(client, flags.tenant, context.now());
@@ -85,7 +86,9 @@ const set: Command<typeof setOptions> = {
       'Earlier events keep their expiry, and a lower minimum age applies after seven days.',
     ];
     if (unaffectedTenants.length > 0)
-      lines.push(`It does not apply to tenants with their own policy: ${unaffectedTenants.join(', ')}`);
+      lines.push(
+        `The node reports that it skips tenants with their own policy: ${unaffectedTenants.join(', ')}`,
+      );
     print(context, flags.json, json, [...lines, text].join('\n'));
     context.exit(exitCode);
   },

@@ -1,9 +1,13 @@
 // qed rotate: rotates the signing key of a running log.
 import { z } from 'zod';
+import { type Client } from '../src/client/client.ts';
+import { formatVkey } from '../src/crypto/vkey.ts';
+import { rotationEvent } from '../src/protocol/system-events/rotation.ts';
 import { commandAdder, type Command } from './cli/command.ts';
 import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { usage } from './cli/flags.ts';
-import { mgmtRequest, mgmtOptions, parseResponse, printUnverified, withExitCodes } from './cli/admin.ts';
+import { mgmtRequest, parseResponse, printUnverified, withExitCodes } from './cli/admin.ts';
+import { confirmableOptions, connectToConfirm, printConfirmed } from './client/admin-change.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -23,7 +27,7 @@ const options = {
     default: false,
     describe: 'The old key is compromised: retire it immediately and require only a majority of nodes',
   },
-  ...mgmtOptions,
+  ...confirmableOptions,
 } as const;
 
 const responseSchema = z.discriminatedUnion('kind', [
@@ -51,12 +55,46 @@ const rotate: Command<typeof options> = {
     if (!(days >= 0 && days <= 3_650)) throw usage('--old-signs-for: not a number of days from 0 to 3650');
     const until = flags.stolen ? 0 : Math.round(context.now() + days * DAY_MS);
     const body = { until, ...(flags.next === undefined ? {} : { vkey: flags.next }) };
-    const json = await mgmtRequest(flags, context, '/rotate', body);
-    const result = parseResponse(responseSchema, json);
-    printUnverified(context, flags.json, json, textOf(result));
-    if (result.kind === 'made') context.exit(EXIT_INCOMPLETE);
+    context.hideArguments('qed rotate');
+    const connection = await connectToConfirm(flags, context);
+    try {
+      const client = connection?.client;
+      // A rotation has no nonce, so only its version distinguishes it from an earlier one.
+      const before = await client?.snapshot(undefined, { linearizable: true });
+      const json = await mgmtRequest(flags, context, '/rotate', body);
+      const result = parseResponse(responseSchema, json);
+      if (result.kind === 'made') {
+        printUnverified(context, flags.json, json, textOf(result));
+        context.exit(EXIT_INCOMPLETE);
+        return;
+      }
+      const isRequested =
+        result.version > (before?.snapshot.version ?? -1) && (flags.next ?? result.vkey) === result.vkey;
+      const confirm = client && (async () => (isRequested ? findRotation(client, result, until) : undefined));
+      await printConfirmed(
+        context,
+        flags.json,
+        { json, text: textOf(result), confirmed: ['kind', 'vkey'] },
+        confirm,
+      );
+    } finally {
+      await connection?.close();
+    }
   },
 };
+
+async function findRotation(
+  client: Client,
+  reported: { readonly version: number; readonly vkey: string },
+  until: number,
+): Promise<number | undefined> {
+  for await (const { version, event } of client.find('qed:rotation', { limit: 1, linearizable: true })) {
+    const logged = event && rotationEvent.decode(event);
+    if (version === reported.version && logged?.until === until && formatVkey(logged.next) === reported.vkey)
+      return version;
+  }
+  return undefined;
+}
 
 function textOf(result: z.output<typeof responseSchema>): string {
   if (result.kind === 'made')
@@ -70,7 +108,7 @@ function textOf(result: z.output<typeof responseSchema>): string {
   const waiting =
     lacking.length === 0
       ? ''
-      : `\nThese nodes cannot sign until they have the key file: ${lacking.join(', ')}`;
+      : `\nThe node reports that these nodes cannot sign until they have the key file: ${lacking.join(', ')}`;
   return `The log has a new key, recorded in event ${version}. qed clients and agents switch automatically.
 Distribute this vkey to all other verifiers:
   ${vkey}${waiting}`;

@@ -78,7 +78,9 @@ const set: Command<typeof setOptions> = {
       'This replaces the previous rules. Earlier events keep their labels.',
     ];
     if (unaffectedTenants.length > 0)
-      lines.push(`It does not apply to tenants with their own rules: ${unaffectedTenants.join(', ')}`);
+      lines.push(
+        `The node reports that it skips tenants with their own rules: ${unaffectedTenants.join(', ')}`,
+      );
     print(context, flags.json, json, [...lines, text].join('\n'));
     context.exit(exitCode);
   },

@@ -4,7 +4,7 @@ import { TOKEN_SECONDS_MAX } from '../src/protocol/limits.ts';
 import { addCommand, formatJson, type Command } from './cli/command.ts';
 import { parseDuration, readUrls, usage } from './cli/flags.ts';
 import { type ProcessContext } from './cli/process-context.ts';
-import { connect, connectionOptions, tenantOptions } from './client/connect.ts';
+import { checkGivenTrust, connect, connectionOptions, tenantOptions } from './client/connect.ts';
 
 const options = {
   ...tenantOptions,
@@ -31,6 +31,7 @@ const create: Command<typeof options> = {
     const ttlSeconds = (parseDuration(flags.ttl) ?? Infinity) / 1000;
     if (ttlSeconds > TOKEN_SECONDS_MAX) throw usage('--ttl: expected a duration from 1s to 1h, such as 15m');
     const [consoleUrl] = readUrls(flags['console-url'], '--console-url');
+    await checkGivenTrust(flags, context);
     const { client, close } = await connect(flags, context);
     try {
       const created = await client.createViewerToken({ label: flags.label, ttlSeconds, consoleUrl });

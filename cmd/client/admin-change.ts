@@ -3,11 +3,13 @@
 import { randomBytes } from 'node:crypto';
 import { type InferredOptionTypes } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
+import { fieldsOf } from '../../src/base/json.ts';
 import {
   checkFromError,
   decideVerdict,
   VERDICT_EXIT_CODES,
   type CheckResult,
+  type ScopedVerdict,
   type Verdict,
 } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
@@ -17,10 +19,17 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { urlOf } from '../../src/http/listen.ts';
 import { NONCE_BYTES, type Salted } from '../../src/protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
-import { apiOptions, UNVERIFIED } from '../cli/admin.ts';
-import { splitList } from '../cli/flags.ts';
+import { apiOptions, mgmtOptions, printUnverified, UNVERIFIED } from '../cli/admin.ts';
+import { print } from '../cli/command.ts';
+import { listOption, splitList } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { connect, connectionOptions, trustOptions, type ConnectionFlags } from './connect.ts';
+import {
+  connect,
+  connectionOptions,
+  trustOptions,
+  type Connection,
+  type ConnectionFlags,
+} from './connect.ts';
 
 export const changeOptions = { ...trustOptions, verify: connectionOptions.verify, ...apiOptions } as const;
 
@@ -31,6 +40,54 @@ export function connectionFlagsOf(flags: InferredOptionTypes<typeof changeOption
   return { ...flags, endpoint, forget: false, discover: false, 'max-age': undefined };
 }
 
+/** For changes through the management address, which serves no proofs. */
+export const confirmableOptions = {
+  ...trustOptions,
+  endpoint: {
+    ...listOption,
+    alias: apiOptions.endpoint.alias,
+    describe: 'API addresses for confirming the change; --vkey, --pins and --policy also enable this',
+    defaultDescription: '127.0.0.1:8800',
+  },
+  ...mgmtOptions,
+} as const;
+
+/** Connects before a management request, so that invalid trust settings leave the log unchanged. */
+export async function connectToConfirm(
+  flags: InferredOptionTypes<typeof confirmableOptions>,
+  context: ProcessContext,
+): Promise<Connection | undefined> {
+  if ((flags.endpoint ?? flags.vkey ?? flags.pins ?? flags.policy) === undefined) return undefined;
+  const endpoint = flags.endpoint ?? apiOptions.endpoint.default;
+  return connect(connectionFlagsOf({ ...flags, endpoint, verify: true }), context);
+}
+
+/** Prints a management response. `confirm` returns the version that records the change, if any. */
+export async function printConfirmed(
+  context: ProcessContext,
+  isJson: boolean,
+  report: { readonly json: unknown; readonly text: string; readonly confirmed: readonly string[] },
+  confirm: (() => Promise<number | undefined>) | undefined,
+): Promise<void> {
+  if (!confirm) {
+    printUnverified(context, isJson, report.json, report.text);
+    return;
+  }
+  let version = -1;
+  const check = await confirm().then(
+    (logged): CheckResult => {
+      if (logged === undefined) return incomplete('the log does not have this change');
+      version = logged;
+      return { name: 'change', status: 'verified', message: `event ${logged} records this change` };
+    },
+    (error: unknown) => checkFromError('change', error),
+  );
+  const verdict = verdictOn(report.json, report.confirmed, [check]);
+  const json = { ...fieldsOf(report.json), verified: verdict.status === 'verified', verdict };
+  print(context, isJson, json, `${report.text}\n${describe(verdict, version)}`);
+  context.exit(VERDICT_EXIT_CODES[verdict.status]);
+}
+
 interface Change<Value, Response> {
   readonly type: SystemEvent<Salted<Value>>;
   /** The tenant whose chain has the event. */
@@ -39,6 +96,8 @@ interface Change<Value, Response> {
   readonly send: (query: string, client: Client) => Promise<Response>;
   /** Whether the logged value is what was requested and reported. */
   readonly matches: (logged: Value, response: Response, client: Client) => boolean | Promise<boolean>;
+  /** The fields of the response that `matches` compares, besides `version`. */
+  readonly confirmed?: readonly string[];
   /** The API key to read with if the change has invalidated the caller's. */
   readonly nextKey?: (response: Response) => string;
 }
@@ -73,7 +132,7 @@ export async function submitChange<Value, Response extends { readonly version: n
             return confirm(next.client).finally(next.close);
           })
           .catch((error: unknown) => [checkFromError('change', error)]);
-    const verdict = decideVerdict(['change'], checks);
+    const verdict = verdictOn(response, change.confirmed ?? [], checks);
     return {
       response,
       json: { ...response, verified: verdict.status === 'verified', verdict },
@@ -109,6 +168,17 @@ async function confirmChange<Value, Response extends { readonly version: number 
     return [incomplete(`event ${version} precedes this request, or the request was altered`)];
   const message = `event ${version} records this change`;
   return [...found.verdict.checks, { name: 'change', status: 'verified', message }];
+}
+
+/** Every other field of the response is only the node's report. */
+function verdictOn(
+  response: unknown,
+  confirmed: readonly string[],
+  checks: readonly CheckResult[],
+): ScopedVerdict {
+  const names = Object.keys(fieldsOf(response));
+  const notChecked = names.filter((name) => name !== 'version' && !confirmed.includes(name));
+  return { ...decideVerdict(['change'], checks), notChecked };
 }
 
 const incomplete = (message: string): CheckResult => ({ name: 'change', status: 'incomplete', message });

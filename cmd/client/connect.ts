@@ -250,6 +250,25 @@ export async function connect(
   }
 }
 
+/**
+ * For commands whose response is unsigned: applies the given trust settings to the log's latest
+ * snapshot instead. An empty log has none, so only its reported key can be compared.
+ */
+export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessContext): Promise<void> {
+  const needsSnapshot = (flags.policy ?? flags['max-age']) !== undefined;
+  if (!needsSnapshot && (flags.vkey ?? flags.pins) === undefined) return;
+  const { client, vkey, close } = await connect(flags, context);
+  try {
+    if (flags.verify) await client.snapshot();
+  } catch (error) {
+    if (needsSnapshot || !(error instanceof QedError) || error.code !== 'log-empty') throw error;
+    if ((await client.info()).vkey !== vkey)
+      throw new QedError('vkey-unknown', `the node is empty and does not report the key ${vkey}`);
+  } finally {
+    await close();
+  }
+}
+
 type PinFlags = Pick<TrustFlags, 'endpoint' | 'pins' | 'vkey'>;
 
 /** Local logs reuse their names, so by default only the keys in a key file count on loopback. */

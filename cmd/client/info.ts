@@ -1,7 +1,8 @@
 // qed client info: shows node information. It is unverified, so confirm the vkey with the log
 // operator.
+import { UNVERIFIED } from '../cli/admin.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { connect, connectionOptions } from './connect.ts';
+import { checkGivenTrust, connect, connectionOptions } from './connect.ts';
 
 const options = { ...connectionOptions } as const;
 
@@ -11,7 +12,8 @@ export const info: Command<typeof options> = {
   options,
   examples: [['$0 client info --json', 'for scripts']],
   async run(flags, context) {
-    // Nothing here can be verified, so the command works without a vkey.
+    await checkGivenTrust(flags, context);
+    // The response is unsigned, so the command works without a vkey.
     const { client, close } = await connect(
       { ...flags, verify: false, policy: undefined, 'max-age': undefined },
       context,
@@ -20,9 +22,7 @@ export const info: Command<typeof options> = {
       const { all } = await client.info();
       if (flags.json) context.out(formatJson(all));
       else for (const [name, value] of Object.entries(all)) context.out(` ${name}: ${printable(value)}`);
-      const unused = ['vkey', 'policy', 'max-age'].filter((name) => flags[name] !== undefined);
-      if (unused.length > 0)
-        context.err(`Not checked: --${unused.join(', --')}. This response is not signed.`);
+      if (!flags.json) context.err(UNVERIFIED);
     } finally {
       await close();
     }

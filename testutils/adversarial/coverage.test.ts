@@ -11,14 +11,7 @@ import { SDK_SCENARIOS } from './sdk-scenarios.ts';
 const commands = (...names: string[]): string[] => names.map((name) => `qed ${name}`);
 
 /** They trust the management connection. Once one accepts a log key, it needs a scenario. */
-const MANAGEMENT = [
-  'close',
-  'rotate',
-  'member list',
-  'member policy',
-  'member remove',
-  'member transfer-leadership',
-];
+const MANAGEMENT = ['member list', 'member policy', 'member remove', 'member transfer-leadership'];
 
 const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   'claims no verification': [
@@ -29,6 +22,7 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     ...commands('client info', 'generate', 'version', 'completion', ...MANAGEMENT),
   ],
   'is a chain query, which the find scenarios cover': ['client.tenantKey', 'qed retention'],
+  'confirms its change with client.end or client.find': commands('close', 'rotate'),
   'verifies only the tenant secret, like the named-tenant scenario': [
     'client.createViewerToken',
     ...commands('key', 'token'),

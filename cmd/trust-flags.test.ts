@@ -1,0 +1,142 @@
+// Every command that accepts a trust flag must fail if the log does not satisfy it.
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { createClient } from '../src/client/client.ts';
+import { createLogSigner } from '../src/crypto/signer.ts';
+import { openPins } from '../src/tools/pinned-keys.ts';
+import { runCommand, type RunOptions } from '../testutils/fixtures/run-client.ts';
+import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';
+import { API_KEY, withTestServer, type TestServer } from '../testutils/fixtures/test-server.ts';
+import { flatten } from './cli/command-tree.ts';
+import { describeCommands, modules } from './main.ts';
+
+const TRUST_FLAGS = ['vkey', 'pins', 'policy', 'max-age'];
+const OTHER_VKEY = createLogSigner('example.org/log', keyOfSeed(2)).vkey;
+
+/** Arguments with which each command succeeds. */
+const ARGUMENTS: Readonly<Record<string, string>> = {
+  'client add': '--event a',
+  'client add-bulk': '',
+  'client import': '--format text',
+  'client membership': '--event a --save $DIR/proof',
+  'client find': '--label x',
+  'client series': '--event a --vkey $VKEY',
+  'client list': '',
+  'client tail': '',
+  'client export': '',
+  'client incremental': '--start 0 --end 0',
+  'client get': '',
+  'client verify': '$DIR/proof --event a --vkey $VKEY',
+  'client vkey': '',
+  'client info': '',
+  console: '',
+  'key create': '$NAME --scope read',
+  'key list': '',
+  'key rotate': 'app',
+  'key confirm': '',
+  'key revoke': 'app',
+  'token create': '',
+  'rules set': 'a=/a',
+  'rules show': '',
+  'rules test': '$DIR/records',
+  'retention set': '--no-hold',
+  'retention show': '',
+  erase: '--version 0 --reason r',
+  rotate: '--mgmt-endpoint $URL',
+  close: '--origin example.org/log --final --mgmt-endpoint $URL',
+};
+
+/** These do not use the shared connection flags with one log, and have their own tests. */
+const OTHERS =
+  /^(?:gateway|agent|store|sink|audit|archive|successor|notifierstore|workload|client verify-evidence)\b/;
+
+async function qed(log: TestServer, line: string, options: RunOptions = {}) {
+  const args = line
+    .replaceAll('$DIR', log.directory)
+    .replaceAll('$URL', log.url)
+    .replaceAll('$VKEY', log.vkey)
+    .split(/ +/);
+  const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
+  const stdin = new TextEncoder().encode('add_log a b\n');
+  return runCommand(add, [...args, '-e', log.url, '-k', API_KEY], { stdin, ...options });
+}
+
+const commands = flatten(await describeCommands())
+  .map(({ path, flags }) => ({
+    name: path.join(' '),
+    flags: flags.map(({ name }) => name),
+  }))
+  .filter(({ name, flags }) => flags.some((flag) => TRUST_FLAGS.includes(flag)) && !OTHERS.test(name));
+
+it('lists every command that accepts a trust flag', () => {
+  expect(commands.map(({ name }) => name).sort()).toEqual(Object.keys(ARGUMENTS).sort());
+});
+
+it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
+  withTestServer(async (log) => {
+    const { url, vkey, directory } = log;
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.add('a', { labels: ['x'] });
+    for (const line of [
+      'key create app --scope read',
+      'rules set a=/a',
+      'client membership --event a --save $DIR/proof',
+    ])
+      expect(await qed(log, line)).toMatchObject({ exitCode: 0 });
+    // The first run generates the next key.
+    if (name === 'rotate') await qed(log, 'rotate --mgmt-endpoint $URL');
+    writeFileSync(join(directory, 'records'), '{"a":1}\n');
+    writeFileSync(join(directory, 'policy'), `witness w ${witness(3).vkey}\nquorum w\n`);
+    openPins(join(directory, 'pins')).pin([url], OTHER_VKEY);
+
+    let count = 0;
+    const line = (): string => `${name} ${ARGUMENTS[name]!.replace('$NAME', `key${count++}`)}`.trim();
+    const withoutKey = (): string => line().replace(' --vkey $VKEY', '');
+    const timeout = flags.includes('timeout') ? ' --timeout 0.5' : '';
+    const failures: Readonly<Record<string, () => ReturnType<typeof qed>>> = {
+      vkey: () => qed(log, `${withoutKey()} --vkey ${OTHER_VKEY}`),
+      pins: () => qed(log, `${withoutKey()} --pins $DIR/pins`),
+      policy: () => qed(log, `${line()} --policy $DIR/policy${timeout}`),
+      'max-age': () => qed(log, `${line()} --max-age 60`, { now: () => Date.now() + 3_600_000 }),
+    };
+    for (const flag of TRUST_FLAGS.filter((one) => flags.includes(one)))
+      expect([flag, await failures[flag]!()]).not.toMatchObject([flag, { exitCode: 0 }]);
+    // The failed run with a policy may have made a change that cannot be repeated.
+    if (name !== 'key revoke')
+      expect(await qed(log, `${withoutKey()} --vkey $VKEY`)).toMatchObject({ exitCode: 0 });
+  }),
+);
+
+it('does not confirm a replayed rotation or the closing of a fork', () =>
+  withTestServer(async (log) => {
+    await qed(log, 'client add --event a');
+    const rotate = 'rotate --stolen --json --vkey $VKEY --mgmt-endpoint';
+    await qed(log, `${rotate} $URL`);
+    const rotated = await qed(log, `${rotate} $URL`);
+    const close = 'close --origin example.org/log --final --json --vkey $VKEY --mgmt-endpoint';
+    const closed = await withTestServer((fork) => qed(fork, `${close} $URL`));
+    for (const [line, { exitCode, out }] of [
+      [rotate, rotated],
+      [close, closed],
+    ] as const) {
+      const { verified, verdict, ...response } = JSON.parse(out) as Record<string, unknown>;
+      expect([exitCode, verified, verdict]).toEqual([
+        0,
+        true,
+        expect.objectContaining({ status: 'verified' }),
+      ]);
+      const proxy = createServer((_request, reply) =>
+        reply.setHeader('content-type', 'application/json').end(JSON.stringify(response)),
+      );
+      await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+      const forged = await qed(log, `${line} 127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+      proxy.closeAllConnections();
+      proxy.close();
+      expect([forged.exitCode, forged.out]).toEqual([
+        2,
+        expect.stringContaining('does not have this change'),
+      ]);
+    }
+  }));
