@@ -25,6 +25,8 @@ export interface NodeHooks {
   readonly lastRecord?: LastRecord | undefined;
   /** Handles peer requests. Resolves with undefined for an unknown path. */
   readonly serve: (path: string) => Promise<Uint8Array | undefined>;
+  /** Resolves when everything that is applied is durable. */
+  readonly flush?: (() => Promise<void>) | undefined;
   /** Validates a record forwarded by a peer. Must not throw. */
   readonly accepts?: ((record: Uint8Array) => boolean) | undefined;
   /** False while this node must neither vote nor acknowledge records. */
@@ -88,6 +90,8 @@ export interface ClusterEngine extends Engine {
    */
   readonly quorumPeers: () => number;
   readonly join: (request: JoinRequest, signal?: AbortSignal) => Promise<JoinResponse>;
+  /** Rejects if `remove` would be refused, as far as this node can tell. Changes nothing. */
+  readonly checkRemoval: (nodeId: string) => Promise<void>;
   readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
   /** Transfers leadership to the given member, or the best candidate, and waits for completion. */
   readonly transferLeadership: (nodeId?: string, signal?: AbortSignal) => Promise<void>;

@@ -73,6 +73,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const health = createHealth(parts, options, runtime);
   const log = await parts.openLog({
     appliedIndex: state.position,
+    flush: () => state.flush({ durable: true }),
     serve: (path) => servePeer(services, path),
     accepts: (record) => services.length > 0 && acceptsForwarded(services, record),
     canParticipate: () =>

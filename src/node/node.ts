@@ -207,7 +207,7 @@ export interface Reader {
 
 export interface Cluster extends Pick<ClusterEngine, 'status' | 'leader' | 'members' | 'peers' | 'onChange'> {
   /** Admin commands, available on any node. */
-  readonly admin: Pick<ClusterEngine, 'join' | 'remove' | 'transferLeadership' | 'setFault'>;
+  readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;
   /** A member's lag in events. Available only on the leader, for peers that it has reached. */
   readonly eventsBehind: (member: MemberStatus) => Promise<number | undefined>;
   /** Sets the gossip address advertised to peers, once gossip has started. */

@@ -101,7 +101,10 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
 
     const withPeer = await cluster.start('b', on);
     await until('b detects the restore', () => withPeer.node.health.status().error?.code === 'etcd-lost');
-    await cluster.stop(withPeer, a);
+    await cluster.stop(a);
+    // Only a has the lost event.
+    expect(await codeOfPromise(cluster.start('a', { ...on, isRebuilt: true }))).toBe('etcd-lost');
+    await cluster.stop(withPeer);
     const codes: string[] = [];
     const alone = await cluster.start('b', {
       ...on,
@@ -131,10 +134,15 @@ itHere('neither removes nor rebuilds the only reachable node with the records th
     const b = await cluster.start('b', on);
     await until('b catches up', () => isReady(b) && has(b, 'one'));
     await cluster.stop(b);
-    await expect(a.node.cluster.admin.remove('a')).rejects.toThrow('no other reachable node has caught up');
+    await expect(a.node.cluster.admin.remove('a')).rejects.toThrow('only 0 of 1 remaining nodes');
+    const leave = await fetch(`http://${a.addresses.mgmtAddr}/leave`, {
+      method: 'POST',
+      headers: { 'api-key': 'key-of-the-operator' },
+    });
+    expect([leave.status, a.node.reader.version]).toEqual([400, 0]);
     await cluster.stop(a);
     const rebuild = () => cluster.start('a', { ...on, isRebuilt: true });
-    await expect(rebuild()).rejects.toThrow('no other reachable node has caught up');
+    await expect(rebuild()).rejects.toThrow('only 0 of 1 remaining nodes');
 
     await cluster.start('b', on);
     const rebuilt = await rebuild();

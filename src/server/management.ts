@@ -85,8 +85,10 @@ function memberRoutes(app: App, node: Node): void {
     const { nodeId: leaving = identity.nodeId } = optionalBody(leaveBody, request.body);
     checkMember(node, leaving);
     const isSelf = leaving === identity.nodeId;
-    // The last member cannot be removed.
-    if (isSelf && node.cluster.members().length > 1) await logMembership(node, request, 'leave', leaving);
+    if (isSelf) {
+      await admin.checkRemoval(leaving);
+      await logMembership(node, request, 'leave', leaving);
+    }
     await admin.remove(leaving).catch(async (error: unknown) => {
       // A leader that removes itself may stop before responding.
       if (!(await pollUntil(() => !isMember(node, leaving)))) throw error;

@@ -78,7 +78,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   let { requests, records } = isImporting ? emptyTables() : await loadTables();
   let divergence = readDivergence(store.get(DIVERGED_KEY));
   // An import advances the trees before it stores the position.
-  let position = Math.max(balloon.appliedIndex, readU64(store.get(POSITION_KEY) ?? encodeU64(0)) ?? 0);
+  let position = Math.max(balloon.appliedIndex, storedPosition(store));
   let last: readonly Step[] = [];
   let prepared: Prepared | undefined;
   let reportMalformed = (_error: QedError): void => undefined;
@@ -426,6 +426,9 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     close: storage.close,
   };
 }
+
+export const storedPosition = (store: StateMachineOptions['store']): number =>
+  readU64(store.get(POSITION_KEY) ?? encodeU64(0)) ?? 0;
 
 // 'b' 'p': applied position. 'b' 'a': set during an import. 'b' 'd': reason for a divergence.
 const POSITION_KEY = Uint8Array.of(0x62, 0x70);

@@ -34,6 +34,7 @@ export interface AdminCommandsOptions {
 
 export interface AdminCommands {
   readonly join: (request: JoinRequest, signal?: AbortSignal) => Promise<JoinResponse>;
+  readonly checkRemoval: (nodeId: string) => Promise<void>;
   readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
   /** Transfers leadership to the given or most up-to-date member and waits for completion. */
   readonly transfer: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
@@ -283,6 +284,11 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
           formatJson(await run(command, () => joinAsLeader({ ...record, isFresh }, signal), signal)),
         ),
       );
+    },
+    async checkRemoval(nodeId) {
+      await waitForLeader();
+      const member = memberState().table.members.find((candidate) => candidate.nodeId === nodeId);
+      if (member) checkRemoval(member);
     },
     async remove(nodeId, signal) {
       await run({ kind: 'remove', nodeId }, () => removeAsLeader(nodeId, signal), signal);

@@ -254,6 +254,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     members,
     quorumPeers: () => members().filter(({ isVoter }) => isVoter).length >> 1,
     join: commands.join,
+    checkRemoval: commands.checkRemoval,
     remove: commands.remove,
     transferLeadership: commands.transfer,
     setFault(nodeId, fault) {

@@ -4,9 +4,11 @@ import { type Clock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type MemberRecord } from '../peers/members.ts';
 import { type ClusterEngine } from '../cluster-engine.ts';
-import { txnResponse, type EtcdClient } from './client.ts';
-import { isPresent, one, remove, type EpochKeys } from './key-layout.ts';
+import { type EtcdClient } from './client.ts';
+import { type ClusterView } from './cluster-view.ts';
+import { type EpochKeys } from './key-layout.ts';
 import { type LeaderLease } from './leader-lease.ts';
+import { checkRemoval, removeMember, type PositionOf } from './removal.ts';
 
 export interface AdminCommandsOptions {
   readonly client: EtcdClient;
@@ -16,8 +18,9 @@ export interface AdminCommandsOptions {
   readonly ownId: number;
   readonly members: () => readonly MemberRecord[];
   readonly isConnected: (id: number) => boolean;
-  /** Whether the member is known to have the records that were deleted from etcd. */
-  readonly hasCompacted: (member: MemberRecord) => Promise<boolean>;
+  readonly positionOf: PositionOf;
+  /** Undefined until the voters have confirmed that etcd has lost nothing. */
+  readonly confirmedView: () => ClusterView | undefined;
   /** The node id of the leader. */
   readonly leader: () => string | undefined;
   readonly failure: () => QedError | undefined;
@@ -25,7 +28,7 @@ export interface AdminCommandsOptions {
   readonly poll: () => Promise<void>;
 }
 
-export type AdminCommands = Pick<ClusterEngine, 'remove' | 'transferLeadership'>;
+export type AdminCommands = Pick<ClusterEngine, 'checkRemoval' | 'remove' | 'transferLeadership'>;
 
 const TIMEOUT_MS = 10_000;
 const RETRY_MS = 100;
@@ -51,6 +54,25 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     return (others.find(({ id }) => options.isConnected(id)) ?? others[0])?.nodeId;
   }
 
+  async function checkedView(nodeId: string): Promise<ClusterView> {
+    await poll();
+    const view = options.confirmedView();
+    // The member may be the only one with records that a restored etcd lacks.
+    if (!view)
+      throw (
+        failure() ??
+        new QedError(
+          'no-leader',
+          `cannot remove ${nodeId}: no majority has confirmed that etcd has all records`,
+          {
+            hint: 'Start a majority of the nodes. If their data is lost, see docs/guides/recovery.md.',
+          },
+        )
+      );
+    await checkRemoval(view, nodeId, options.positionOf);
+    return view;
+  }
+
   return {
     async transferLeadership(nodeId = bestTransferee(), signal) {
       if (nodeId === undefined || nodeId === leader()) return;
@@ -61,24 +83,10 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     },
     async remove(nodeId, signal) {
       if (!members().some((member) => member.nodeId === nodeId)) return;
-      if (members().length === 1)
-        throw new QedError('bad-request', `${nodeId} is the last node and cannot be removed`, {
-          hint: 'Start another node first.',
-        });
-      // Compacted records exist only on nodes, and the data of a removed node gets deleted.
-      await poll();
-      const others = members().filter((member) => member.nodeId !== nodeId);
-      const holder = others[(await Promise.all(others.map(options.hasCompacted))).indexOf(true)];
-      if (!holder)
-        throw new QedError('bad-request', `cannot remove ${nodeId}: no other reachable node has caught up`, {
-          hint: 'Start the other nodes and let them catch up. If their data is lost, see docs/guides/recovery.md.',
-        });
-      const compare = [isPresent(keys.members + holder.nodeId)];
-      const success = [keys.members, keys.durable].map((prefix) => remove(one(prefix + nodeId)));
-      const { succeeded } = await client.call('kv/txn', { compare, success }, txnResponse, signal);
-      await poll();
-      if (!succeeded)
-        throw new QedError('busy', `cannot remove ${nodeId}: the members changed`, { hint: 'Try again.' });
+      await removeMember(client, keys, await checkedView(nodeId), nodeId, signal).finally(poll);
+    },
+    async checkRemoval(nodeId) {
+      await checkedView(nodeId);
     },
   };
 }

@@ -2,6 +2,7 @@
 import { type MemberRecord } from '../peers/members.ts';
 import { txnResponse, type EtcdClient, type KeyValue } from './client.ts';
 import {
+  isCreatedAt,
   one,
   parseEpoch,
   parseMember,
@@ -13,6 +14,8 @@ import {
 } from './key-layout.ts';
 
 export interface ClusterView {
+  /** The revision of etcd at which the view was read. */
+  readonly revision: number;
   /** The current epoch. Undefined if the key is missing or its MAC is invalid. */
   readonly life: Epoch | undefined;
   /** The mod revision of the epoch key. */
@@ -47,9 +50,10 @@ export async function readClusterView(
     one(keys.terms),
     one(keys.heir),
   ];
-  const { responses } = await client.call('kv/txn', { success: wanted.map(range) }, txnResponse);
+  const { header, responses } = await client.call('kv/txn', { success: wanted.map(range) }, txnResponse);
   const [log, last, compacted, members, durable, leader, terms, transferee] = responses.map(({ kvs }) => kvs);
   return {
+    revision: header.revision,
     life: log?.[0] && parseEpoch(log[0].value, mac),
     lifeRevision: log?.[0]?.mod_revision ?? 0,
     last: last?.[0]?.mod_revision ?? 0,
@@ -65,6 +69,30 @@ export async function readClusterView(
     term: terms?.[0]?.version ?? 0,
     transferee: textOf(transferee?.[0]),
   };
+}
+
+/**
+ * The members that count towards a majority. A node creates its `durable` key only after the voters
+ * have confirmed etcd's revision, so one that registers in a restored etcd is not among them. Until
+ * the first key exists, all members count.
+ */
+export function votersOf({
+  members,
+  durable,
+}: Pick<ClusterView, 'members' | 'durable'>): readonly MemberRecord[] {
+  const voters = members.filter(({ nodeId }) => durable.has(nodeId));
+  return voters.length > 0 ? voters : members;
+}
+
+/** Compares that hold while the members and the compacted revision are those of the view. */
+export function isCurrent(keys: EpochKeys, { members, revision }: ClusterView): readonly object[] {
+  const isOlder = { target: 'MOD', result: 'LESS', mod_revision: String(revision + 1) };
+  return [
+    { ...one(keys.forgotten), ...isOlder },
+    { ...under(keys.members), ...isOlder },
+    // A range compare does not detect deleted keys.
+    ...members.map(({ nodeId, id }) => isCreatedAt(keys.members + nodeId, id)),
+  ];
 }
 
 function textOf(kv: KeyValue | undefined): string | undefined {

@@ -2,8 +2,8 @@
 // compacted revision first, so that lagging nodes catch up from peers instead of reporting data
 // loss.
 import { txnResponse, type EtcdClient, type KeyValue } from './client.ts';
-import { base64, isAbsent, put, range, remove, under, type EpochKeys } from './key-layout.ts';
-import { type ClusterView } from './cluster-view.ts';
+import { base64, isAbsent, isCreatedAt, put, range, remove, under, type EpochKeys } from './key-layout.ts';
+import { isCurrent, type ClusterView } from './cluster-view.ts';
 
 const LIST_KEYS = 10_000;
 /** etcd allows 128 operations per transaction. Deleting a record and its chunks takes two. */
@@ -18,14 +18,21 @@ export function quorumDurableRevision({
   return held[Math.floor(members.length / 2)] ?? 0;
 }
 
-/** Deletes all records up to the revision. Stops early if `isCancelled` returns true. */
+/**
+ * Deletes the records that a majority has stored, and any that an interrupted compaction has left.
+ * Returns false if it stopped early, because of a concurrent change or `isCancelled`.
+ */
 export async function compact(
   client: EtcdClient,
   keys: EpochKeys,
-  upTo: number,
+  view: ClusterView,
   isCancelled: () => boolean,
-): Promise<void> {
-  await client.call('kv/txn', { success: [put(keys.forgotten, String(upTo))] }, txnResponse);
+): Promise<boolean> {
+  const upTo = Math.max(view.compacted, quorumDurableRevision(view));
+  // A former leader must not count removed copies, or lower the revision: readers would skip the
+  // deleted records above it.
+  const publish = { compare: isCurrent(keys, view), success: [put(keys.forgotten, String(upTo))] };
+  if (upTo > view.compacted && !(await client.call('kv/txn', publish, txnResponse)).succeeded) return false;
   const old = (prefix: string) =>
     range({ ...under(prefix), max_create_revision: String(upTo), keys_only: true, limit: String(LIST_KEYS) });
   for (let isMore = true; isMore && !isCancelled();) {
@@ -33,24 +40,27 @@ export async function compact(
     const { kvs = [], more = false } = responses[0] ?? {};
     isMore = more;
     for (let at = 0; at < kvs.length && !isCancelled(); at += DELETED_AT_ONCE) {
-      const success = kvs
-        .slice(at, at + DELETED_AT_ONCE)
+      const batch = kvs.slice(at, at + DELETED_AT_ONCE);
+      // A resubmitted record has the same key, at a revision that is not compacted.
+      const compare = batch.map((kv) => isCreatedAt(nameOf(kv), kv.create_revision));
+      const success = batch
         .map(nameOf)
         .flatMap((key) => [
           remove({ key: base64(key) }),
           remove(under(`${keys.parts}${key.slice(keys.records.length)}/`)),
         ]);
-      await client.call('kv/txn', { success }, txnResponse);
+      if (!(await client.call('kv/txn', { compare, success }, txnResponse)).succeeded) return false;
     }
   }
   // Delete orphaned chunks. If their record is still in flight, its write fails and is retried.
   const { responses } = await client.call('kv/txn', { success: [old(keys.parts)] }, txnResponse);
   for (const key of responses[0]?.kvs.map(nameOf) ?? []) {
-    if (isCancelled()) return;
+    if (isCancelled()) return false;
     const record = keys.records + key.slice(keys.parts.length, key.lastIndexOf('/'));
     const success = [remove({ key: base64(key) })];
     await client.call('kv/txn', { compare: [isAbsent(record)], success }, txnResponse);
   }
+  return !isCancelled();
 }
 
 const nameOf = ({ key }: KeyValue): string => Buffer.from(key).toString();

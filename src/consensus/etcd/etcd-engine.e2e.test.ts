@@ -4,6 +4,11 @@ import { etcdMissing, openEtcd, type TestEtcd } from '../../../testutils/e2e/har
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { type ClusterEvent, type ClusterEngine, type NodeHooks } from '../cluster-engine.ts';
 import { type CommittedRecord } from '../engine.ts';
+import { nodeClock } from '../../base/clock.ts';
+import { openEtcdClient } from './client.ts';
+import { compact } from './compaction.ts';
+import { inspectEtcd, replaceEpoch } from './registration.ts';
+import { removeMember } from './removal.ts';
 import { base64, idOf, LogKeys, put, under } from './key-layout.ts';
 
 const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
@@ -88,6 +93,10 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     );
     expect(failed).toMatchObject({ code: 'etcd-lost' });
   }
+  const readView = async () => (await inspectEtcd(nodes.target))!;
+  const untilVoters = (count: number) =>
+    until(`there are ${count} voters`, async () => (await readView()).durable.size === count);
+  const keysOfLog = () => new LogKeys('qed', 'example.org/log').of(nodes.entered('a').life);
   beforeEach(async () => {
     etcd = await openEtcd();
     nodes = nodesOnEtcd(etcd);
@@ -146,20 +155,104 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
 
   it('stops when etcd is restored from a backup, even after newer writes', async () => {
     const a = await openOne('a');
-    const b = await openOne('b');
+    const [b, c] = [await openOne('b'), await openOne('c')];
     const first = await addSome(a, 'kept');
-    await until('both nodes apply the record', () => b.records.length === first.length);
-    await b.log.close();
+    await until('all nodes apply the record', () =>
+      [b, c].every(({ records }) => records.length === first.length),
+    );
+    await untilVoters(3);
+    await Promise.all([b.log.close(), c.log.close()]);
     const restoreSnapshot = etcd.snapshot();
     await addSome(a, 'lost');
     await a.log.close();
     await restoreSnapshot();
     // Nodes b and c are a majority that never saw the lost records.
     const again = await openOne('b', b);
-    await openOne('c');
+    await openOne('c', c);
     await addSome(again, 'instead', 30);
     expect(again.log.status().failure).toBeUndefined();
     await expectLoss(openOne('a', a));
+  });
+
+  it('lets new nodes neither confirm a restored etcd nor remove the node that has the lost records', async () => {
+    const a = await openOne('a');
+    await addSome(a, 'kept', 1);
+    await untilVoters(1);
+    const restoreSnapshot = etcd.snapshot();
+    await addSome(a, 'lost', 1);
+    await a.log.close();
+    await restoreSnapshot();
+    const [b, c] = [await openOne('b'), await openOne('c')];
+    await until('b and c are connected', () => [b, c].every(({ log }) => log.quorumPeers() === 1));
+    c.events.length = 0;
+    await until(
+      'c has tried again',
+      () =>
+        c.events.filter(({ kind }) => kind === 'etcd-error').length > 1 ||
+        c.log.status().routeId !== undefined,
+    );
+    expect([b, c].map(({ log }) => log.status().routeId)).toEqual([undefined, undefined]);
+    await expect(b.log.remove('a')).rejects.toMatchObject({ code: 'no-leader' });
+    await expectLoss(openOne('a', a));
+  });
+
+  it('neither compacts nor removes on the basis of a stale view', async () => {
+    const [a, b] = [await openOne('a'), await openOne('b')];
+    await addSome(a, 'record', 3);
+    await untilVoters(2);
+    const withDurable = async (at: number) => ({
+      ...(await readView()),
+      durable: new Map(['a', 'b'].map((name) => [name, a.records[at]!.index])),
+    });
+    await Promise.all([a.log.close(), b.log.close()]);
+    const client = openEtcdClient(nodes.target.etcd, nodeClock);
+    const run = (view: Awaited<ReturnType<typeof readView>>) =>
+      compact(client, keysOfLog(), view, () => false);
+    try {
+      const [older, newer] = [await withDurable(0), await withDurable(1)];
+      expect([await run(newer), await run(older)]).toEqual([true, false]);
+      const beforeRemoval = await withDurable(2);
+      await removeMember(client, keysOfLog(), beforeRemoval, 'b');
+      await expect(removeMember(client, keysOfLog(), beforeRemoval, 'a')).rejects.toMatchObject({
+        code: 'busy',
+      });
+      expect(await run(beforeRemoval)).toBe(false);
+      expect(await readView()).toMatchObject({ compacted: a.records[1]!.index, members: [{ nodeId: 'a' }] });
+    } finally {
+      await client.close();
+    }
+  });
+
+  it('finishes an interrupted compaction', async () => {
+    const a = await openOne('a');
+    await addSome(a, 'record', 3);
+    await etcd.call('kv/txn', { success: [put(keysOfLog().forgotten, String(a.records[2]!.index))] });
+    await until('the records are deleted', async () => {
+      const { kvs } = (await etcd.call('kv/range', under(keysOfLog().records))) as { kvs?: unknown[] };
+      return kvs === undefined;
+    });
+  });
+
+  it('stops counting a copy that its node has lost', async () => {
+    const a = await openOne('a');
+    const b = await openOne('b');
+    await addSome(b, 'record', 1);
+    await untilVoters(2);
+    await b.log.compact(b.records[0]!.index);
+    await b.log.close();
+    const empty = await openOne('b');
+    await until('b has lowered its revision', async () => (await readView()).durable.get('b') === 0);
+    await a.log.remove('b');
+    await empty.log.compact(b.records[0]!.index);
+    expect((await readView()).durable.has('b')).toBe(false);
+  });
+
+  it('does not replace a log that has grown since a recovery inspected it', async () => {
+    const a = await openOne('a');
+    await addSome(a, 'inspected', 1);
+    const found = await readView();
+    await addSome(a, 'later', 1);
+    await expect(replaceEpoch(nodes.target, found, found.last)).rejects.toMatchObject({ code: 'busy' });
   });
 
   it('ignores unauthenticated records and members', async () => {
@@ -251,8 +344,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await until('b has the rest', () => b.records.length === 11);
   });
 
-  it('does not remove the last node that has the compacted records', async () => {
+  it('removes a node only if a majority of the others has the compacted records', async () => {
     const [a, b, c] = [await openOne('a'), await openOne('b'), await openOne('c')];
+    await untilVoters(3);
     await c.log.close();
     await addSome(a, 'compacted', 3);
     await until('b catches up', () => b.records.length === 3 && a.log.members().length === 3);
@@ -263,11 +357,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
       return kvs === undefined;
     });
     await add(a, 'later');
-    await until('a is connected to b', () => b.log.quorumPeers() === 1);
-    await b.log.remove('b');
-    await until('a sees the removal', () => a.log.members().length === 2);
-    await expect(a.log.remove('a')).rejects.toThrow('no other reachable node has caught up');
+    await expect(b.log.remove('b')).rejects.toThrow('only 1 of 2 remaining nodes');
     await a.log.remove('c');
+    await a.log.remove('b');
     await until('only a is left', () => a.log.members().length === 1);
   });
 

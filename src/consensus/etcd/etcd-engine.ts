@@ -22,14 +22,15 @@ import {
 import { WriteAlarm } from './alarm.ts';
 import { createRevisionGuard, REVISION_PATH } from './revision-guard.ts';
 import { openEtcdClient, txnResponse, type EtcdAccess, rangeResponse } from './client.ts';
-import { formatNode, isPresent, LogKeys, one, put, type Epoch, type MacFunction } from './key-layout.ts';
+import { formatNode, isCreatedAt, LogKeys, one, put, type Epoch, type MacFunction } from './key-layout.ts';
 import { createAdminCommands } from './admin-commands.ts';
 import { createLeaderLease, leaderName } from './leader-lease.ts';
 import { coalesceReads } from './linearizable-reads.ts';
 import { dataLossError, readRecords } from './record-reader.ts';
-import { readClusterView, type ClusterView } from './cluster-view.ts';
+import { readClusterView, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision, compact } from './compaction.ts';
 import { createWriter } from './record-writer.ts';
+import { DURABLE_PATH, fetchPosition } from './removal.ts';
 
 export interface EtcdConfig extends EtcdAccess {
   /** The prefix of all keys. */
@@ -79,6 +80,10 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   let failure: QedError | undefined;
   let isClosed = false;
   let isCompacting = false;
+  /** This node has deleted all records up to this revision from etcd. */
+  let deletedUpTo = 0;
+  /** The highest revision that this node has stored durably. */
+  let durable: number | undefined;
   let ticks = 0;
   let polling: Promise<void> | undefined;
   let stopPolling = (): void => undefined;
@@ -118,6 +123,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const revisionGuard = createRevisionGuard({
     now: clock.now,
     peers,
+    voters: () => (view ? votersOf(view) : []).map(({ nodeId }) => nodeId),
     readRevision: async () => (await readIndex(timeoutSignal(TIMEOUT_MS))) - epoch.base,
   });
 
@@ -152,23 +158,44 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       onEvent({ kind: 'members', members: members() });
     }
     revisionGuard.observe(next.last);
-    revisionGuard.confirm().then(notify, (error: unknown) => {
-      if (error instanceof QedError && error.code === 'etcd-lost') fail(error);
-      else reportError(error);
-    });
+    // The data may have been replaced by an older copy since the last report.
+    durable ??= Math.min(next.durable.get(self.nodeId) ?? 0, Math.max(0, appliedIndex - epoch.base));
+    revisionGuard.confirm().then(
+      () => {
+        notify();
+        return reportDurable();
+      },
+      (error: unknown) => {
+        if (error instanceof QedError && error.code === 'etcd-lost') fail(error);
+        else reportError(error);
+      },
+    );
     notify();
     watchProgress(next);
     await announce(next);
     await leaderLease.maintain(next);
-    if (leaderLease.leads(next) && !isCompacting && quorumDurableRevision(next) > next.compacted)
-      void runCompaction(next);
+    const upTo = Math.max(next.compacted, quorumDurableRevision(next));
+    if (leaderLease.leads(next) && !isCompacting && upTo > deletedUpTo) void runCompaction(next, upTo);
   }
 
-  async function runCompaction(next: ClusterView): Promise<void> {
+  async function runCompaction(next: ClusterView, upTo: number): Promise<void> {
     isCompacting = true;
     const isCancelled = (): boolean => isClosed || failure !== undefined;
-    await compact(client, keys, quorumDurableRevision(next), isCancelled).catch(reportError);
+    if (await compact(client, keys, next, isCancelled).catch(reportError)) deletedUpTo = upTo;
     isCompacting = false;
+  }
+
+  /** Fails once this node is removed or has registered again, so that a late write has no effect. */
+  function putAsMember(key: string, value: string): Promise<unknown> {
+    const compare = [isCreatedAt(keys.members + self.nodeId, ownId)];
+    return client.call('kv/txn', { compare, success: [put(key, value)] }, txnResponse);
+  }
+
+  /** The first report makes this node a voter. Each poll retries a report that has failed. */
+  async function reportDurable(): Promise<void> {
+    if (failure || isClosed || !revisionGuard.isConfirmed() || view?.durable.get(self.nodeId) === durable)
+      return;
+    await putAsMember(keys.durable + self.nodeId, String(durable)).catch(reportError);
   }
 
   /** Returns a fatal error if this node must stop using this etcd. */
@@ -209,9 +236,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   async function announce(next: ClusterView): Promise<void> {
     const known = next.members.find(({ id }) => id === ownId);
     if (!known || sameRecord(known, self)) return;
-    const key = keys.members + self.nodeId;
-    const success = [put(key, formatNode(epoch, self, mac))];
-    await client.call('kv/txn', { compare: [isPresent(key)], success }, txnResponse);
+    await putAsMember(keys.members + self.nodeId, formatNode(epoch, self, mac));
   }
 
   function tick(): void {
@@ -240,11 +265,11 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     }
   }
 
-  async function hasCompacted(member: MemberRecord): Promise<boolean> {
-    if (!view) return false;
-    const index = compactedIndex(epoch, view);
-    if (member.id === ownId) return records.applied >= index;
-    return hasApplied(requireTransport().peer(member), index);
+  /** Returns the applied index once it is durable. A node has no WAL from which to apply it again. */
+  async function flush(): Promise<number> {
+    const { applied } = records;
+    await options.flush?.();
+    return applied;
   }
 
   // --- status
@@ -304,7 +329,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     ownId,
     members: known,
     isConnected: (id) => transport?.isConnected(id) === true,
-    hasCompacted,
+    positionOf: (member) => (member.id === ownId ? flush() : fetchPosition(requireTransport().peer(member))),
+    confirmedView: () => (!failure && revisionGuard.isConfirmed() ? view : undefined),
     leader: () => leaderName(view?.leader),
     failure: () => failure,
     poll,
@@ -346,6 +372,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
         Promise.reject(new QedError('not-found', 'the etcd engine does not accept forwarded commands')),
       async onFetch(path) {
         if (path === REVISION_PATH) return revisionGuard.respond();
+        if (path === DURABLE_PATH) return encodeU64(await flush());
         return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
       },
       onRejected: (reason, remote) => onEvent({ kind: 'peer-refused', why: reason, remote }),
@@ -387,10 +414,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     },
     readIndex,
     async compact(upTo) {
-      const revision = Math.max(0, upTo - epoch.base);
-      await client
-        .call('kv/txn', { success: [put(keys.durable + self.nodeId, String(revision))] }, txnResponse)
-        .catch(reportError);
+      durable = Math.max(0, upTo - epoch.base);
+      await reportDurable();
     },
     async resign(signal) {
       if (status().isLeader) await commands.transferLeadership(undefined, signal);
@@ -416,52 +441,4 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     },
     close: () => (closing ??= close()),
   };
-}
-
-/**
- * Records up to this index exist only on nodes: they precede a migration or recovery, or are
- * compacted. Includes a compaction that is about to start.
- */
-function compactedIndex({ base }: Epoch, view: ClusterView): number {
-  return base + Math.max(view.compacted, quorumDurableRevision(view));
-}
-
-async function hasApplied(peer: ReturnType<Transport['peer']>, index: number): Promise<boolean> {
-  if (index === 0) return true;
-  const position = await peer
-    .fetch(POSITION_PATH, { bytesMax: U64_BYTES, timeoutMs: CONTACT_TIMEOUT_MS })
-    .then(readU64, () => undefined);
-  return (position ?? 0) >= index;
-}
-
-/** Whether a peer of the stopped member `ownId` responds and has the records that etcd lacks. */
-export async function hasCaughtUpPeer(
-  epoch: Epoch,
-  view: ClusterView,
-  ownId: number,
-  nodeKey: Parameters<typeof createCredentials>[0],
-): Promise<boolean> {
-  const transport = await openTransport({
-    credentials: createCredentials(nodeKey),
-    ownId,
-    address: '127.0.0.1:0',
-    now: clock.now,
-    random: Math.random,
-    tickMs: POLL_MS / 10,
-    callersOf: () => [],
-    onMessage: () => false,
-    onCommand: () => Promise.reject(new QedError('busy', 'this node is starting')),
-    onFetch: () => Promise.resolve(undefined),
-    onRejected: () => undefined,
-    onConnected: () => undefined,
-    onUnreachable: () => undefined,
-    onRemoved: () => undefined,
-  });
-  try {
-    const index = compactedIndex(epoch, view);
-    const peers = view.members.filter(({ id }) => id !== ownId).map((member) => transport.peer(member));
-    return (await Promise.all(peers.map((peer) => hasApplied(peer, index)))).includes(true);
-  } finally {
-    await transport.close();
-  }
 }

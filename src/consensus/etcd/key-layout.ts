@@ -5,7 +5,7 @@
 //   <epoch>/parts/<id>.<n>/<i>       chunk i of a record too large for one request
 //   <epoch>/last                     written with each record, to track the latest revision
 //   <epoch>/members/<node id>        a node and its addresses: JSON with a MAC
-//   <epoch>/durable/<node id>        the highest revision the node has stored durably
+//   <epoch>/durable/<node id>        the highest revision a voter has stored durably (cluster-view.ts)
 //   <epoch>/forgotten                compacted revision: records up to it may be deleted
 //   <epoch>/leader, terms, heir      leader, term and transferee (leader-lease.ts)
 //
@@ -90,6 +90,10 @@ export const isAbsent = (key: string) => ({
   create_revision: '0',
 });
 export const isPresent = (key: string) => ({ ...isAbsent(key), result: 'GREATER' });
+export const isCreatedAt = (key: string, revision: number) => ({
+  ...isAbsent(key),
+  create_revision: String(revision),
+});
 export const isUnchanged = (key: string, revision: number) => ({
   key: base64(key),
   target: 'MOD',

@@ -2,11 +2,15 @@
 //
 // Both require the log key, because other nodes verify the MAC on these values. A node id is bound
 // to one node key while the node is registered.
-import { randomBytes } from 'node:crypto';
+import { randomBytes, type KeyObject } from 'node:crypto';
 import { nodeClock } from '../../base/clock.ts';
 import { decodeJson, equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/members.ts';
+import { createCredentials } from '../peers/mutual-tls.ts';
+import { connectAs } from '../peers/transport.ts';
+import { publicKeyOf } from '../../crypto/ed25519-node.ts';
+import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, txnResponse, type EtcdClient } from './client.ts';
 import {
@@ -56,16 +60,21 @@ export function registerInEtcd(options: RegistrationOptions): Promise<Registrati
   });
 }
 
-/** Returns undefined if the log's key in etcd has changed since `previous` was read. */
+/** Returns undefined if the log's key or last record has changed since `previous` was read. */
 async function createEpoch(
   client: EtcdClient,
   keys: LogKeys,
   mac: MacFunction,
-  previous: Pick<ClusterView, 'life' | 'lifeRevision'> | undefined,
+  previous: (Pick<ClusterView, 'life' | 'lifeRevision'> & { readonly last?: number }) | undefined,
   base: number,
 ): Promise<Epoch | undefined> {
   const next = { id: randomBytes(8).toString('hex'), base, isOpen: true };
-  if (!(await writeEpoch(client, keys, mac, next, previous?.lifeRevision ?? 0))) return undefined;
+  // An old member that the recovery cannot reach may still append through etcd.
+  const compare =
+    previous?.life && previous.last !== undefined
+      ? [isUnchanged(keys.of(previous.life).last, previous.last)]
+      : [];
+  if (!(await writeEpoch(client, keys, mac, next, previous?.lifeRevision ?? 0, compare))) return undefined;
   if (previous?.life)
     await client.call('kv/txn', { success: [remove(under(keys.of(previous.life).all))] }, txnResponse);
   return next;
@@ -94,6 +103,20 @@ export async function replaceEpoch(
   throw new QedError('busy', 'cannot replace the log in etcd: it was changed concurrently', {
     hint: 'Stop all nodes and retry.',
   });
+}
+
+/** Removes the stopped member that has this key, if there is one, so that its copy no longer counts. */
+export async function deregister(
+  options: Pick<RegistrationOptions, 'etcd' | 'origin'>,
+  view: ClusterView,
+  nodeKey: KeyObject,
+): Promise<void> {
+  const { life, members } = view;
+  const own = members.find((member) => equalBytes(member.nodeKey, publicKeyOf(nodeKey)));
+  if (!life || !own) return;
+  const credentials = createCredentials(nodeKey);
+  await checkRemoval(view, own.nodeId, (member) => fetchPosition(connectAs(own.id, credentials, member)));
+  await withClient(options, (client, keys) => removeMember(client, keys.of(life), view, own.nodeId));
 }
 
 function isAhead(appliedIndex: number, { base }: Epoch): QedError {
@@ -189,8 +212,12 @@ async function writeEpoch(
   mac: MacFunction,
   epoch: Epoch,
   revision: number,
+  compare: readonly object[] = [],
 ): Promise<boolean> {
-  const request = { compare: [isUnchanged(log, revision)], success: [put(log, formatEpoch(epoch, mac))] };
+  const request = {
+    compare: [isUnchanged(log, revision), ...compare],
+    success: [put(log, formatEpoch(epoch, mac))],
+  };
   return (await client.call('kv/txn', request, txnResponse)).succeeded;
 }
 

@@ -2,8 +2,8 @@
 //
 // A node that was offline cannot detect the restore: etcd still has every record that this node has
 // seen. So after a start, and after a long disconnection, it requests from its peers the last
-// revision that they have seen. It appends only when a majority of the nodes, itself included, has
-// responded and etcd has reached all of those revisions.
+// revision that they have seen. It appends only when a majority of the voters has responded and etcd
+// has reached all of those revisions. A new node cannot have seen lost records, and is not a voter.
 import { encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../peers/peer.ts';
@@ -17,6 +17,8 @@ const LIMITS = { bytesMax: U64_BYTES, timeoutMs: 2_000, isFrequent: true } as co
 export interface RevisionGuardOptions {
   readonly now: () => number;
   readonly peers: () => readonly Pick<Peer, 'nodeId' | 'fetch'>[];
+  /** The node ids of the voters, which may include this node. */
+  readonly voters: () => readonly string[];
   /** A linearizable read of the revision of the last record in etcd. */
   readonly readRevision: () => Promise<number>;
 }
@@ -34,13 +36,19 @@ export interface RevisionGuard {
   readonly confirm: () => Promise<void>;
 }
 
-export function createRevisionGuard({ now, peers, readRevision }: RevisionGuardOptions): RevisionGuard {
+export function createRevisionGuard({
+  now,
+  peers,
+  voters,
+  readRevision,
+}: RevisionGuardOptions): RevisionGuard {
   let observed = 0;
   let confirmedUntil = -Infinity;
   let isConfirming = false;
   const isConfirmed = (): boolean => now() < confirmedUntil;
 
   async function compareWithPeers(): Promise<void> {
+    const counted = voters();
     const responses = await Promise.all(
       peers().map(async ({ nodeId, fetch }) => ({
         nodeId,
@@ -52,8 +60,10 @@ export function createRevisionGuard({ now, peers, readRevision }: RevisionGuardO
     for (const { nodeId, revision = 0 } of responses)
       if (revision > last)
         throw dataLossError(`it ends at revision ${last}, and ${nodeId} has seen ${revision}`);
-    const unreachable = responses.filter(({ revision }) => revision === undefined);
-    if (unreachable.length * 2 < responses.length + 1) return;
+    const unreachable = responses.filter(
+      ({ nodeId, revision }) => revision === undefined && counted.includes(nodeId),
+    );
+    if (unreachable.length * 2 < counted.length) return;
     const names = unreachable.map(({ nodeId }) => nodeId).join(', ');
     throw new QedError('no-leader', `cannot confirm that etcd has all records: no response from ${names}`, {
       hint: 'Start a majority of the nodes. If etcd was restored, see docs/guides/recovery.md.',

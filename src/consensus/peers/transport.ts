@@ -80,19 +80,8 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       throw new QedError('unreachable', `node ${to.nodeId} is partitioned by an injected fault`);
     const delayMs = effects.reduce((sum, route) => sum + route.delayMs, 0);
     if (delayMs > 0) await sleep(delayMs);
-    const send = (route: Route) =>
-      exchange(route, ownId, what).catch((cause: unknown) => Promise.reject(unreachableError(to, cause)));
-    if (what.isFrequent === true) return send({ agent: pool.agent(to), signal: stop });
-    const timeoutMs = Math.max(REQUEST_CONNECT_MS_MIN, connectMs);
-    const socket = await connectTo(to, credentials, { timeoutMs, signal: stop });
-    const cut = (): void => void socket.destroy();
-    stop.addEventListener('abort', cut, { once: true });
-    try {
-      return await send({ createConnection: () => socket });
-    } finally {
-      stop.removeEventListener('abort', cut);
-      socket.destroy();
-    }
+    if (what.isFrequent === true) return send({ agent: pool.agent(to), signal: stop }, ownId, to, what);
+    return sendOnce({ credentials, ownId, connectMs }, to, what, stop);
   }
 
   return {
@@ -114,11 +103,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
     },
     roundTripMs: (id) => streams.get(id)?.stream.roundTripMs,
     isConnected: (id) => streams.get(id)?.stream.isConnected ?? false,
-    peer: (record) => ({
-      nodeId: record.nodeId,
-      fetch: (path, { bytesMax = FETCH_BYTES_MAX, ...rest } = {}) =>
-        sendRequest(record, { method: 'GET', path: `/fetch/${path}`, body: '', bytesMax, ...rest }),
-    }),
+    peer: (record) => peerOf(record, (what) => sendRequest(record, what)),
     async sendCommand(to, command, signal) {
       const body = JSON.stringify(command);
       const bytes = await sendRequest(to, {
@@ -138,6 +123,49 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       await server.close();
     },
   };
+}
+
+/** A peer for a member that is not running. Each request uses its own connection. */
+export function connectAs(
+  ownId: number,
+  credentials: TransportOptions['credentials'],
+  to: MemberRecord,
+): Peer {
+  return peerOf(to, (what) =>
+    withTimeout(what.timeoutMs ?? FETCH_MS, what.signal, (stop) =>
+      sendOnce({ credentials, ownId }, to, what, stop),
+    ),
+  );
+}
+
+function peerOf({ nodeId }: MemberRecord, request: (what: PeerRequest) => Promise<Uint8Array>): Peer {
+  return {
+    nodeId,
+    fetch: (path, { bytesMax = FETCH_BYTES_MAX, ...rest } = {}) =>
+      request({ method: 'GET', path: `/fetch/${path}`, body: '', bytesMax, ...rest }),
+  };
+}
+
+async function sendOnce(
+  from: Pick<TransportOptions, 'credentials' | 'ownId'> & { readonly connectMs?: number },
+  to: MemberRecord,
+  what: PeerRequest,
+  stop: AbortSignal,
+): Promise<Uint8Array> {
+  const timeoutMs = Math.max(REQUEST_CONNECT_MS_MIN, from.connectMs ?? 0);
+  const socket = await connectTo(to, from.credentials, { timeoutMs, signal: stop });
+  const cut = (): void => void socket.destroy();
+  stop.addEventListener('abort', cut, { once: true });
+  try {
+    return await send({ createConnection: () => socket }, from.ownId, to, what);
+  } finally {
+    stop.removeEventListener('abort', cut);
+    socket.destroy();
+  }
+}
+
+function send(route: Route, ownId: number, to: MemberRecord, what: PeerRequest): Promise<Uint8Array> {
+  return exchange(route, ownId, what).catch((cause: unknown) => Promise.reject(unreachableError(to, cause)));
 }
 
 type Route = Pick<RequestOptions, 'createConnection' | 'agent' | 'signal'>;

@@ -11,17 +11,22 @@ export interface NodeData {
   readonly raftPath: string;
 }
 
-/** Returns the new names. Throws `store-locked` while a node runs on this data. */
-export async function setAside({ path, raftPath }: NodeData, now: number): Promise<readonly string[]> {
-  const directories = [raftPath, join(path, 'db'), join(path, 'segments'), join(path, 'hyper')].filter(
-    (directory) => existsSync(directory),
-  );
+/** Throws `store-locked` while a node runs on this data. */
+export async function checkStopped({ path, raftPath }: NodeData): Promise<void> {
   for (const folder of [raftPath, etcdFolder(path)]) {
     if (!existsSync(folder)) continue;
     // A running node holds this lock.
     const unlock = await nodeDisk.lock(join(folder, 'lock'));
     await unlock();
   }
+}
+
+/** Returns the new names. Throws `store-locked` while a node runs on this data. */
+export async function setAside({ path, raftPath }: NodeData, now: number): Promise<readonly string[]> {
+  const directories = [raftPath, join(path, 'db'), join(path, 'segments'), join(path, 'hyper')].filter(
+    (directory) => existsSync(directory),
+  );
+  await checkStopped({ path, raftPath });
   const renamed: string[] = [];
   // The log is renamed first. Without it the node has to join again, even if renaming the rest
   // fails.

@@ -10,17 +10,14 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { type LastRecord } from '../../consensus/cluster-engine.ts';
 import { openEmbeddedEngine } from '../../consensus/embedded/cluster.ts';
 import {
+  deregister,
   registerInEtcd,
   findOpenEpoch,
   inspectEtcd,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
-import {
-  hasCaughtUpPeer,
-  openEtcdEngine,
-  type Registration,
-  type EtcdConfig,
-} from '../../consensus/etcd/etcd-engine.ts';
+import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
+import { dataLossError } from '../../consensus/etcd/record-reader.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
@@ -222,22 +219,25 @@ async function lastRecordOf(
   return undefined;
 }
 
-/** A node may discard its data only if another node can supply the records that etcd lacks. */
-export async function checkOthers(
+/**
+ * Removes a stopped node from its cluster, so that it may discard its data. `position` is its applied
+ * index, unless the database is unreadable.
+ */
+export async function leaveForRebuild(
   etcd: EtcdConfig,
   identity: Pick<Identity, 'origin' | 'signer' | 'nodeId' | 'nodeKey'>,
+  { path, position = 0 }: { readonly path: string; readonly position: number | undefined },
 ): Promise<void> {
-  const view = await inspectEtcd(await resolveEtcdTarget(etcd, identity));
+  const target = await resolveEtcdTarget(etcd, identity);
+  const view = await inspectEtcd(target);
   if (!view?.life?.isOpen || view.members.every(({ nodeId }) => nodeId === identity.nodeId))
     throw new QedError('unreachable', 'cannot rebuild: no other node of this log is registered in etcd', {
       hint: 'Check --etcd-endpoints, --etcd-prefix and --origin.',
     });
-  // Peers reject other keys. A removal or recovery has left the records with a member.
-  const own = view.members.find(({ nodeKey }) => equalBytes(nodeKey, publicKeyOf(identity.nodeKey)));
-  if (!own || (await hasCaughtUpPeer(view.life, view, own.id, identity.nodeKey))) return;
-  throw new QedError('unreachable', 'cannot rebuild: no other reachable node has caught up', {
-    hint: 'Start the other nodes and let them catch up. If their data is lost, see docs/guides/recovery.md.',
-  });
+  const end = view.life.base + view.last;
+  if ((await readRegistration(path))?.life.id === view.life.id && position > end)
+    throw dataLossError(`it ends at record ${end}, and this node has applied ${position}`);
+  await deregister(target, view, identity.nodeKey);
 }
 
 /** Makes the next start re-register the node. */

@@ -1,6 +1,7 @@
 // Opens a node from its data directory. The first start bootstraps or joins a cluster; later starts
 // use the stored membership. A join that fails on the node id or log key leaves nothing that would
 // block a retry.
+import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { nativeHash } from '../../crypto/hash-node.ts';
@@ -11,7 +12,7 @@ import { type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { VERIFIED_ROWS } from '../../state/state-machine.ts';
-import { openStateMachine } from '../../state/open-state-machine.ts';
+import { openStateMachine, storedPosition } from '../../state/open-state-machine.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
@@ -51,7 +52,7 @@ import {
   type EngineName,
 } from './engine-migration.ts';
 import { prepareEmbedded } from './open-embedded.ts';
-import { setAside } from '../recovery/rebuild.ts';
+import { checkStopped, setAside } from '../recovery/rebuild.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
@@ -209,13 +210,14 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
 /** Moves the data aside, after confirming that a cluster can replace it. */
 async function discardData(raftPath: string, options: OpenNodeOptions): Promise<void> {
   const { path, join, now, engine, etcd, onEvent = () => undefined } = options;
-  const { checkOthers, resetRegistration } = await loadEtcd();
+  const { leaveForRebuild, resetRegistration } = await loadEtcd();
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
     throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
   const cluster = join && (await findCluster(join, createJoinContext(options)));
   const identity = openIdentity({ ...options, cluster });
-  if (isOnEtcd) await checkOthers(etcd, identity);
+  await checkStopped({ path, raftPath });
+  if (isOnEtcd) await leaveForRebuild(etcd, identity, { path, position: await readPosition(path) });
   else if (join) await waitForLeader(join, identity.nodeId, createJoinContext(options));
   onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
   // The rotations are gone with the database, and the node may no longer have its first key.
@@ -223,6 +225,21 @@ async function discardData(raftPath: string, options: OpenNodeOptions): Promise<
   await resetRegistration(path);
   await rm(resolve(path, RESTORED_FILE), { force: true });
   await clearMarkers(path);
+}
+
+/** Undefined if the database is unreadable, which is the usual reason for a rebuild. */
+async function readPosition(path: string): Promise<number | undefined> {
+  if (!existsSync(join(path, 'db'))) return undefined;
+  try {
+    const store = await openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS });
+    try {
+      return storedPosition(store);
+    } finally {
+      await store.close();
+    }
+  } catch {
+    return undefined;
+  }
 }
 
 /** Finds the cluster to join. A node that already has a log uses its stored membership instead. */

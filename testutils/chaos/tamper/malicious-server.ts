@@ -290,7 +290,7 @@ function nodeOf(served: ServedState): Node {
       members: () => [],
       eventsBehind: () => Promise.resolve(undefined),
       onChange: () => () => undefined,
-      admin: { join: none, remove: none, transferLeadership: none, setFault: none },
+      admin: { join: none, checkRemoval: none, remove: none, transferLeadership: none, setFault: none },
       setGossipAddr: () => undefined,
       gossipOfPeers: () => Promise.resolve([]),
     },

@@ -1,0 +1,55 @@
+// Removes a member, for `member remove` and before a rebuild. Compacted records exist only on nodes,
+// and the data of a removed node gets deleted, so a majority of the remaining voters must have them.
+import { QedError } from '../../base/errors.ts';
+import { readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { type MemberRecord } from '../peers/members.ts';
+import { type Peer } from '../peers/peer.ts';
+import { txnResponse, type EtcdClient } from './client.ts';
+import { isCurrent, votersOf, type ClusterView } from './cluster-view.ts';
+import { quorumDurableRevision } from './compaction.ts';
+import { one, remove, type EpochKeys } from './key-layout.ts';
+
+export const DURABLE_PATH = 'durable';
+const LIMITS = { bytesMax: U64_BYTES, timeoutMs: 5_000 } as const;
+
+/** The index that a member has stored durably, or undefined if it does not respond. */
+export type PositionOf = (member: MemberRecord) => Promise<number | undefined>;
+
+export const fetchPosition = ({ fetch }: Peer): Promise<number | undefined> =>
+  fetch(DURABLE_PATH, LIMITS).then(readU64, () => undefined);
+
+export async function checkRemoval(view: ClusterView, nodeId: string, positionOf: PositionOf): Promise<void> {
+  const members = view.members.filter((member) => member.nodeId !== nodeId);
+  if (members.length === 0)
+    throw new QedError('bad-request', `${nodeId} is the last node and cannot be removed`, {
+      hint: 'Start another node first.',
+    });
+  // Records up to the base precede a migration or recovery, and were never in this epoch.
+  const index = (view.life?.base ?? 0) + Math.max(view.compacted, quorumDurableRevision(view));
+  const positions = await Promise.all(votersOf({ ...view, members }).map(positionOf));
+  const holders = positions.filter((position) => position !== undefined && position >= index).length;
+  if (holders * 2 > positions.length) return;
+  throw new QedError(
+    'bad-request',
+    `cannot remove ${nodeId}: only ${holders} of ${positions.length} remaining nodes are reachable and have caught up`,
+    {
+      hint: 'Start the other nodes and let them catch up. If their data is lost, see docs/guides/recovery.md.',
+    },
+  );
+}
+
+/** `view` must have passed `checkRemoval`. Of two removals from the same view, only one succeeds. */
+export async function removeMember(
+  client: EtcdClient,
+  keys: EpochKeys,
+  view: ClusterView,
+  nodeId: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  const success = [keys.members, keys.durable].map((prefix) => remove(one(prefix + nodeId)));
+  const request = { compare: isCurrent(keys, view), success };
+  if ((await client.call('kv/txn', request, txnResponse, signal)).succeeded) return;
+  throw new QedError('busy', `cannot remove ${nodeId}: the cluster changed concurrently`, {
+    hint: 'Try again.',
+  });
+}
