@@ -4,15 +4,17 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { under } from '../src/consensus/etcd/key-layout.ts';
 import { createKeyFiles } from '../src/crypto/keys.ts';
 import { LOG_KEY } from '../src/crypto/vkey.ts';
-import { etcdMissing, openEtcd } from '../testutils/e2e/harness/etcd.ts';
+import { etcdMissing, openEtcd, type TestEtcd } from '../testutils/e2e/harness/etcd.ts';
 import {
   waitForResponse,
   withProcesses,
   type Processes,
   type RunningProcess,
 } from '../testutils/e2e/harness/processes.ts';
+import { itUnless } from '../testutils/fixtures/prerequisites.ts';
 import { freePort } from '../testutils/fixtures/temp.ts';
 import { until } from '../testutils/fixtures/wait-until.ts';
 import { readSettings } from './cli/settings.ts';
@@ -21,6 +23,7 @@ const ROOT = join(import.meta.dirname, '..');
 const HOSTS = ['node1', 'node2', 'node3'];
 /** A runbook adds node2 and node3 again, which logs two membership events. */
 const JOINS = 2;
+const keyList = z.object({ kvs: z.array(z.object({ key: z.string() })) });
 const added = z.object({ version: z.number() });
 
 function commandsOf(heading: string): readonly (readonly [host: string, line: string])[] {
@@ -69,15 +72,14 @@ async function deploy(processes: Processes, directory: string, settings: object 
     writeFileSync(localize(host, '/etc/qed/bootstrap.json'), localize(host, bootstrap));
   }
 
-  async function start(host: string, config = 'qed'): Promise<void> {
-    services.set(host, processes.start(localize(host, `start --config /etc/qed/${config}.json`)));
+  async function start(host: string, config = 'qed', command = 'start'): Promise<void> {
+    services.set(host, processes.start(localize(host, `${command} --config /etc/qed/${config}.json`)));
     await waitForResponse(`${url(host)}/healthcheck`);
   }
 
   async function run(host: string, line: string): Promise<void> {
     const [program, ...args] = localize(host, line).split(' ');
-    if (line === 'systemctl start qed') await start(host);
-    else if (line === 'systemctl stop qed') await services.get(host)?.kill('SIGTERM');
+    if (line === 'systemctl stop qed') await services.get(host)?.kill('SIGTERM');
     else if (program === 'qed') expect([line, await processes.start(args).ended]).toEqual([line, 0]);
     else execFileSync('sh', ['-c', localize(host, line)]);
   }
@@ -89,13 +91,40 @@ async function deploy(processes: Processes, directory: string, settings: object 
       await services.get(host)?.kill(signal);
       rmSync(localize(host, '/var/lib/qed'), { recursive: true });
     },
-    async follow(heading: string) {
-      for (const [host, line] of commandsOf(heading)) await run(host, line);
+    /** `command` replaces `qed start`. */
+    async follow(heading: string, command = 'start') {
+      for (const [host, line] of commandsOf(heading))
+        await (line === 'systemctl start qed' ? start(host, 'qed', command) : run(host, line));
     },
+    run,
+    start,
+    configure(changes: object) {
+      for (const host of HOSTS) {
+        const file = localize(host, '/etc/qed/qed.json');
+        writeFileSync(file, JSON.stringify({ ...readSettings(file), ...changes }));
+      }
+    },
+    /** Copies a file of node1 to the other hosts. */
+    share(file: string) {
+      for (const host of HOSTS.slice(1)) cpSync(localize('node1', file), localize(host, file));
+    },
+    /** Returns the error output of a rebuild that must be refused. */
+    async failToRebuild(host: string) {
+      const rebuild = processes.start(localize(host, 'rebuild --config /etc/qed/qed.json'));
+      expect(await rebuild.ended).not.toBe(0);
+      return rebuild.output();
+    },
+    erase: (host: string, version: number) =>
+      run(host, `qed erase --version ${version} --reason test --endpoint ${url(host)}`),
+    hasPayload: async (host: string, version: number) =>
+      (await (await fetch(`${url(host)}/events/${version}`)).text()).includes('"paid"'),
+    /** Nodes on etcd still need the old key. */
     async rotate(host: string) {
-      createKeyFiles(localize(host, '/etc/qed/log_key-2.pem'), { name: 'example.org/audit', type: LOG_KEY });
+      const file = '/etc/qed/log_key-2.pem';
+      createKeyFiles(localize(host, file), { name: 'example.org/audit', type: LOG_KEY });
+      for (const other of HOSTS) if (other !== host) cpSync(localize(host, file), localize(other, file));
       await run(host, `qed rotate --mgmt-endpoint ${addresses.get(host)!['mgmt-addr']}`);
-      rmSync(localize(host, '/etc/qed/log_key.pem'));
+      if (!('engine' in settings)) rmSync(localize(host, '/etc/qed/log_key.pem'));
     },
     /** Returns the version of the new event. */
     async append(host: string): Promise<number> {
@@ -145,21 +174,90 @@ it('total loss: continues the same log', () =>
     expect(await cluster.append('node3')).toBe(last + JOINS + 1);
   }));
 
-if (etcdMissing !== undefined) it.skip(`etcd loss: ${etcdMissing}`, () => undefined);
-else
-  it('etcd loss: keeps the events that the snapshot lacks', () =>
+type Deployment = Awaited<ReturnType<typeof deploy>>;
+
+function onEtcd(name: string, work: (cluster: Deployment, etcd: TestEtcd) => Promise<void>): void {
+  itUnless(etcdMissing)(name, () =>
     withProcesses(async (processes, directory) => {
       const etcd = await openEtcd();
       try {
-        const cluster = await deploy(processes, directory, { engine: 'etcd', 'etcd-endpoints': etcd.url });
-        await cluster.append('node1');
-        await Promise.all([cluster.startOthers(), cluster.archived()]);
-        const restoreSnapshot = etcd.snapshot();
-        const last = await cluster.append('node1');
-        await restoreSnapshot();
-        await cluster.follow('Etcd loss');
-        expect(await cluster.append('node3')).toBe(last + 1);
+        await work(await deploy(processes, directory, { engine: 'etcd', 'etcd-endpoints': etcd.url }), etcd);
       } finally {
         await etcd.close();
       }
-    }));
+    }),
+  );
+}
+
+/** Erases version 0 and rotates the key. Returns the version of a later event. */
+async function eraseAndRotate(cluster: Deployment): Promise<number> {
+  await cluster.erase('node1', 0);
+  await cluster.rotate('node1');
+  return cluster.append('node1');
+}
+
+async function expectRecovered(cluster: Deployment, last: number): Promise<void> {
+  expect(await cluster.append('node3')).toBe(last + 1);
+  expect([await cluster.hasPayload('node3', 0), await cluster.hasPayload('node3', last)]).toEqual([
+    false,
+    true,
+  ]);
+}
+
+onEtcd('etcd loss: keeps the events, erasure and rotation that the snapshot lacks', async (cluster, etcd) => {
+  await cluster.append('node1');
+  await Promise.all([cluster.startOthers(), cluster.archived()]);
+  const restoreSnapshot = etcd.snapshot();
+  const last = await eraseAndRotate(cluster);
+  await restoreSnapshot();
+  await cluster.follow('Etcd loss');
+  await expectRecovered(cluster, last);
+});
+
+onEtcd('total loss on etcd: continues the same log', async (cluster) => {
+  await cluster.append('node1');
+  const last = await eraseAndRotate(cluster);
+  await cluster.destroy('node1', 'SIGTERM');
+  cluster.configure({ 'etcd-prefix': 'recovered' });
+  await cluster.follow('Continue the same log');
+  await expectRecovered(cluster, last);
+});
+
+onEtcd('total loss on etcd: continues in a successor log', async (cluster) => {
+  await cluster.append('node1');
+  await eraseAndRotate(cluster);
+  await cluster.destroy('node1', 'SIGTERM');
+  await cluster.follow('Continue in a successor log', 'start --move-log');
+  const last = await cluster.append('node1');
+  cluster.share('/etc/qed/audit-2.pem');
+  const [edit] = commandsOf('Continue in a successor log').filter(([, line]) => line.startsWith('sed '));
+  for (const host of HOSTS.slice(1)) await cluster.run(host, edit![1]);
+  await cluster.startOthers();
+  expect(await cluster.append('node3')).toBe(last + 1);
+  expect(await cluster.info('node3')).toMatchObject({ origin: 'example.org/audit-2' });
+});
+
+onEtcd(
+  'rebuild: keeps the data until the other nodes can supply the compacted records',
+  async (cluster, etcd) => {
+    await cluster.append('node1');
+    // The erasure compacts the records.
+    const last = await eraseAndRotate(cluster);
+    await cluster.startOthers();
+    await expectRecovered(cluster, last);
+    await until('records are compacted', async () => {
+      const keys = await etcd.call('kv/range', { ...under('qed/'), keys_only: true });
+      return keyList.parse(keys).kvs.some(({ key }) => atob(key).endsWith('/forgotten'));
+    });
+    for (const host of ['node1', 'node2']) await cluster.run(host, 'systemctl stop qed');
+    for (const output of await Promise.all(['node1', 'node2'].map((host) => cluster.failToRebuild(host))))
+      expect(output).toContain('only 1 of 2 remaining nodes');
+    await cluster.start('node2');
+    await cluster.start('node1', 'qed', 'rebuild');
+    expect(await cluster.append('node1')).toBe(last + 2);
+    expect([await cluster.hasPayload('node1', 0), await cluster.hasPayload('node1', last)]).toEqual([
+      false,
+      true,
+    ]);
+  },
+);
