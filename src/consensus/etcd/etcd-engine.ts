@@ -185,7 +185,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     isCompacting = false;
   }
 
-  /** Fails once this node is removed or has registered again, so that a late write has no effect. */
+  /** Has no effect once this node is removed or has registered again. */
   function putAsMember(key: string, value: string): Promise<unknown> {
     const compare = [isCreatedAt(keys.members + self.nodeId, ownId)];
     return client.call('kv/txn', { compare, success: [put(key, value)] }, txnResponse);
@@ -265,7 +265,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     }
   }
 
-  /** Returns the applied index once it is durable. A node has no WAL from which to apply it again. */
+  /** Returns the applied index once it is durable: there is no WAL to apply it again. */
   async function flush(): Promise<number> {
     const { applied } = records;
     await options.flush?.();

@@ -5,7 +5,7 @@
 //   <epoch>/parts/<id>.<n>/<i>       chunk i of a record too large for one request
 //   <epoch>/last                     written with each record, to track the latest revision
 //   <epoch>/members/<node id>        a node and its addresses: JSON with a MAC
-//   <epoch>/durable/<node id>        the highest revision a voter has stored durably (cluster-view.ts)
+//   <epoch>/durable/<node id>        the highest revision a voter has stored durably
 //   <epoch>/forgotten                compacted revision: records up to it may be deleted
 //   <epoch>/leader, terms, heir      leader, term and transferee (leader-lease.ts)
 //

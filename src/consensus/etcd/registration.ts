@@ -105,7 +105,7 @@ export async function replaceEpoch(
   });
 }
 
-/** Removes the stopped member that has this key, if there is one, so that its copy no longer counts. */
+/** Removes the stopped member with this key, if any, so that its copy no longer counts. */
 export async function deregister(
   options: Pick<RegistrationOptions, 'etcd' | 'origin'>,
   view: ClusterView,

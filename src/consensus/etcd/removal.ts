@@ -1,5 +1,5 @@
-// Removes a member, for `member remove` and before a rebuild. Compacted records exist only on nodes,
-// and the data of a removed node gets deleted, so a majority of the remaining voters must have them.
+// Removes a member, for `member remove` and before a rebuild. Compacted records exist only on
+// nodes, and a removed node's data gets deleted, so a majority of the other voters must have them.
 import { QedError } from '../../base/errors.ts';
 import { readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { type MemberRecord } from '../peers/members.ts';
@@ -38,7 +38,7 @@ export async function checkRemoval(view: ClusterView, nodeId: string, positionOf
   );
 }
 
-/** `view` must have passed `checkRemoval`. Of two removals from the same view, only one succeeds. */
+/** `view` must have passed `checkRemoval`. Only one removal succeeds for each view. */
 export async function removeMember(
   client: EtcdClient,
   keys: EpochKeys,

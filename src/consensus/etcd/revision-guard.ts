@@ -2,8 +2,8 @@
 //
 // A node that was offline cannot detect the restore: etcd still has every record that this node has
 // seen. So after a start, and after a long disconnection, it requests from its peers the last
-// revision that they have seen. It appends only when a majority of the voters has responded and etcd
-// has reached all of those revisions. A new node cannot have seen lost records, and is not a voter.
+// revision that they have seen. It appends only when a majority of the voters has responded and
+// etcd has reached all of those revisions. A new node has seen no lost record, and is not a voter.
 import { encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../peers/peer.ts';

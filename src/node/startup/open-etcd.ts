@@ -220,8 +220,8 @@ async function lastRecordOf(
 }
 
 /**
- * Removes a stopped node from its cluster, so that it may discard its data. `position` is its applied
- * index, unless the database is unreadable.
+ * Removes a stopped node from its cluster, so that it may discard its data. `position` is its
+ * applied index, unless the database is unreadable.
  */
 export async function leaveForRebuild(
   etcd: EtcdConfig,
