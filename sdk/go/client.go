@@ -141,7 +141,7 @@ func (c *Client) readLatest(ctx context.Context, fetch func(since int64, fresh b
 		if since >= 0 && CodeOf(err) == "log-empty" {
 			err = rolledBack("an empty log", since)
 		}
-		isStale := CodeOf(err) == "head-rollback" || CodeOf(err) == "head-stale"
+		isStale := CodeOf(err) == "head-rollback" || CodeOf(err) == "head-stale" || CodeOf(err) == "key-retired"
 		if !isStale || try == rollbackTries || !sleep(ctx, backoffFirst<<(try-1)) {
 			return err
 		}

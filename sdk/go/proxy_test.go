@@ -71,7 +71,7 @@ func TestRetiredKey(t *testing.T) {
 	must(t, err)
 	response = []byte(os.Getenv("QED_RETIRED"))
 	_, err = client.SnapshotAt(context.Background(), 0)
-	if CodeOf(err) != "head-rollback" || err.(*Error).Evidence != nil {
+	if CodeOf(err) != "key-retired" || IsVerificationFailure(err) || err.(*Error).Evidence != nil {
 		t.Errorf("snapshot of a retired key: %v", err)
 	}
 }

@@ -120,8 +120,12 @@ func (c *Client) ensureCurrentKey(ctx context.Context, signed *SignedSnapshot) e
 	if r.err != nil {
 		return r.err
 	}
-	if again.Snapshot != signed.Snapshot || !c.head.hasSigned(again) {
-		return rolledBack("a snapshot signed only by a retired key", signed.Snapshot.Version)
+	version := signed.Snapshot.Version
+	if again.Snapshot.Version != version || !c.head.hasSigned(again) {
+		return fail("key-retired", "only a retired key has signed version %d", version)
+	}
+	if again.Snapshot != signed.Snapshot {
+		return fail("retired-key-misused", "the log returned another history for version %d under a retired key", version)
 	}
 	// Keep the cosignatures, which only the published note has.
 	_, lines, _ := strings.Cut(signed.Checkpoint, "\n\n")

@@ -10,14 +10,15 @@
 // client refetches it to get the current key's signature.
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { openRotations } from '../protocol/system-events/rotation.ts';
-import { type Trust } from '../protocol/proofs/verify.ts';
+import { checkSignedSnapshot, type Trust } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
 import { mergeNotes, parseNote } from '../crypto/note.ts';
+import { includingRetired } from '../crypto/retired-key.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { find } from './find.ts';
-import { createVerifiedHead, rolledBack, type VerifiedHead } from './verified-head.ts';
+import { createVerifiedHead, type VerifiedHead } from './verified-head.ts';
 import { fetchIncremental, linearizableSession, get, type Session } from './session.ts';
 import { createQuorumTracker } from './witness-quorum.ts';
 
@@ -125,11 +126,16 @@ async function refetchSnapshot(
   const { version, historyDigest } = received.snapshot;
   const json = await linearizableSession(session).caller.callJson(get(`/snapshots/${version}`), until);
   const signed = parseSignedSnapshot(json);
-  const isSame =
-    signed.snapshot.version === version && equalBytes(signed.snapshot.historyDigest, historyDigest);
-  if (isSame && idsOf(signed, verifier).includes(verifier.id))
+  if (signed.snapshot.version !== version || !idsOf(signed, verifier).includes(verifier.id))
+    throw new QedError('key-retired', `only a retired key has signed version ${version}`);
+  if (equalBytes(signed.snapshot.historyDigest, historyDigest))
     return { ...signed, checkpoint: mergeNotes(received.checkpoint, signed.checkpoint) };
-  throw rolledBack('a snapshot signed only by a retired key', version);
+  checkSignedSnapshot(signed, { log: verifier }, session.primitives);
+  checkSignedSnapshot(received, { log: includingRetired(verifier) }, session.primitives);
+  throw new QedError(
+    'retired-key-misused',
+    `a retired key has signed another history for version ${version}`,
+  );
 }
 
 /** The key IDs of the signatures under the log's name. Does not verify them. */

@@ -106,7 +106,7 @@ describe('a client of a log whose key is rotated', () => {
     const deceived = clientOf(log, { headStore }, (path, json) =>
       path.startsWith('/snapshots/') ? { ...json, checkpoint: forged } : json,
     );
-    expect(await codeOfPromise(deceived.snapshot())).toBe('head-rollback');
+    expect(await codeOfPromise(deceived.snapshot())).toBe('key-retired');
   });
 
   it('follows ten rotations at once, from any of the keys', async () => {
@@ -185,6 +185,20 @@ it('produces evidence against a log that forks during a rotation', async () => {
 });
 
 describe('an attacker with a retired key', () => {
+  it.each([
+    [Infinity, 'key-retired'],
+    [1, 'retired-key-misused'],
+  ])('cannot replace an old snapshot in %d responses (%s)', async (count, code) => {
+    const [log, fork] = [await openLog(), await openLog()];
+    await clientOf(log).add('an event');
+    const forged = formatSignedSnapshot((await clientOf(fork).add('another')).signedSnapshot);
+    await log.rotate(2);
+    let left = count;
+    const client = clientOf(log, {}, (path) => (path === '/snapshots/0' && left-- > 0 ? forged : undefined));
+    await client.snapshot();
+    expect(await codeOfPromise(client.snapshot(0))).toBe(code);
+  });
+
   it('cannot redirect clients with a rotation that is a client event', async () => {
     const log = await openLog();
     const client = clientOf(log);

@@ -111,7 +111,8 @@ export async function notRolledBack<Result>(
       return await send(tries === 1 ? session : linearizableSession(session), Math.max(since, 0));
     } catch (caught) {
       const error = since >= 0 && isCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
-      const lags = isCode(error, 'head-rollback') || isCode(error, 'head-stale');
+      const lags =
+        isCode(error, 'head-rollback') || isCode(error, 'head-stale') || isCode(error, 'key-retired');
       if (!lags || tries === ROLLBACK_TRIES) throw error;
       session.caller.rotate();
       await session.sleep(backoffMs(tries - 1, ROLLBACK_BACKOFF));

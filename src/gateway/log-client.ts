@@ -91,7 +91,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
       return await work(session);
     } catch (error) {
       isStale = true;
-      if (hasCode(error, 'head-rollback', 'consistency-mismatch')) {
+      if (hasCode(error, 'head-rollback', 'consistency-mismatch', 'key-retired', 'retired-key-misused')) {
         rolledBack = { vkey, trust: session.trust! };
         connection = undefined;
         options.onRollback(error);
