@@ -70,7 +70,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'header-missing':
     'A requested header or its label names are missing, so the event cannot be verified. Use a key with the read scope, or another node.',
   'tenant-key-missing': 'The events of a named tenant cannot be verified without its tenant key.',
-  'tenant-unproven': 'The digest is not proven to be in the tenant. List its events instead.',
+  'tenant-unproven': 'The digest is not proven to be in the tenant, or the tenant key in a successor log.',
   'payload-withheld':
     'A stored payload is missing, and is neither erased nor expired. Try another node or the archive.',
   'payload-not-stored':

@@ -6,20 +6,22 @@ import {
   type SeriesMember,
   type TestSeries,
 } from '../../testutils/fixtures/series.ts';
-import { keyOfSeed, NATIVE } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 import { verifyEvidence } from '../protocol/evidence/verify.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { parsePolicy, type Policy } from '../crypto/policy.ts';
+import { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { formatBoundCredential } from './bound-credential.ts';
-import { openSeries, seriesVerdict, type SeriesLog, type SeriesOptions } from './series.ts';
+import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 import { closeLog, closingProof } from '../features/closing/service.ts';
 import { rulesEvent } from '../protocol/system-events/label-rules.ts';
+import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
+import { tenantFromSecret } from '../protocol/tenant.ts';
 import { encodePredecessor } from '../protocol/system-events/closing.ts';
 
 let series: TestSeries;
@@ -152,11 +154,30 @@ describe('a series of logs', () => {
     const apiKey = formatBoundCredential('secret', { name: 'acme', key: new Uint8Array(16) });
     const bound = open({ ...by, apiKey, findByName: true });
     expect((await bound.logs()).map(({ client }) => client.tenant)).toEqual(['acme', 'acme', 'acme']);
-    expect(seriesVerdict(await bound.logs(), undefined, []).notChecked).toContain(
-      'whether the tenant key is valid in example.org/2',
-    );
-    expect(await bound.membership({ event: 'in the third' })).toMatchObject({ exists: false });
     series.hosts.delete('example.org');
+  });
+
+  it('does not prove absence or completeness in a successor with a given tenant key', async () => {
+    const own = await openTestSeries(100, 'secret');
+    const { transport } = own;
+    const [{ url, node, vkey: trust }] = own.logs as [SeriesMember];
+    const secret = { secret: new Uint8Array(32).fill(1), salt: new Uint8Array(16) };
+    await node.writer.addSystemEvent(tenantSecretEvent, secret, '');
+    const next = await own.rollOver();
+    const by = { endpoints: [url, next.url], trust, transport, apiKey: 'secret' };
+    const tenant = { name: 'acme', key: tenantFromSecret(nativeHash, secret.secret, 'acme').key };
+    const unproven = { code: 'tenant-unproven' };
+    for (const given of [{ tenant }, { apiKey: formatBoundCredential('secret', tenant) }]) {
+      await expect(open({ ...by, ...given }).membership({ event: 'one' })).rejects.toMatchObject(unproven);
+      await expect(
+        open({ ...by, ...given })
+          .find(alice)
+          .next(),
+      ).rejects.toMatchObject(unproven);
+    }
+    for (const given of [{ tenant: 'acme' }, { tenant, trust: next.vkey }])
+      expect(await open({ ...by, ...given }).membership({ event: 'two' })).toMatchObject({ exists: false });
+    await own.close();
   });
 });
 
@@ -193,6 +214,13 @@ describe('an unreachable log', () => {
 
 describe('with a policy for each log', () => {
   const rule = (vkey: string): Policy => parsePolicy(`log ${vkey}\nquorum none\n`);
+
+  it('does not ignore one of two policies for a log', async () => {
+    for (const policy of [rule(series.logs[0]!.vkey), parsePolicy('quorum none\n')]) {
+      const policies = [policy, { ...policy, quorum: thresholdPolicy([witness(7).verifier], 1).quorum }];
+      await expect(open({ policies }).logs()).rejects.toThrow('several witness policies');
+    }
+  });
 
   it('follows the logs that have one', async () => {
     const policies = series.logs.map(({ vkey }) => rule(vkey));

@@ -69,8 +69,6 @@ export interface SeriesLog {
   readonly origin: string;
   readonly vkey: string;
   readonly client: Client;
-  /** True if queries use the caller's tenant key, which is not checked against this log. */
-  readonly hasTenantKey: boolean;
   /** Undefined while the log is open. */
   readonly end: LogEnd | undefined;
 }
@@ -154,7 +152,7 @@ export function openSeries(options: SeriesOptions): Series {
 
     async function open(log: Verifier): Promise<SeriesLog> {
       const vkey = formatVkey(log);
-      const found = { origin: log.name, vkey, hasTenantKey: typeof tenant === 'object', end: undefined };
+      const found = { origin: log.name, vkey, end: undefined };
       const own = resolved.get(log.name);
       if (own) return { ...found, client: clientOf(log, { endpoints: own }) };
       const url = `https://${log.name}`;
@@ -248,6 +246,17 @@ export function openSeries(options: SeriesOptions): Series {
     throw new QedError('query-mismatch', `the series has more than ${LOGS_MAX} logs`);
   }
 
+  /**
+   * A wrong tenant key proves every query empty, and a successor may have another tenant secret.
+   * The caller's key therefore counts only for the log that the caller trusts.
+   */
+  function unprovenTenant({ origin }: SeriesLog, position: number): QedError | undefined {
+    if (position === 0 || typeof tenant !== 'object') return undefined;
+    return new QedError('tenant-unproven', `cannot prove that the tenant key is valid in ${origin}`, {
+      hint: 'Select the tenant by name with an unbound read key, or query each log with a key that it issued.',
+    });
+  }
+
   let following: ReturnType<typeof follow> | undefined;
   const followOnce = (): ReturnType<typeof follow> =>
     (following ??= follow().finally(() => (following = undefined)));
@@ -263,7 +272,14 @@ export function openSeries(options: SeriesOptions): Series {
     rejectUnknownOptions('membership', given, {});
     const failure = await followOnce();
     const all = [...known];
-    const responses = await Promise.all(all.map((log) => queryLog(log, query)));
+    const responses = await Promise.all(
+      all.map(async (log, i) => {
+        const response = await queryLog(log, query);
+        return response instanceof QedError || response.exists
+          ? response
+          : (unprovenTenant(log, i) ?? response);
+      }),
+    );
     for (const [i, response] of responses.entries()) {
       if (response instanceof QedError || !response.exists) continue;
       const unavailable = all.slice(0, i).filter((_, before) => responses[before] instanceof QedError);
@@ -289,7 +305,9 @@ export function openSeries(options: SeriesOptions): Series {
     const { limit = Infinity, onVerdict, ...rest } = rejectUnknownOptions('find', given, FIND_OPTIONS);
     let left = limit;
     const rules: FieldRule[] = [];
-    for (const log of (await logs()).toReversed()) {
+    let unproven: QedError | undefined;
+    for (const [i, log] of [...(await logs()).entries()].toReversed()) {
+      unproven ??= unprovenTenant(log, i);
       const { origin, client, end } = log;
       const found = client.find(label, { ...rest, limit: left, linearizable: end !== undefined });
       const checkFinal = async (): Promise<void> => {
@@ -310,6 +328,7 @@ export function openSeries(options: SeriesOptions): Series {
       rules.push(...found.rules);
       if (left <= 0) break;
     }
+    if (unproven) throw unproven;
     const name = changedField(rules);
     if (name === undefined) return;
     const message = `rule "${name}" is absent or different in some logs, so matches may be missing`;
@@ -338,9 +357,6 @@ export function seriesVerdict(
   const caveats = logs
     .filter(({ end }) => end?.closedAt === null)
     .map(({ origin }) => `events that ${origin} has lost`);
-  // A bound credential cannot read the secret, and a wrong tenant key proves every query empty.
-  for (const { origin } of logs.filter(({ hasTenantKey }) => hasTenantKey && logs.length > 1))
-    caveats.push(`whether the tenant key is valid in ${origin}`);
   // No entry records an end after a loss, so no snapshot can prove that there is none.
   for (const { origin } of logs.filter(({ end }) => !end))
     caveats.push(`whether a successor unknown to its nodes has replaced ${origin} after a loss`);

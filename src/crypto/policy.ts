@@ -185,12 +185,17 @@ quorum nodes
 
 /**
  * The policy for one of several logs: the one that names it in a `log` line, else one without such
- * lines. Undefined if there are no policies at all.
+ * lines. Undefined if there are no policies at all. Throws unless exactly one applies.
  */
 export function policyFor(policies: readonly Policy[], { name: origin }: Verifier): Policy | undefined {
   policies.forEach(checkParsed);
   const names = ({ logs }: Policy): boolean => logs.some(({ verifier }) => verifier.name === origin);
-  const policy = policies.find(names) ?? policies.find(({ logs }) => logs.length === 0);
+  const named = policies.filter(names);
+  const [policy, another] = named.length > 0 ? named : policies.filter(({ logs }) => logs.length === 0);
+  if (another)
+    throw new QedError('bad-request', `several witness policies apply to ${origin}`, {
+      hint: 'Name each log in a `log` line of exactly one policy.',
+    });
   if (policy || policies.length === 0) return policy;
   throw new QedError('vkey-unknown', `no witness policy applies to ${origin}`, {
     hint: 'Add a policy with a matching `log` line. `qed member policy` prints one for a cluster.',
