@@ -12,7 +12,11 @@ const options = {
     default: 100_000,
     describe: 'Snapshots to retain; the oldest are evicted',
   },
-  'alerts-max': { type: 'number', default: 10_000, describe: 'Alerts to retain; the oldest are evicted' },
+  'alerts-max': {
+    type: 'number',
+    default: 10_000,
+    describe: 'Latest alerts to retain, besides the first 32 proofs of tampering',
+  },
 } as const;
 
 function build(command: Argv) {

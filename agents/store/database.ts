@@ -6,6 +6,7 @@
 //
 // Each delivery names the version of the snapshot before it. If that snapshot never arrives, there
 // is a gap.
+import { fieldOf, fieldsOf } from '../../src/base/json.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { isCurrent, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -19,6 +20,7 @@ import { formatLine } from '../../src/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
+import { provesTampering } from '../runtime/snapshots/fork-alert.ts';
 import { openSnapshotIndex, textOf, type SnapshotIndex } from '../runtime/snapshots/snapshot-index.ts';
 
 export interface SnapshotDatabaseOptions {
@@ -85,12 +87,15 @@ export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
 const SNAPSHOT = 0x73; // s
 const CONFLICT = 0x63; // c
 const ALERT = 0x61; // a
+const PROOF = 0x70; // p
 const GAP = 0x67; // g
 const OWNER = Uint8Array.of(0x6f); // o
 /** Further conflicts add no evidence. */
 const CONFLICTS_MAX = 1_000;
 /** Maximum total size of the alerts in one response. */
 const ALERTS_CHARS_MAX = 4_000_000;
+/** The first alerts with distinct evidence of tampering, which a flood must not evict. */
+const PROOFS_MAX = 32;
 const GAPS_MAX = 10_000;
 const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 
@@ -111,6 +116,8 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
     noteGap(missing, readU64(key, 1)!, readU64(key, 1 + U64_BYTES)!);
   let snapshots = await countOf(store, SNAPSHOT);
   let conflictCount = await countOf(store, CONFLICT);
+  const proofs = new Set<string | undefined>();
+  for await (const { value } of rowsOf(store, PROOF)) proofs.add(evidenceOf(textOf(value)));
   const alertCount = (): number => Math.min(alerts.next - alerts.first, alertsMax);
 
   /** Records the gap before a delivery, and closes gaps that the new snapshots fill. */
@@ -196,17 +203,27 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       }
       return found;
     },
-    addAlert: (json) => alerts.append([encodeUtf8(json)]),
+    addAlert: (json) =>
+      mutex.run(async () => {
+        const value = encodeUtf8(json);
+        const evidence = proofs.size < PROOFS_MAX ? evidenceOf(json, trust) : undefined;
+        const isKept = evidence !== undefined && !proofs.has(evidence);
+        await alerts.append([value], isKept ? [{ type: 'put', key: rowKey(PROOF, alerts.next), value }] : []);
+        if (isKept) proofs.add(evidence);
+      }),
     async alerts() {
-      const found: string[] = [];
+      const found = new Map<number, string>();
       let chars = 0;
-      for await (const { value } of rowsOf(store, ALERT, { reverse: true, limit: alertCount() })) {
-        const line = textOf(value);
-        chars += line.length;
-        if (chars > ALERTS_CHARS_MAX) break;
-        found.push(line);
+      for (const prefix of [PROOF, ALERT]) {
+        const range = prefix === ALERT ? { reverse: true, limit: alertCount() } : {};
+        for await (const { number, value } of rowsOf(store, prefix, range)) {
+          const line = textOf(value);
+          if (!found.has(number)) chars += line.length;
+          if (chars > ALERTS_CHARS_MAX) break;
+          found.set(number, line);
+        }
       }
-      return found.reverse();
+      return [...found].sort(([a], [b]) => a - b).map(([, line]) => line);
     },
     stats: () => ({
       snapshots,
@@ -233,6 +250,13 @@ async function claim({ store, trust, binds = true }: SnapshotDatabaseOptions): P
       hint: 'Pass the original vkey or use another directory. After a key rotation, pass a file with the output of qed client vkey for the old key.',
     });
   }
+}
+
+/** The evidence of a tampering alert. With a trusted key, only if it is conclusive. */
+function evidenceOf(json: string, trust?: Trust): string | undefined {
+  const { kind, evidence } = fieldsOf(fieldOf(JSON.parse(json), 'alert'));
+  if (kind !== 'tampering' || evidence === undefined) return undefined;
+  return !trust || provesTampering(evidence, trust, primitives) ? JSON.stringify(evidence) : undefined;
 }
 
 function gapKey(missing: number, before: number): Uint8Array {

@@ -2,6 +2,7 @@
 import pino from 'pino';
 import { parseRotations } from '../../src/archive/rotations.ts';
 import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
+import { splitView } from '../../src/protocol/evidence/evidence.ts';
 import { openChain } from '../../src/protocol/system-events/rotation.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { encodeUtf8 } from '../../src/crypto/encoding.ts';
@@ -240,6 +241,20 @@ it('retains the newest alerts', async () => {
   for (const word of ['a', 'b', 'c', 'd']) await post(store, '/alert', JSON.stringify({ word }));
   await post(store, '/alert', '"text"');
   expect(await get(store, '/alert')).toEqual({ status: 200, json: [{ word: 'c' }, { word: 'd' }, 'text'] });
+});
+
+it('keeps the first proofs of tampering through a flood and a restart', async () => {
+  const disk = openMemoryStore();
+  const { database } = await open({ alertsMax: 2 }, disk);
+  const [one, other, forged] = [log, twoFaced, impostor].map((of) => snapshotOf(9, of).checkpoint);
+  const alertOf = (note: string, repeats = 0): string =>
+    JSON.stringify({ alert: { kind: 'tampering', repeats, evidence: splitView(log.trust.log, one!, note) } });
+  for (const alert of [alertOf(forged!), alertOf(other!)]) await database.addAlert(alert);
+  expect(await database.alerts()).toEqual([alertOf(forged!), alertOf(other!)]);
+  for (const alert of [alertOf(other!, 1), '1', '2', '3', '4']) await database.addAlert(alert);
+  const restarted = (await open({ alertsMax: 2 }, disk)).database;
+  for (const alert of [alertOf(other!, 2), '5', '6']) await restarted.addAlert(alert);
+  expect(await restarted.alerts()).toEqual([alertOf(other!), '5', '6']);
 });
 
 it('enforces retention and does not report pruned snapshots as gaps', async () => {

@@ -31,6 +31,16 @@ export function forkAlert(log: Verifier, evidence: Evidence, versions: readonly 
   return { ...alert, kind: 'inconsistent', message };
 }
 
+/** For evidence whose signatures have not been verified. */
+export function provesTampering(evidence: unknown, trust: Trust, primitives: Primitives): boolean {
+  try {
+    return verifyEvidence(evidence, trust, primitives).conclusive;
+  } catch (error) {
+    if (error instanceof QedError) return false;
+    throw error;
+  }
+}
+
 /** Tampering is reported only if `verifyEvidence` does not attribute it to a retired key. */
 export function attributed(alert: AlertInput, trust: Trust, primitives: Primitives): AlertInput {
   if (alert.kind !== 'tampering' || alert.evidence === undefined || !trust.log.earlier?.length) return alert;
