@@ -20,6 +20,7 @@ import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { openFileSink } from './file-sink.ts';
+import { createLatestCheck } from './latest-check.ts';
 import { type Sink, type SinkName } from './sink.ts';
 import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
@@ -44,6 +45,7 @@ export interface Publisher {
 
 const BATCH = 256;
 const WATCH_MS = 1_000;
+const LATEST_MS = 2_000;
 
 /**
  * Resolves when the journal and the WebSocket sinks are open. Delivery starts when the log is
@@ -60,6 +62,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
   const workers: DeliveryWorker[] = [];
   let ingester: Ingester | undefined;
   const metrics = registerMetrics(agent, journal, workers);
+  let stopLatestCheck: (() => Promise<void>) | undefined;
   let isClosed = false;
   const watchdog = createWatchdog({
     conditions: agent.conditions,
@@ -72,6 +75,8 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
   function start(log: TrustedLog): void {
     if (isClosed) return;
     ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow, onDropped: watchdog.drop });
+    const { latest } = createLogClient(agent.source, Date.now);
+    stopLatestCheck = repeat(LATEST_MS, createLatestCheck({ ...agent, log: log.verifier, journal, latest }));
     sinks.push(...openSinks(agent, options, log));
     for (const sink of sinks) workers.push(deliver(agent, log.verifier, journal, sink, metrics));
     logger.info(
@@ -86,7 +91,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     isSettled: () => ingester?.isSettled() === true && workers.every((one) => one.stats().waiting === 0),
     async close() {
       isClosed = true;
-      await stopWatchdog();
+      await Promise.all([stopWatchdog(), stopLatestCheck?.()]);
       await ingester?.close();
       await Promise.all(workers.map((one) => one.close()));
       await Promise.all([...sinks, ...servers].map((one) => one.close()));
