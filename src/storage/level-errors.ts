@@ -19,7 +19,7 @@ const mappings: readonly ErrorMapping[] = [
     pattern: /^LEVEL_LOCKED (?!.*: No locks available$)/,
     code: 'store-locked',
     message: (path) => `the database at ${path} is already open, here or in another process`,
-    hint: 'Stop that process, or choose another directory with --path.',
+    hint: 'Stop that process, or specify another directory.',
   },
   {
     pattern: /^(ENOSPC|EDQUOT) |: (No space left on device|Disk quota exceeded)$/,
