@@ -1,11 +1,13 @@
 // A closed log tries to make agents switch to its successor before they have finished their checks.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { type Transport } from '../../src/client/transport.ts';
 import { createLogSigner, signRotation } from '../../src/crypto/signer.ts';
+import { parseVkey } from '../../src/crypto/vkey.ts';
+import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
 import { closeLog } from '../../src/features/closing/service.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
@@ -117,7 +119,7 @@ it.each([false, true])('switches unless the last response is a fork (%s)', (isFo
   }),
 );
 
-it.each(['monitor', 'auditor'])(
+it.each(['monitor', 'auditor', 'auditor --sample'])(
   'the %s reports a successor of another final state after the switch',
   (role) =>
     withTempDir(async (directory) => {
@@ -133,7 +135,14 @@ it.each(['monitor', 'auditor'])(
       );
       writeFileSync(
         config,
-        JSON.stringify({ bind: '127.0.0.1:0', 'metrics-addr': '127.0.0.1:0', qedUrls: nextUrl }),
+        JSON.stringify({
+          bind: '127.0.0.1:0',
+          'metrics-addr': '127.0.0.1:0',
+          'witness-addr': '127.0.0.1:0',
+          state: join(directory, 'next'),
+          qedUrls: nextUrl,
+          ...(role.endsWith('--sample') && { sample: true }),
+        }),
       );
       const agent = start(`agent ${role} --qedUrls ${oldUrl} --vkey ${old.vkey} --state ${state}
       --successor-config ${config} --bind 127.0.0.1:0 --metrics-addr 127.0.0.1:0`);
@@ -141,6 +150,13 @@ it.each(['monitor', 'auditor'])(
         agent.output().includes('ALERT inconsistent: the log contradicts version'),
       );
       expect(agent.output()).toContain('which proved the succession');
+      const [, url] = /witness at (http:[^,]+),/.exec(agent.output())!;
+      const body = `old 0\n\n${other.node.reader.latest().signedSnapshot.checkpoint}`;
+      expect((await fetch(`${url}/add-checkpoint`, { method: 'POST', body })).status).toBe(503);
+      await until('the evidence', () => agent.output().includes('evidence saved'));
+      const cases = join(directory, 'next', 'evidence');
+      const evidence: unknown = JSON.parse(readFileSync(join(cases, readdirSync(cases)[0]!), 'utf8'));
+      expect(verifyEvidence(evidence, { log: parseVkey(next.vkey) }).conclusive).toBe(true);
       await killAll();
     }),
 );
@@ -216,6 +232,31 @@ it('a publisher fills its gaps before it switches', () =>
     await until('the switch', () => agent.says(SWITCHED));
     expect(readFileSync(sink, 'utf8').trim().split('\n')).toHaveLength(2);
     await killAll();
+  }));
+
+it('a witness cosigns for the successor after the switch and after a restart', () =>
+  withTempDir(async (directory) => {
+    const series = await openTestSeries();
+    opened.push(series.close);
+    const [old, next] = [series.logs[0]!, await series.rollOver()];
+    const [oldUrl, qedUrls] = await Promise.all(
+      [old, next].map((log) => serve(() => Promise.resolve(listing(log)))),
+    );
+    const config = join(directory, 'next.json');
+    const addresses = { bind: '127.0.0.1:0', 'metrics-addr': '127.0.0.1:0', 'witness-addr': '127.0.0.1:0' };
+    writeFileSync(config, JSON.stringify({ ...addresses, qedUrls, state: join(directory, 'next') }));
+    const { snapshot, checkpoint } = next.node.reader.latest().signedSnapshot;
+    for (const size of [0, snapshot.version + 1]) {
+      const agent =
+        start(`agent monitor --qedUrls ${oldUrl} --vkey ${old.vkey} --state ${join(directory, 'old')}
+        --successor-config ${config} --bind 127.0.0.1:0 --metrics-addr 127.0.0.1:0`);
+      const url = () => /witness at (http:[^,]+),/.exec(agent.output())?.[1];
+      const request = { method: 'POST', body: `old ${size}\n\n${checkpoint}` };
+      await until('the witness', () => url() !== undefined);
+      await until('a cosignature', async () => (await fetch(`${url()}/add-checkpoint`, request)).ok);
+      expect(agent.output()).not.toContain('ALERT');
+      await killAll();
+    }
   }));
 
 it('stops on a SIGTERM during the switch', () =>

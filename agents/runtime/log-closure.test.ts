@@ -2,11 +2,12 @@
 import pino from 'pino';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { disksOf, openTestSeries, type TestSeries } from '../../testutils/fixtures/series.ts';
-import { keyOfSeed, NATIVE } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
+import { parsePolicy, thresholdPolicy, type Policy } from '../../src/crypto/policy.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { closedOf, waitForSuccessor, type ClosureOptions } from './log-closure.ts';
 import { closeLog } from '../../src/features/closing/service.ts';
@@ -24,6 +25,7 @@ const follow = (
   next: ClosureOptions['next'],
   of = series,
   signal = stop.signal,
+  policy?: Policy,
 ): ReturnType<typeof waitForSuccessor> => {
   const [{ vkey, url }] = of.logs as [(typeof of.logs)[0]];
   const agent = {
@@ -40,6 +42,7 @@ const follow = (
     head: () => verified,
     isSettled: () => isSettled,
     next,
+    policy,
     signal,
     everyMs: 5,
   });
@@ -63,7 +66,7 @@ it('follows only the closure that it has verified', async () => {
   await closeLog(liar.node, createLogSigner('example.org/2', keyOfSeed(9)).verifier);
   own.hosts.set('log1.example.org', injectTransport(liar.app));
   const ended = new AbortController();
-  const following = follow({ urls: ['http://log2.example.org'], policies: [] }, own, ended.signal);
+  const following = follow({ urls: ['http://log2.example.org'] }, own, ended.signal);
   await says('Cannot continue yet: the log grew after it was closed at version 0');
   ended.abort();
   await expect(following).resolves.toBeUndefined();
@@ -71,10 +74,32 @@ it('follows only the closure that it has verified', async () => {
   await own.close();
 });
 
+it('applies to each log its own policy, whichever logs the policies name', async () => {
+  const own = await openTestSeries();
+  const [old, next] = [own.logs[0]!, await own.rollOver()];
+  verified = old.node.reader.latest().signedSnapshot;
+  const urls = [next.url];
+  const namesBoth = parsePolicy(`log ${old.vkey}\nlog ${next.vkey}\nquorum none\n`);
+  const ended = new AbortController();
+  lines.length = 0;
+  const refused = follow(
+    { urls, policy: namesBoth },
+    own,
+    ended.signal,
+    thresholdPolicy([witness(7).verifier], 1),
+  );
+  await until('the decision', () => lines.length > 0);
+  ended.abort();
+  await expect(refused).resolves.toBeUndefined();
+  expect(lines[0]).toContain('cosign');
+  const namesOld = parsePolicy(`log ${old.vkey}\nquorum none\n`);
+  await expect(follow({ urls }, own, stop.signal, namesOld)).resolves.toMatchObject({ vkey: next.vkey });
+  await own.close();
+});
+
 it('follows the successor once the log is verified and no alert is open', async () => {
   const [old] = series.logs;
-  const policies = [] as const;
-  const following = follow({ urls: ['http://log2.example.org'], policies });
+  const following = follow({ urls: ['http://log2.example.org'] });
   const stays = follow(undefined);
   verified = old!.node.reader.latest().signedSnapshot;
   expect(closedOf(verified)).toBeNull();

@@ -10,7 +10,8 @@ import {
   type SignedSnapshotJson,
 } from '../../src/protocol/proofs/proof.ts';
 import { openSeries } from '../../src/client/series.ts';
-import { type Policy } from '../../src/crypto/policy.ts';
+import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
+import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Agent } from './agent.ts';
 
@@ -26,10 +27,10 @@ export interface ClosureOptions {
    * imply this, because an alert is raised only after its grace period.
    */
   readonly isSettled: () => boolean;
-  /**
-   * The successor's endpoints and the witness policies for both logs. Undefined disables following.
-   */
-  readonly next: { readonly urls: readonly string[]; readonly policies: readonly Policy[] } | undefined;
+  /** The witness policy of this log. */
+  readonly policy?: Policy | undefined;
+  /** The successor's endpoints and witness policy. Undefined disables following. */
+  readonly next: { readonly urls: readonly string[]; readonly policy?: Policy | undefined } | undefined;
   readonly signal: AbortSignal;
   readonly everyMs?: number;
 }
@@ -86,8 +87,19 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
   }
 }
 
+/** A series selects policies by their `log` lines, but an agent has one policy for each log. */
+function policiesOf(log: Verifier, own: Policy | undefined, next: Policy | undefined): readonly Policy[] {
+  if (!own && !next) return [];
+  const none = parsePolicy('quorum none\n');
+  const others = next?.logs.filter(({ verifier }) => verifier.name !== log.name) ?? [];
+  return [
+    { ...(own ?? none), logs: [{ verifier: log, url: undefined }] },
+    { ...(next ?? none), logs: others },
+  ];
+}
+
 async function findSuccessor(
-  { agent, next }: ClosureOptions,
+  { agent, policy, next }: ClosureOptions,
   trust: string,
   last: SignedSnapshot,
 ): Promise<Successor | QedError> {
@@ -103,7 +115,7 @@ async function findSuccessor(
       transport,
       primitives,
       apiKey,
-      policies: next?.policies,
+      policies: policiesOf(parseVkey(trust), policy, next?.policy),
       headStoreOf: (vkey) => (vkey === trust ? verified : undefined),
     });
     const [, following] = await series.logs();

@@ -33,6 +33,8 @@ export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'o
   >;
   /** True if `approve` accepts only checkpoints that the agent has replayed. */
   readonly replays?: boolean;
+  /** False while the agent's history is not linked to the predecessor log. */
+  readonly isSuccessionProven?: () => boolean;
   readonly wanted: ListenConfig;
   /** The name in its vkey. The default is the name of the agent's key. */
   readonly name?: string | undefined;
@@ -65,7 +67,8 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
       const isKeyUnproven = ['rotation', 'rotations'].some((subject) =>
         conditions.isFiring('outage', subject),
       );
-      return verdict === 'yes' && isKeyUnproven ? 'later' : verdict;
+      const isUnproven = isKeyUnproven || options.isSuccessionProven?.() === false;
+      return verdict === 'yes' && isUnproven ? 'later' : verdict;
     },
     onConflict(evidence, version) {
       const { log } = trustResolver;

@@ -65,9 +65,9 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
   const scope = await readScope(flags, flags.sample ? 'sample' : undefined, (location, flag) =>
     openFiles(location, flag, flags),
   );
-  const next = following && { urls: readUrls(following.qedUrls, '--qedUrls'), policies: [] };
+  const next = following && { urls: readUrls(following.qedUrls, '--qedUrls') };
   const role = { role: 'auditor', port: PORT, qedUrls, next, provesRotations: flags.sample } as const;
-  return runAgent(flags, role, async (agent) => {
+  return runAgent(flags, role, async (agent, isSuccessionProven) => {
     const auditor = startAuditor(agent, {
       pubUrls,
       storeKey: flags['store-key'],
@@ -79,6 +79,11 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
       ...scope,
     });
     const { approve, observe: onSigned } = auditor;
-    return withWitness(auditor, flags, agent, { approve, onSigned, replays: !flags.sample });
+    return withWitness(auditor, flags, agent, {
+      approve,
+      onSigned,
+      replays: !flags.sample,
+      isSuccessionProven,
+    });
   });
 }

@@ -6,7 +6,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { parsePolicy } from '../../src/crypto/policy.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
-import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import {
   agentOptions,
   qedUrlsOption,
@@ -19,7 +19,8 @@ import {
 
 const table = { ...agentOptions(8100), ...qedUrlsOption } as const;
 type Flags = Parameters<Parameters<typeof runSeries<typeof table>>[2]>[0];
-const head = { checkpoint: 'verified' } as NonNullable<Flags['succession']>;
+const head = signedLog([[new Uint8Array(32)]]).signedSnapshot(0);
+const vkeys = [1, 2, 3].map((seed) => createLogSigner(`example.org/${seed}`, keyOfSeed(seed)).vkey);
 
 it('follows successor logs and restarts at the latest one', () =>
   withTempDir(async (directory) => {
@@ -34,24 +35,24 @@ it('follows successor logs and restarts at the latest one', () =>
     for (const [at, file] of files.entries()) writeFileSync(file, JSON.stringify(flagsOf(at)));
 
     const alertsUrls = ['http://alerts/hook'];
-    const first = { ...flagsOf(0), vkey: 'first', 'api-key': 'secret', alertsUrls } as unknown as Flags;
+    const first = { ...flagsOf(0), vkey: vkeys[0], 'api-key': 'secret', alertsUrls } as unknown as Flags;
     const runs: (readonly [string | undefined, unknown, string | undefined])[] = [];
     /** Every log except the last closes immediately. */
     const run = ({ vkey, qedUrls, 'api-key': key, succession }: Flags, next: AgentFlags | undefined) => {
-      expect(succession).toEqual(vkey === 'first' ? undefined : head);
+      expect(succession).toEqual(vkey === vkeys[0] ? undefined : head);
       runs.push([vkey, qedUrls, key]);
       if (next) expect(next.alertsUrls).toEqual(alertsUrls);
-      return Promise.resolve(next && { vkey: `after ${vkey}`, head });
+      return Promise.resolve(next && { vkey: vkeys[vkeys.indexOf(vkey!) + 1]!, head });
     };
     await runSeries(table, first, run);
-    const last = ['after after first', ['http://log-2:8800'], 'secret'];
+    const last = [vkeys[2], ['http://log-2:8800'], 'secret'];
     expect(runs).toEqual([
-      ['first', 'http://log-0:8800', 'secret'],
-      ['after first', ['http://log-1:8800'], 'secret'],
+      [vkeys[0], 'http://log-0:8800', 'secret'],
+      [vkeys[1], ['http://log-1:8800'], 'secret'],
       last,
     ]);
     expect(JSON.parse(readFileSync(join(states[0]!, 'followed.json'), 'utf8'))).toEqual({
-      vkey: 'after first',
+      vkey: vkeys[1],
       head,
     });
 
@@ -74,6 +75,19 @@ it('follows only the successor whose vkey the file names', () =>
     await expect(follow(other)).rejects.toMatchObject({ code: 'node-mismatch' });
     await follow(expected);
   }));
+
+it.each(['', 'null', '{}', JSON.stringify({ vkey: vkeys[1] }), JSON.stringify({ head })])(
+  'rejects a damaged record of the switch (%#)',
+  (text) =>
+    withTempDir(async (directory) => {
+      const config = join(directory, 'next.json');
+      writeFileSync(config, '{}');
+      writeFileSync(join(directory, 'followed.json'), text);
+      const flags = { state: directory, 'successor-config': config } as unknown as Flags;
+      const running = runSeries(table, flags, () => Promise.resolve(undefined));
+      await expect(running).rejects.toMatchObject({ code: 'store-corrupt' });
+    }),
+);
 
 it('trusts only a log that the policy covers', () => {
   const [one, other] = [1, 2].map((seed) => createLogSigner('example.org/2', keyOfSeed(seed)).vkey);

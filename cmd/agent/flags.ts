@@ -6,9 +6,10 @@ import { type InferredOptionTypes, type Options } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
 import type { ClosureOptions, Successor } from '../../agents/runtime/log-closure.ts';
 import { writeFileAtomic } from '../../src/base/atomic-file.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { fieldsOf } from '../../src/base/json.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { formatVkey, parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { readCount, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
@@ -182,7 +183,21 @@ async function readFollowed({
   'successor-config': config,
 }: AgentFlags): Promise<Successor | undefined> {
   if (state === undefined || config === undefined || !existsSync(join(state, FOLLOWED))) return undefined;
-  return JSON.parse(await readFile(join(state, FOLLOWED), 'utf8')) as Successor;
+  const path = join(state, FOLLOWED);
+  const { formatSignedSnapshot, parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
+  const text = await readFile(path, 'utf8');
+  try {
+    const { vkey, head } = fieldsOf(JSON.parse(text));
+    return {
+      vkey: formatVkey(parseVkey(String(vkey))),
+      head: formatSignedSnapshot(parseSignedSnapshot(head)),
+    };
+  } catch (cause) {
+    throw new QedError('store-corrupt', `${path} is corrupt: ${reasonOf(cause)}`, {
+      cause,
+      hint: 'Remove the file. The agent then proves the succession again from the closed log.',
+    });
+  }
 }
 
 /** API keys, CA certificates and alert receivers are inherited unless the file overrides them. */
@@ -209,7 +224,7 @@ async function readFollowing<Table extends Record<string, Options>>(
 export async function runAgent(
   flags: AgentFlags,
   options: RoleOptions,
-  start: (agent: Agent) => Promise<Role>,
+  start: (agent: Agent, isSuccessionProven: () => boolean) => Promise<Role>,
 ): Promise<Successor | undefined> {
   const { role, port, qedUrls, next, policy, provesRotations = false } = options;
   hardenProcess(`qed agent ${role}`);
@@ -224,7 +239,7 @@ export async function runAgent(
     });
   const state = flags.state;
   const { parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
-  const proven = flags.succession && parseSignedSnapshot(flags.succession).snapshot;
+  const proven = flags.succession && parseSignedSnapshot(flags.succession);
   const { openAgent } = await import('../../agents/runtime/agent.ts');
   const agent = await openAgent({
     role,
@@ -253,16 +268,18 @@ export async function runAgent(
     software,
   });
   try {
-    const running = await start(agent);
+    let isSuccessionProven = (): boolean => proven === undefined;
+    const running = await start(agent, () => isSuccessionProven());
     stopped ??= waitForShutdown().then(() => stop.abort());
     const { waitForSuccessor } = await import('../../agents/runtime/log-closure.ts');
     const { watchHead } = await import('../../agents/runtime/log/head-watcher.ts');
     const { watchSuccession } = await import('../../agents/runtime/log/succession-watcher.ts');
     const { head } = running;
     const succession = watchSuccession({ agent, head, proven });
+    isSuccessionProven = succession.isSettled;
     const isSettled = (): boolean => running.isSettled() && succession.isSettled();
     const stopWatch = watchHead({ agent, head, provesRotations });
-    const closure = { agent, head, isSettled, next, signal: stop.signal };
+    const closure = { agent, head, isSettled, next, policy, signal: stop.signal };
     const successor = await waitForSuccessor(closure).finally(() =>
       Promise.all([stopWatch(), succession.stop()]),
     );

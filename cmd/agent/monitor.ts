@@ -76,7 +76,7 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
   checkWitnessFlags(flags);
   const next = following && {
     urls: readUrls(following.endpoints, '--endpoints'),
-    policies: [policy, readPolicy(following.policy, '--policy')].filter((one) => one !== undefined),
+    policy: readPolicy(following.policy, '--policy'),
   };
   const role = {
     role: 'monitor',
@@ -86,7 +86,7 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
     policy,
     provesRotations: true,
   } as const;
-  return runAgent(flags, role, async (agent) => {
+  return runAgent(flags, role, async (agent, isSuccessionProven) => {
     const monitor = await startMonitor(agent, {
       endpoints,
       stores,
@@ -97,6 +97,6 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
       now: Date.now,
       jitter: Math.random,
     });
-    return withWitness(monitor, flags, agent, { onSigned: monitor.observe });
+    return withWitness(monitor, flags, agent, { onSigned: monitor.observe, isSuccessionProven });
   });
 }

@@ -54,7 +54,7 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
   const sinks = splitList(flags.sink).map(parseSinkName);
   const endpoints = readUrls(flags.endpoints, '--endpoints');
   const qedUrls = readUrls(flags.qedUrls, '--qedUrls');
-  const next = following && { urls: readUrls(following.qedUrls, '--qedUrls'), policies: [] };
+  const next = following && { urls: readUrls(following.qedUrls, '--qedUrls') };
   return runAgent(flags, { role: 'publisher', port: PORT, qedUrls, next, provesRotations: true }, (agent) =>
     startPublisher(agent, { endpoints, sinks, storeKey: flags['store-key'], keep: readKeep(flags) }),
   );
