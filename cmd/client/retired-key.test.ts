@@ -171,7 +171,7 @@ it('remembers a rotation in a cursor that has delivered nothing', () =>
       await rotate(log, 2);
       await run(log, ...tail);
       const ran = await runClient([...tail, '-e', attacker.url, '--vkey', log.vkey, '-k', API_KEY]);
-      expect(ran.exitCode).toBe(1);
+      expect(ran).toMatchObject({ exitCode: 2, err: expect.stringContaining('key-retired') as string });
       expect(ran.out).not.toContain('forged');
     }),
   ));
