@@ -1,5 +1,6 @@
 // qed client export: writes a part of the log to a file, which `qed client verify` checks offline.
-import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { renameDurably, temporaryPath } from '../../src/base/atomic-file.ts';
 import { UNCHECKED } from '../../src/client/checks.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
@@ -45,7 +46,7 @@ export const exportEvents: Command<typeof options> = {
     const from = readMoment(flags.since, '--since');
     const to = readEndMoment(flags.until, '--until');
     const { client, close } = await connect(flags, context);
-    const { write, end } = openOutput(flags.output, context);
+    const output = openOutput(flags.output, context);
     try {
       let verdict = UNCHECKED;
       const parts = client.export({
@@ -56,34 +57,66 @@ export const exportEvents: Command<typeof options> = {
         format: flags.format,
         onVerdict: (soFar) => (verdict = soFar),
       });
-      for await (const text of parts) write(text);
+      for await (const text of parts) output.write(text);
+      await output.commit();
       exitWith(verdict, flags, context);
       if (flags.json) context.out(formatJson(verdictJson(verdict)));
       else context.err(formatVerdict(verdict));
     } finally {
-      end();
+      output.close();
       await close();
     }
   },
 };
 
-/** The file is created on the first write. */
-function openOutput(
-  path: string | undefined,
-  context: ProcessContext,
-): { readonly write: (text: string) => void; readonly end: () => void } {
-  if (path === undefined) return { write: (text) => context.out(text.slice(0, -1)), end: () => undefined };
+interface Output {
+  readonly write: (text: string) => void;
+  readonly commit: () => Promise<void>;
+  readonly close: () => void;
+}
+
+/** Replaces a regular file only on `commit`, so that a failed export leaves an earlier one intact. */
+function openOutput(path: string | undefined, context: ProcessContext): Output {
+  if (path === undefined) {
+    const write = (text: string): void => context.out(text.slice(0, -1));
+    return { write, commit: () => Promise.resolve(), close: () => undefined };
+  }
+  const failure = (cause: unknown) =>
+    usage(`--output: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
   let file: number | undefined;
+  let pending: { readonly from: string; readonly to: string } | undefined;
+
+  function open(given: string): number {
+    const stat = statSync(given, { throwIfNoEntry: false });
+    if (stat && !stat.isFile()) return openSync(given, 'w');
+    const to = stat ? realpathSync(given) : given;
+    const from = temporaryPath(to);
+    const opened = openSync(from, 'wx', 0o600);
+    pending = { from, to };
+    return opened;
+  }
+
   return {
     write(text) {
       try {
-        file ??= openSync(path, 'w', 0o600);
         // Unlike writeSync, this does not return after a partial write to a full disk.
-        writeFileSync(file, text);
+        writeFileSync((file ??= open(path)), text);
       } catch (cause) {
-        throw usage(`--output: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
+        throw failure(cause);
       }
     },
-    end: () => (file === undefined ? undefined : closeSync(file)),
+    async commit() {
+      if (file === undefined || !pending) return;
+      try {
+        fsyncSync(file);
+        await renameDurably(pending.from, pending.to);
+      } catch (cause) {
+        throw failure(cause);
+      }
+    },
+    close() {
+      if (file !== undefined) closeSync(file);
+      if (pending) rmSync(pending.from, { force: true });
+    },
   };
 }

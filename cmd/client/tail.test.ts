@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { httpRequest } from '../../src/base/http-client.ts';
@@ -85,6 +85,22 @@ it.each(['list', 'tail', 'export', 'find'])('%s --label says that it covers one 
     expect((await qed(`${command} --label other`)).err).toContain('"other" in the default tenant');
   }),
 );
+
+it('keeps an earlier export if a later one fails after its first page', () =>
+  withLog(async (qed, path, { url, directory }) => {
+    expect(await qed(`export -o ${path}`)).toMatchObject({ exitCode: 0 });
+    const [earlier, names] = [readFileSync(path, 'utf8'), readdirSync(directory)];
+    const writer = createClient({ endpoints: [url], apiKey: API_KEY, trust: 'none' });
+    await writer.addBulk(Array.from({ length: 2_000 }, (_, i) => `later ${i}`));
+    const direct = fetchTransport();
+    const failing: Transport = async (...request) => {
+      const hasStarted =
+        readdirSync(directory).length > names.length || readFileSync(path, 'utf8') !== earlier;
+      return { ...(await direct(...request)), ...(hasStarted && { status: 400 }) };
+    };
+    expect((await qed(`export -o ${path}`, failing)).exitCode).not.toBe(0);
+    expect([readFileSync(path, 'utf8'), readdirSync(directory)]).toEqual([earlier, names]);
+  }));
 
 it('says that label rules were not checked with a label-bound token', () =>
   withLog(async (_qed, cursor, { url, vkey }) => {

@@ -113,6 +113,6 @@ export async function syncDirectory(path: string): Promise<void> {
 }
 
 /** Unique, because several processes may replace the same file concurrently. */
-function temporaryPath(path: string): string {
+export function temporaryPath(path: string): string {
   return `${path}.${randomBytes(4).toString('hex')}.new`;
 }
