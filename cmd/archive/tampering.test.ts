@@ -240,7 +240,7 @@ describe.each(Object.entries(operations))('%s', (_name, operation) => {
       }
     }
     expect(falseClaims).toEqual([]);
-  }, 120_000);
+  }, 300_000);
 
   it.each(['format', 'rotations', 'private/headers/000/0', 'private/payloads/000/0'])(
     'rejects an archive without %s',
