@@ -111,6 +111,7 @@ func New(config Config) (*Client, error) {
 	// The API key is only for the servers that were named.
 	httpClient.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client.caller = &caller{apiKey: config.APIKey, http: &httpClient}
+	client.caller.expectsUnbound = expectsUnbound(config.APIKey, config.Tenant)
 	for _, endpoint := range config.Endpoints {
 		address, err := url.Parse(endpoint)
 		// Credentials in an endpoint would be copied into viewer links and errors.

@@ -11,7 +11,7 @@ import (
 var (
 	boundCredential = regexp.MustCompile(`^([^~]+)~([\w-]+)~([^~]+)$`)
 	// Only logged keys and tokens reserve the separator. Local keys are free text.
-	issuedCredential = regexp.MustCompile(`^(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)~`)
+	issuedCredential = regexp.MustCompile(`^(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)(~|$)`)
 )
 
 // readCredential returns the secret to send and the tenant of the client.
@@ -20,7 +20,7 @@ func readCredential(text string, given Tenant) (string, Tenant, error) {
 	switch {
 	case strings.ContainsFunc(text, unicode.IsControl):
 		return "", Tenant{}, fail("bad-request", "the API key contains a control character, such as a newline")
-	case !isBound && issuedCredential.MatchString(text):
+	case !isBound && issuedCredential.MatchString(text) && strings.Contains(text, "~"):
 		return "", Tenant{}, fail("bad-request", "the tenant suffix of the credential is malformed")
 	case !isBound:
 		return text, given, nil
@@ -30,6 +30,12 @@ func readCredential(text string, given Tenant) (string, Tenant, error) {
 		return secret, given, nil
 	}
 	return secret, bound, nil
+}
+
+// expectsUnbound reports whether the node must reject the secret if it is bound. Without the tenant
+// key, the client would query the default tenant, and could not verify its appends.
+func expectsUnbound(secret string, tenant Tenant) bool {
+	return len(tenant.Key) == 0 && issuedCredential.MatchString(secret)
 }
 
 // splitCredential parses "<key or token>~<base64url tenant name>~<hex tenant key>".

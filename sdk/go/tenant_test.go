@@ -81,6 +81,37 @@ func TestBoundKey(t *testing.T) {
 	}
 }
 
+func TestMissingSuffix(t *testing.T) {
+	log := strings.Fields(os.Getenv("QED_BOUND"))
+	if len(log) == 0 {
+		t.Skip("QED_BOUND is not set")
+	}
+	ctx, event := context.Background(), []byte("present in go")
+	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2]}
+	client := connect(t, config)
+	_, err := client.Add(ctx, event)
+	must(t, err)
+	created, err := client.CreateViewerToken(ctx, ViewerTokenOptions{})
+	must(t, err)
+	for _, text := range []string{created.Token, log[2]} {
+		config.APIKey, _, _ = strings.Cut(text, "~")
+		bare := connect(t, config)
+		_, single := bare.Membership(ctx, event)
+		_, bulk := bare.Memberships(ctx, [][]byte{event})
+		_, query := bare.Query(ctx, nil, FindOptions{})
+		_, add := bare.Add(ctx, []byte("rejected"))
+		for i, err := range []error{single, bulk, query, add} {
+			if CodeOf(err) != "forbidden" {
+				t.Errorf("call %d: %v", i, err)
+			}
+		}
+	}
+	config.Tenant = client.tenant
+	if found, err := connect(t, config).Membership(ctx, event); err != nil || !found.Exists {
+		t.Errorf("with a separate tenant key: %+v, %v", found, err)
+	}
+}
+
 func TestViewerToken(t *testing.T) {
 	log := strings.Fields(os.Getenv("QED_BOUND"))
 	if len(log) == 0 {

@@ -51,6 +51,8 @@ type caller struct {
 	current atomic.Int64
 	apiKey  string
 	http    *http.Client
+
+	expectsUnbound bool
 }
 
 type request struct {
@@ -187,6 +189,9 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	}
 	if c.apiKey != "" {
 		sent.Header.Set("Api-Key", c.apiKey)
+	}
+	if c.expectsUnbound {
+		sent.Header.Set("Qed-Expect-Unbound", "true")
 	}
 	response, err := c.http.Do(sent)
 	if err != nil {

@@ -12,7 +12,7 @@ from datetime import datetime
 from ssl import SSLContext
 
 from .chains import Interval, Order
-from .credentials import is_label_bound, read_credential
+from .credentials import expects_unbound, is_label_bound, read_credential
 from .ends import End, check_closing, check_successor_note
 from .errors import IncompleteError, QedError, VerificationError, check_is_list, require
 from .fields import find_by_field
@@ -99,7 +99,7 @@ class Client:
         api_key, tenant = read_credential(api_key, tenant)
         self._is_label_bound = is_label_bound(api_key)
         self._console_url = endpoints[0]
-        self._pool = NodePool(endpoints, api_key, ssl_context)
+        self._pool = NodePool(endpoints, api_key, ssl_context, expects_unbound(api_key, tenant))
         self._head = Head(parse_log_key(vkey), head_file, head)
         parsed = NO_POLICY if policy is None else parse_policy(policy)
         self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))

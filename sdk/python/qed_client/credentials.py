@@ -12,7 +12,7 @@ from .headers import Tenant
 
 _BOUND = re.compile(r"([^~]+)~([\w-]+)~([0-9a-f]{32})", re.ASCII)
 # Only logged keys and tokens reserve the separator. Local keys are free text.
-_ISSUED = re.compile(r"(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)~", re.ASCII)
+_ISSUED = re.compile(r"(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)(~|$)", re.ASCII)
 
 
 def read_credential(
@@ -37,9 +37,15 @@ def _split(text: str) -> tuple[str, Tenant | None]:
             name = urlsafe_b64decode(padded)
             if urlsafe_b64encode(name).decode() == padded:
                 return parts[1], Tenant(name.decode(), bytes.fromhex(parts[3]))
-    if _ISSUED.match(text):
+    if _ISSUED.match(text) and "~" in text:
         raise QedError("bad-request", "the tenant suffix of the credential is malformed")
     return text, None
+
+
+def expects_unbound(secret: str | None, tenant: str | Tenant | None) -> bool:
+    """Whether the node must reject the secret if it is bound. Without the tenant key, the client
+    would query the default tenant, and could not verify its appends."""
+    return not isinstance(tenant, Tenant) and bool(_ISSUED.match(secret or ""))
 
 
 def is_label_bound(secret: str | None) -> bool:

@@ -212,13 +212,18 @@ class NodePool:
     """Fails over between nodes and sticks to the last one that responded."""
 
     def __init__(
-        self, endpoints: Sequence[str], api_key: str | None, ssl_context: SSLContext | None
+        self,
+        endpoints: Sequence[str],
+        api_key: str | None,
+        ssl_context: SSLContext | None,
+        expects_unbound: bool = False,
     ) -> None:
         self.nodes = [Node(endpoint, ssl_context) for endpoint in endpoints]
         if api_key is not None and not api_key.isprintable():
             message = "the API key contains a control character, such as a newline"
             raise QedError("bad-request", message)
         self._api_key = api_key
+        self._expects_unbound = expects_unbound
         self._current = 0
 
     def next_node(self) -> None:
@@ -269,6 +274,8 @@ class NodePool:
             headers["qed-verified-version"] = str(request.verified_version)
         if self._api_key is not None:
             headers["api-key"] = self._api_key
+        if self._expects_unbound:
+            headers["qed-expect-unbound"] = "true"
         path = request.path
         if request.fresh:
             path += f"{'&' if '?' in path else '?'}linearizable=true"

@@ -54,6 +54,21 @@ class TenantsTest(unittest.TestCase):
         self.assertEqual([event.tenant for event in viewer.find(label).events], ["acme"])
         self.assertRaisesRegex(QedError, "another label", viewer.find, "python")
 
+    @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
+    def test_missing_suffix(self) -> None:
+        url, vkey, key = os.environ["QED_BOUND"].split()
+        client, secret = Client(url, vkey=vkey, api_key=key), key.split("~")[0]
+        client.add("present")
+        for text in secret, client.create_viewer_token().token.split("~")[0]:
+            bare = Client(url, vkey=vkey, api_key=text)
+            self.assertRaisesRegex(QedError, "suffix is missing", bare.membership, "present")
+            self.assertRaisesRegex(QedError, "suffix is missing", bare.memberships, ["present"])
+            self.assertRaisesRegex(QedError, "suffix is missing", bare.find)
+        bare = Client(url, vkey=vkey, api_key=secret)
+        self.assertRaisesRegex(QedError, "suffix is missing", bare.add, "rejected")
+        keyed = Client(url, vkey=vkey, api_key=secret, tenant=client.tenant("acme"))
+        self.assertFalse(keyed.membership("rejected").exists)
+
     def test_server_cannot_choose_the_tenant_key(self) -> None:
         response = {"token": f"a.b.c~YQ~{'0' * 32}", "expiresAt": 1}
         self.assertRaises(QedError, read_viewer_token, response, None, None, "vkey", "url")
