@@ -75,7 +75,7 @@ interface Output {
   readonly close: () => void;
 }
 
-/** Replaces a regular file only on `commit`, so that a failed export leaves an earlier one intact. */
+/** Replaces a regular file only on `commit`, so that a failed export keeps an earlier one. */
 function openOutput(path: string | undefined, context: ProcessContext): Output {
   if (path === undefined) {
     const write = (text: string): void => context.out(text.slice(0, -1));
