@@ -198,7 +198,7 @@ export function formatBanner(
     ['gossip', addresses.gossipAddr ?? 'off'],
     [
       'data',
-      `${resolve(flags.path)}   (${node.reader.version === undefined ? 'a new log, no events yet' : `last version ${node.reader.version}`})`,
+      `${resolve(flags.path)}   (${node.reader.version === undefined ? 'no events yet' : `last version ${node.reader.version}`})`,
     ],
     ['node', nodeId],
     ['origin', origin],
