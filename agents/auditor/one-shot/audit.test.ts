@@ -101,6 +101,20 @@ describe('an audit', () => {
     }
   });
 
+  it('remembers the checkpoint of an audit that could not read the headers', () =>
+    withTempDir(async (statePath) => {
+      const [first, second, other] = batches(2, 3, 4);
+      const [before, seen] = [signedLog([first!]), signedLog([first!, second!])];
+      expect((await auditLog(before, { statePath })).status).toBe('verified');
+      const files = filesOfLog(seen);
+      const get: Files['get'] = (path, ...rest) =>
+        path.startsWith('private/') ? Promise.resolve(undefined) : files.get(path, ...rest);
+      expect((await auditFiles({ ...files, get }, { statePath })).status).toBe('incomplete');
+      expect((await auditLog(before, { statePath })).status).toBe('failed');
+      expect(isConvicted(await auditLog(signedLog([first!, other!]), { statePath }))).toBe(true);
+      expect(await auditLog(seen, { statePath })).toMatchObject({ status: 'verified', since: { size: 2 } });
+    }));
+
   it('proves a decreasing timestamp', async () => {
     const back = forgedLog(log, (entry, version) => (version < 559 ? entry : withTime(entry, 1)));
     const audited = await auditLog(back);

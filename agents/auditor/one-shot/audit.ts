@@ -108,6 +108,13 @@ interface Findings {
 
 const POLL_MS = 250;
 
+const NO_PROGRESS = {
+  size: 0,
+  payloadsSize: 0,
+  firstTime: null,
+  timeline: { from: 0, widthMs: 1_000, counts: [] },
+};
+
 export async function audit(options: AuditOptions): Promise<Audit> {
   const result = await auditOnce(options);
   const failures = result.checks.filter(
@@ -138,16 +145,26 @@ async function auditOnce(options: AuditOptions): Promise<Audit> {
     ({ name, status }) =>
       status === 'verified' || (status === 'incomplete' && ['compare', 'snapshots'].includes(name)),
   );
-  if (options.statePath !== undefined && target && isResumable)
-    await writeSavedAudit(options.statePath, {
-      vkey,
-      time,
-      size: target.size,
-      payloadsSize: walked?.payloads ? target.size : (before?.payloadsSize ?? 0),
-      note: target.note,
-      firstTime: walked?.firstTime ?? null,
-      timeline: { ...timeline, counts: [...timeline.counts] },
-    }).catch((error: unknown) => found.checks.push(errorCheck('since', error)));
+  // Later audits must extend a verified history, or withholding a file would permit a rewrite.
+  const isHistoryVerified =
+    !found.checks.some(({ evidence }) => evidence) &&
+    decide().checks.every(
+      ({ name, status }) =>
+        status === 'verified' || !['signature', 'entries', 'since', 'policy'].includes(name),
+    );
+  if (options.statePath !== undefined && target && (isResumable || isHistoryVerified)) {
+    const progress = isResumable
+      ? {
+          size: target.size,
+          payloadsSize: walked?.payloads ? target.size : (before?.payloadsSize ?? 0),
+          firstTime: walked?.firstTime ?? null,
+          timeline: { ...timeline, counts: [...timeline.counts] },
+        }
+      : (before ?? NO_PROGRESS);
+    await writeSavedAudit(options.statePath, { ...progress, vkey, time, note: target.note }).catch(
+      (error: unknown) => found.checks.push(errorCheck('since', error)),
+    );
+  }
   const { status, checks } = decide();
   return {
     target: options.files.name,

@@ -11,6 +11,7 @@ const auditedSchema = z.strictObject({
   vkey: z.string(),
   /** Unix time in milliseconds, from the auditor's clock. */
   time: size,
+  /** The size of the last complete audit. `note` is larger after an incomplete one. */
   size,
   /** The size of the last audit that included payloads. */
   payloadsSize: size,
