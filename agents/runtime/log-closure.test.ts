@@ -20,6 +20,7 @@ let verified: SignedSnapshot | undefined;
 let health: 'ready' | 'degraded' | 'tampering' = 'ready';
 
 let isSettled = true;
+let failing: string | undefined;
 
 const follow = (
   next: ClosureOptions['next'],
@@ -35,7 +36,10 @@ const follow = (
     primitives: NATIVE,
     logger,
     health: () => health,
-    conditions: { isFailing: () => false },
+    conditions: {
+      isFailing: () => failing !== undefined,
+      set: (kind: string, subject: string, failure?: object) => (failing = failure && `${kind} ${subject}`),
+    },
   } as unknown as ClosureOptions['agent'];
   return waitForSuccessor({
     agent,
@@ -65,11 +69,12 @@ it('follows only the closure that it has verified', async () => {
   const liar = await openTestApi({ disks: disksOf('example.org/1', 101) });
   await closeLog(liar.node, createLogSigner('example.org/2', keyOfSeed(9)).verifier);
   own.hosts.set('log1.example.org', injectTransport(liar.app));
-  const ended = new AbortController();
-  const following = follow({ urls: ['http://log2.example.org'] }, own, ended.signal);
+  const following = follow({ urls: ['http://log2.example.org'] }, own);
   await says('Cannot continue yet: the log grew after it was closed at version 0');
-  ended.abort();
-  await expect(following).resolves.toBeUndefined();
+  expect(failing).toBe('inconsistent successor');
+  own.hosts.set('log1.example.org', injectTransport(old!.app));
+  await expect(following).resolves.toMatchObject({ vkey: own.logs[1]!.vkey });
+  expect(failing).toBeUndefined();
   await liar.close();
   await own.close();
 });

@@ -14,6 +14,7 @@ import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Agent } from './agent.ts';
+import { ROTATION_MS, type Failure } from './alerts/conditions.ts';
 
 export interface ClosureOptions {
   readonly agent: Pick<
@@ -58,6 +59,15 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
     if (text !== lastMessage) logger.info(text);
     lastMessage = text;
   };
+  /** Stays set until a succession is proven, so that an outage cannot resolve the alert. */
+  let failure: Failure | undefined;
+  async function search(vkey: string, last: SignedSnapshot): Promise<Successor | QedError> {
+    const found = await findSuccessor(options, vkey, last);
+    if (!(found instanceof QedError)) failure = undefined;
+    else if (found.kind === 'verification') failure = { code: found.code, message: found.message };
+    conditions.set('inconsistent', 'successor', failure, ROTATION_MS);
+    return found;
+  }
   for (let isFirst = true; ; isFirst = false) {
     if (!isFirst) await sleep(everyMs, signal);
     if (signal.aborted) return undefined;
@@ -66,6 +76,7 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
     if (!log || !last || !isClosed(last.snapshot)) continue;
     const closed = `${log.verifier.name} was closed with ${last.snapshot.version + 1} entries`;
     if (!next) logOnce(`${closed}. To continue with its successor, start the agent with --successor-config`);
+    else if (failure) await search(log.vkey, last);
     else if (agent.health() === 'tampering')
       logOnce(`${closed}. Review and acknowledge the evidence before the agent can continue`);
     else if (agent.health() !== 'ready')
@@ -75,7 +86,7 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
     else if (!isSettled())
       logOnce(`${closed}. The agent continues once every signed state is read and verified`);
     else {
-      const found = await findSuccessor(options, log.vkey, last);
+      const found = await search(log.vkey, last);
       if (!(found instanceof QedError)) {
         // The log controls how long the search takes.
         if (agent.health() !== 'ready' || conditions.isFailing() || !isSettled()) continue;
