@@ -52,6 +52,8 @@ export interface AuditorOptions extends AuditScope {
 export interface Auditor {
   /** The newest snapshot, once everything up to it is replayed. */
   readonly head: () => SignedSnapshot | undefined;
+  /** The largest signed size, even if it is not replayed yet. */
+  readonly knownSize: () => number;
   readonly isSettled: () => boolean;
   /**
    * Approves a checkpoint for cosigning once it is replayed. Waits briefly, because the request
@@ -120,6 +122,10 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
     head() {
       const { head, size = 0 } = running?.coverage ?? {};
       return head && head.snapshot.version < size ? head : undefined;
+    },
+    knownSize() {
+      const { head, size = 0 } = running?.coverage ?? {};
+      return Math.max(size, (head?.snapshot.version ?? -1) + 1);
     },
     isSettled: () => running?.audit.isSettled() === true && running.stores.every((one) => one.isSettled()),
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),

@@ -17,7 +17,10 @@ import { counter, gauge } from '../../src/base/metrics.ts';
 import { openWitness, type WitnessOptions, type Witness, type WitnessResponse } from './witness.ts';
 import { bytesOf } from '../../src/http/request-body.ts';
 
-export interface ServeWitnessOptions extends Pick<WitnessOptions, 'approve' | 'onSigned' | 'head'> {
+export interface ServeWitnessOptions extends Pick<
+  WitnessOptions,
+  'approve' | 'onSigned' | 'head' | 'knownSize'
+> {
   /** The state of the agent must be on disk. */
   readonly agent: Pick<
     Agent,
@@ -53,6 +56,7 @@ export interface ServedWitness {
 const BODY_BYTES_MAX = 32 * 1024;
 const REQUESTS_A_SECOND = 100;
 const CHECK_MS = 2_000;
+const RECORD_MS = 250;
 const TEXT = 'text/plain; charset=utf-8';
 
 export async function serveWitness(options: ServeWitnessOptions): Promise<ServedWitness> {
@@ -90,11 +94,13 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
     ? undefined
     : createCosignedCheck({ ...parts, latest: witness.latest, client, conditions });
   const stopCheck = check && repeat(CHECK_MS, check.run);
+  const recording = setInterval(witness.recordHead, RECORD_MS).unref();
   const awaitsClosing = createClosingWait(options.now);
   return {
     status: () => ({ witness: { vkey: cosigner.vkey, address, size: witness.size() } }),
     isSettled: () => !awaitsClosing(options.head(), witness.size()) && (check?.isSettled() ?? true),
     async close() {
+      clearInterval(recording);
       await Promise.all([app.close(), stopCheck?.()]);
     },
   };

@@ -95,6 +95,44 @@ async function opened(at = world()): Promise<Witness> {
   return witness;
 }
 
+describe('the time of a cosignature', () => {
+  async function timeOf(witness: Witness, from: number, to: number) {
+    const response = await witness.addCheckpoint(from === to ? body(to, [], note(to)) : grow(from, to));
+    const cosigned = addSignatures(note(to), 'lines' in response ? response.lines : '');
+    return openCosignatures(cosigned, [parseVkey(cosigner.vkey)], NATIVE.verify)[0]?.time;
+  }
+
+  test('is not later than the agent has verified a larger tree', async () => {
+    const at = world();
+    const witness = open(at);
+    for (const [size, seconds] of [
+      [5, 100],
+      [5, 200],
+      [9, 300],
+      [12, 400],
+    ] as const) {
+      at.head = parseSignedSnapshot(log.signedSnapshot(size - 1));
+      at.now = seconds * 1000;
+      witness.recordHead();
+    }
+    at.now = 900_000;
+    expect(await timeOf(witness, 0, 5)).toBe(200);
+    expect(await timeOf(witness, 5, 5)).toBe(200);
+    expect(await timeOf(witness, 5, 7)).toBe(200);
+    expect(await timeOf(witness, 7, 9)).toBe(300);
+    expect(await timeOf(witness, 9, 12)).toBe(900);
+    expect(await timeOf(witness, 12, 15)).toBe(900);
+  });
+
+  test('is not renewed by a restart', async () => {
+    const at = world();
+    const store = openMemoryStore(at.disk);
+    await timeOf(open(at, store), 0, 5);
+    at.head = parseSignedSnapshot(log.signedSnapshot(8));
+    expect(await timeOf(open(at, store), 5, 5)).toBe(1);
+  });
+});
+
 describe('responses', () => {
   const unsigned = note(7).replace(/\n\n[^]*$/, '\n\n');
   const rows: [name: string, body: Uint8Array, status: number, size?: number][] = [

@@ -4,6 +4,9 @@
 // It must never cosign conflicting checkpoints, or a smaller one after a larger one, even across a
 // crash. Requests are therefore serialised, and the checkpoint is persisted before responding. A
 // crash in between loses only the response, and the log retries with the stored size.
+//
+// Anyone can submit an old checkpoint, and clients take the time of a cosignature as its age. The
+// time is therefore the last at which the agent knew no larger tree.
 import { Mutex } from '../../src/base/mutex.ts';
 import {
   afterClosing,
@@ -56,6 +59,8 @@ export interface WitnessOptions {
   readonly onSigned?: ((checkpoint: SignedCheckpoint) => void) | undefined;
   /** The agent's latest verified snapshot. Nothing larger than a closing is cosigned. */
   readonly head: () => SignedSnapshot | undefined;
+  /** The largest signed size that the agent knows, if `head` can be behind it. 0 if none. */
+  readonly knownSize?: (() => number) | undefined;
   /** Called with conclusive evidence against the checkpoint that ends at `version`. */
   readonly onConflict: (evidence: Evidence, version: number) => void;
 }
@@ -75,6 +80,8 @@ export interface Witness {
   readonly size: () => number;
   /** The last cosigned checkpoint. */
   readonly latest: () => SignedCheckpoint | undefined;
+  /** Must be called regularly: a checkpoint behind the head is dated by these calls. */
+  readonly recordHead: () => void;
 }
 
 interface AddCheckpoint {
@@ -85,11 +92,31 @@ interface AddCheckpoint {
 
 const PREFIX = 0x77; // w
 const PROOF_LINES_MAX = 63;
+const HEADS_MAX = 4096;
+/** For a checkpoint behind all recorded heads. The protocol does not allow a time of 0. */
+const UNDATED_SECONDS = 1;
 
 export function openWitness(options: WitnessOptions): Witness {
   const { store, primitives, approve = () => Promise.resolve('yes' as const) } = options;
   /** Serialises requests so that each sees the previous write. */
   const mutex = new Mutex();
+
+  /** The agent's recent heads, each with the last time in seconds at which it was current. */
+  const heads: { readonly size: number; readonly time: number }[] = [];
+
+  function recordHead(): void {
+    const size = options.knownSize?.() ?? (options.head()?.snapshot.version ?? -1) + 1;
+    if (size === 0) return;
+    if (heads.at(-1)?.size === size) heads.pop();
+    heads.push({ size, time: Math.floor(options.now() / 1000) });
+    if (heads.length > HEADS_MAX) heads.shift();
+  }
+
+  function timeOf({ size }: SignedCheckpoint): number {
+    recordHead();
+    if (heads.length === 0) return Math.floor(options.now() / 1000);
+    return heads.findLast((head) => head.size <= size)?.time ?? UNDATED_SECONDS;
+  }
 
   function latestOf(log: Verifier): SignedCheckpoint | undefined {
     const value = store.get(keyOf(log));
@@ -124,7 +151,7 @@ export function openWitness(options: WitnessOptions): Witness {
       return parseRejection(error);
     }
     await store.write([{ type: 'put', key: keyOf(log), value: encodeUtf8(signed.note) }]);
-    const lines = options.cosigner.cosign(signed, Math.floor(options.now() / 1000));
+    const lines = options.cosigner.cosign(signed, timeOf(signed));
     return { status: 200, lines } as const;
   }
 
@@ -151,6 +178,7 @@ export function openWitness(options: WitnessOptions): Witness {
     },
     size: () => lastCosigned()?.size ?? 0,
     latest: lastCosigned,
+    recordHead,
   };
 }
 

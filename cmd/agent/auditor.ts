@@ -80,6 +80,7 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
     });
     const { approve, observe: onSigned } = auditor;
     return withWitness(auditor, flags, agent, {
+      knownSize: auditor.knownSize,
       approve,
       onSigned,
       replays: !flags.sample,

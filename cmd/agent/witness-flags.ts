@@ -37,7 +37,7 @@ export async function withWitness(
   role: Role & { readonly status: () => Readonly<Record<string, unknown>> },
   flags: WitnessFlags,
   agent: Agent,
-  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays'> &
+  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays' | 'knownSize'> &
     Required<Pick<ServeWitnessOptions, 'isSuccessionProven'>>,
 ): Promise<Role> {
   agent.setStatus(role.status);

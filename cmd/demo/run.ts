@@ -91,7 +91,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         ...{ qedUrls: [url], apiKey: auditorKey, vkey: parseVkey(vkey) },
       }),
     );
-    const { approve, observe, head } = keep(
+    const { approve, observe, head, knownSize } = keep(
       startAuditor(agent, {
         pubUrls: [],
         isSample: false,
@@ -106,6 +106,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
       onSigned: observe,
       replays: true,
       head,
+      knownSize,
       wanted: ANY_PORT,
       now: Date.now,
     });
