@@ -131,6 +131,18 @@ it('resumes from the size that a witness last cosigned, even for another leader'
   expect(places[0]!.requested.slice(-2)).toEqual(['old 8', 'old 10']);
 });
 
+it('renews the cosignatures of a whole quorum for a heartbeat', async () => {
+  const slow = honest(two);
+  const at = fixtureOf(honest(one).respond, async (body) => {
+    await new Promise(setImmediate);
+    return slow.respond(body);
+  });
+  const witnesses = open(at, { waitMs: 60_000 });
+  const lines = await witnesses.cosign(signed(4), '');
+  const renewed = (await witnesses.cosign(signed(4), lines)).slice(lines.length);
+  expect(namesIn(4, renewed)).toEqual(['1', '2']);
+});
+
 it('counts existing cosignatures', async () => {
   const at = fixtureOf(honest(one).respond, silent, silent);
   const carried = two.cosign({ origin: verifier.name, size: 4, root: signed(3).snapshot.historyDigest }, 7);

@@ -116,13 +116,17 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
   /** States reported by witnesses that conflict with the local log. */
   const foreign = new Map<Verifier, number | 'other'>();
 
+  function allowsQuorumWithout(excluded: Pick<ReadonlySet<Verifier>, 'has'>): boolean {
+    const others = policy.witnesses.filter((one) => !excluded.has(one.verifier));
+    const { quorum } = policy;
+    const remaining = others.map(({ verifier: { name, id } }) => ({ name, id, time: 0 }));
+    return quorum.kind === 'none' || quorumTime(quorum, remaining) !== undefined;
+  }
+
   async function recordConflict({ verifier }: Witness, seen: number | 'other', size: number): Promise<void> {
     foreign.set(verifier, seen);
     for (const [one, other] of foreign) if (other !== 'other' && other <= size) foreign.delete(one);
-    const others = policy.witnesses.filter((one) => !foreign.has(one.verifier));
-    const { quorum } = policy;
-    const remaining = others.map(({ verifier: { name, id } }) => ({ name, id, time: 0 }));
-    if (quorum.kind === 'none' || quorumTime(quorum, remaining) !== undefined) return;
+    if (allowsQuorumWithout(foreign)) return;
     await options.onConflict?.(seen, `the witness ${verifier.name}`);
   }
 
@@ -215,10 +219,13 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
       let collected = lines;
       const stop = new AbortController();
       const ready = witnesses.filter(({ isBusy, notBefore }) => !isBusy && now() >= notBefore);
+      // A heartbeat already has a quorum, but its time advances only with new cosignatures.
+      const unrenewed = new Set(witnesses.map(({ verifier }) => verifier));
       const requests = ready.map(async (witness) => {
         const more = await requestCosignature(witness, signedSnapshot);
         collected += more;
-        if (hasQuorum(signedSnapshot, collected)) stop.abort();
+        if (more !== '') unrenewed.delete(witness.verifier);
+        if (allowsQuorumWithout(unrenewed) && hasQuorum(signedSnapshot, collected)) stop.abort();
       });
       const timeout = sleep(waitMs, stop.signal);
       await Promise.race([Promise.all(requests), timeout]);
