@@ -43,7 +43,10 @@ export function addTo({ writer: log, reader }: Node): AddPart {
 }
 
 /** From `?tenant=` or Qed-Tenant. Ignoring either would log the events in the default tenant. */
-function requestedTenant({ headers, query }: FastifyRequest): string | undefined {
+function requestedTenant({ headers, query, url }: FastifyRequest): string | undefined {
+  // The query parser keeps invalid escapes, which would name another tenant.
+  if (percentDecode(/[?&]tenant=([^&]*)/.exec(url)?.[1] ?? '') === undefined)
+    throw new QedError('bad-request', '?tenant= must be percent-encoded UTF-8');
   const inHeader = readTenantHeader(headers['qed-tenant']);
   const name = fieldOf(query, 'tenant') ?? inHeader;
   if (name === undefined) return undefined;

@@ -73,6 +73,8 @@ it.each(['/ingest', '/v1/logs'])('accepts the tenant of %s as a header or a para
       ['?tenant=a', undefined, 'a'],
       ['', 'b', 'b'],
       ['?tenant=c', 'c', 'c'],
+      ['?tenant=%25FF', undefined, '%FF'],
+      ['?tenant=%FF', undefined, undefined],
       ['?tenant=d', 'e', undefined],
       ['?tenant=d&tenant=e', undefined, undefined],
     ]) {
