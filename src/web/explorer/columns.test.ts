@@ -1,6 +1,6 @@
 import { type LoggedEvent } from '../../client/logged-event.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { cellOf, defaultColumns, fieldColumns, UNNAMED } from './columns.ts';
+import { cellOf, defaultColumns, fieldColumns, titleOf, UNNAMED } from './columns.ts';
 
 const rowOf = (text: string, ...labels: string[]) =>
   ({ text, event: encodeUtf8(text), labels: labels as readonly string[] }) as LoggedEvent;
@@ -17,4 +17,14 @@ it('reads labels and fields, and never mistakes one for the other', () => {
   expect(cellOf(row, 'arn')).toEqual([{ label: 'arn:aws:s3', text: 'aws:s3' }]);
   expect(cellOf(row, UNNAMED).map(({ text }) => text)).toEqual(['plain', '/a~1b/*/id:fake']);
   expect(cellOf(rowOf('{"a":1} trailing'), '/a')).toEqual([]);
+});
+
+it('does not let a label imitate a column that the log fills', () => {
+  expect(['writer', 'Time (UTC)', '\u202eretirW', 'event-type', UNNAMED].map(titleOf)).toEqual([
+    'writer (label)',
+    'Time (UTC) (label)',
+    '\\u202eretirW',
+    'event-type',
+    'labels',
+  ]);
 });

@@ -3,6 +3,7 @@ import { type LoggedEvent } from '../../client/logged-event.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { compilePointers, scanJson } from '../../protocol/label-rules/scanner.ts';
+import { revealControls } from './detail/payload-tokens.ts';
 import { nameOf } from './query.ts';
 
 /** The column of the labels without a name. No name contains a colon. */
@@ -13,9 +14,16 @@ const SAMPLE_ROWS = 200;
 const CHOICES_MAX = 100;
 const VALUES_MAX = 8;
 const [WIDTH_MIN, WIDTH_MAX] = [10, 26];
+/** Titles of the columns that the log fills, in the table and in exports. */
+const BUILT_IN = /^\s*(version|time|writer|event|payload|digest)(\s|$)/i;
 
 const isField = (column: string): boolean => column.startsWith('/');
-export const titleOf = (column: string): string => (column === UNNAMED ? 'labels' : column);
+
+/** Writers choose label names, so a name must not pass as a built-in column. */
+export function titleOf(column: string): string {
+  if (column === UNNAMED) return 'labels';
+  return revealControls(BUILT_IN.test(column) ? `${column} (label)` : column);
+}
 
 function columnOf(label: string): string {
   const name = nameOf(label);

@@ -30,10 +30,13 @@ export function formatJson(text: string): readonly Token[] | undefined {
   });
 }
 
-/** Escapes control and bidirectional formatting characters, which could disguise the text. */
+/**
+ * Escapes control, bidirectional and invisible characters, which could disguise the text. Emoji and
+ * some scripts need invisible ones, so those that follow a non-ASCII character are kept.
+ */
 export function revealControls(text: string): string {
   return text.replace(
-    /(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    /(?![\n\t])[\p{Cc}\p{Bidi_Control}]|(?<!\P{ASCII})\p{Default_Ignorable_Code_Point}+/gu,
+    (chars) => chars.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
   );
 }
