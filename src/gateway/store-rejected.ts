@@ -1,4 +1,4 @@
-import { appendFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../base/atomic-file.ts';
 import { encodeHex } from '../crypto/encoding.ts';
@@ -20,6 +20,21 @@ export async function storeRejected(
     tenant,
     eventBase64,
   });
-  await appendFile(join(directory, 'refused.ndjson'), `${line}\n`, { mode: 0o600, flush: true });
+  const file = await open(join(directory, 'refused.ndjson'), 'a+', 0o600);
+  try {
+    const { size } = await file.stat();
+    // A crash can leave a partial line, which must not corrupt this one.
+    const last = Buffer.from('\n');
+    if (size > 0) await file.read(last, 0, 1, size - 1);
+    await file
+      .appendFile(`${last.toString() === '\n' ? '' : '\n'}${line}\n`)
+      .catch(async (error: unknown) => {
+        await file.truncate(size);
+        throw error;
+      });
+    await file.sync();
+  } finally {
+    await file.close();
+  }
   await syncDirectory(directory);
 }
