@@ -210,7 +210,10 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   try {
-    rejectPredecessor(trustOf(options, spool.state), spool.state);
+    const trust = trustOf(options, spool.state);
+    rejectPredecessor(trust, spool.state);
+    // Otherwise a later start without a vkey would trust any log on first use.
+    if (trust && spool.state.vkey === undefined) await spool.save({ vkey: formatVkey(trust.log) });
     await chooseRange(spool, range);
     if (options.forgetRotations) await spool.save({ followed: undefined });
   } catch (error) {

@@ -6,6 +6,7 @@ import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type Transport } from '../client/transport.ts';
+import { createVerifier, formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { createGateway } from './gateway.ts';
 
 it.each([
@@ -61,3 +62,23 @@ it('rejects a spool that lost its newest writes after a crash', () =>
     rmSync(join(copy, 'db', 'FLOOR'));
     await (await createGateway({ ...options, spool: copy })).close();
   }));
+
+it('does not trust another log when it restarts without its configured vkey', () =>
+  withApi({}, (api) =>
+    withTempDir(async (spool) => {
+      const options = { to: ['http://log'], spool, transport: injectTransport(api.app) };
+      const { type, publicKey } = parseVkey(api.node.identity.signer.vkey);
+      const trust = formatVkey(createVerifier('example.org/other', type, publicKey));
+      await (await createGateway({ ...options, trust })).close();
+      const kinds: string[] = [];
+      const gateway = await createGateway({ ...options, onEvent: ({ kind }) => kinds.push(kind) });
+      try {
+        await gateway.add('payload');
+        const isDelivered = (): boolean => gateway.status().acknowledged > 0;
+        await until('delivery has ended', () => kinds.includes('delivery-failed') || isDelivered());
+        expect(isDelivered()).toBe(false);
+      } finally {
+        await gateway.close();
+      }
+    }),
+  ));
