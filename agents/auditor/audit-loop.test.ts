@@ -630,6 +630,13 @@ describe('invalid responses (threats 7 and 22)', () => {
     expect(kinds(at)).toEqual(['inconsistent entries history-mismatch']);
   });
 
+  it('knows a signed size whose entries are withheld', async () => {
+    const at = world({ rejection: () => 'busy' });
+    const { audit, coverage } = await start(at);
+    audit.offer(snapshotOf(last), 'gossip');
+    expect([coverage.size, audit.knownSize()]).toEqual([0, last + 1]);
+  });
+
   it('treats malformed bundles as an outage', async () => {
     const at = world();
     at.lies = { tile: () => Promise.resolve(new Uint8Array(100)) };

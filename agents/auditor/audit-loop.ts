@@ -77,6 +77,8 @@ export interface Audit {
   /** Polls the log immediately. */
   readonly recheck: () => void;
   readonly stats: () => AuditStats;
+  /** The largest signed size, including snapshots that the loop has not handled yet. */
+  readonly knownSize: () => number;
   /** True if the log's list is read and no snapshot awaits a comparison. */
   readonly isSettled: () => boolean;
   /**
@@ -125,6 +127,7 @@ export function startAudit(options: AuditOptions): Audit {
   let wake = new AbortController();
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
+  let newestOffered = -1;
   /** The size of the replica when the log's list last ended. */
   let listEndedAt = 0;
   let compared = 0;
@@ -443,6 +446,7 @@ export function startAudit(options: AuditOptions): Audit {
   return {
     offer(signed, origin, isRequired = false) {
       if (stop.signal.aborted) return;
+      newestOffered = Math.max(newestOffered, signed.snapshot.version);
       if (inbox.length >= PENDING_MAX) drops.add(1);
       else {
         inbox.push({ ...pendingOf(signed, origin), isRequired });
@@ -460,6 +464,7 @@ export function startAudit(options: AuditOptions): Audit {
       wake.abort();
     },
     attempt,
+    knownSize: () => Math.max(newest, newestOffered) + 1,
     isSettled: () =>
       unsettled.isEmpty() && (!coverage.isFull || Math.max(listed + 1, listEndedAt) >= coverage.size),
     stats: () => ({

@@ -123,10 +123,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
       const { head, size = 0 } = running?.coverage ?? {};
       return head && head.snapshot.version < size ? head : undefined;
     },
-    knownSize() {
-      const { head, size = 0 } = running?.coverage ?? {};
-      return Math.max(size, (head?.snapshot.version ?? -1) + 1);
-    },
+    knownSize: () => (running ? Math.max(running.coverage.size, running.audit.knownSize()) : 0),
     isSettled: () => running?.audit.isSettled() === true && running.stores.every((one) => one.isSettled()),
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
     observe: (checkpoint) => running?.coverage.observe(checkpoint),

@@ -34,6 +34,8 @@ export interface ConsistencyChecker {
   readonly resume: () => Promise<void>;
   readonly retry: () => Promise<void>;
   readonly unproven: () => number;
+  /** The largest signed size, even if it is not proven yet. */
+  readonly knownSize: () => number;
   /** Reports snapshots that were discarded without verification. */
   readonly drop: (count: number) => void;
   readonly dropped: () => number;
@@ -47,8 +49,13 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
   const unproven = new Map<string, SavedSnapshot>();
   const expected = new Map<string, { readonly signed: SignedSnapshot; readonly at: number }>();
   let verifying = 0;
+  let knownSize = (history.head?.snapshot.version ?? -1) + 1;
   const drops = trackDrops(conditions, now);
   const unsettled = openUnsettled(options, { durable: true, onFull: () => drops.add(1) });
+
+  function recordSize({ snapshot }: SignedSnapshot): void {
+    knownSize = Math.max(knownSize, snapshot.version + 1);
+  }
 
   async function keep(signed: SignedSnapshot): Promise<void> {
     if (unproven.has(idOf(signed))) return;
@@ -63,6 +70,7 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
 
   async function verify(signed: SignedSnapshot): Promise<void> {
     const { version } = signed.snapshot;
+    recordSize(signed);
     verifying += 1;
     const result = await history.verify(signed).finally(() => (verifying -= 1));
     expected.delete(idOf(signed));
@@ -108,12 +116,16 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     tryVerify,
     async expect(signed) {
       if (isVerified(signed)) return;
+      recordSize(signed);
       if (expected.size < UNSETTLED_MAX) expected.set(idOf(signed), { signed, at: now() });
       await unsettled.add(signed);
     },
     isSettled: () => verifying === 0 && unsettled.isEmpty(),
     async resume() {
-      for (const one of await unsettled.load()) unproven.set(idOf(one.signed), one);
+      for (const one of await unsettled.load()) {
+        unproven.set(idOf(one.signed), one);
+        if (!one.isRetired) recordSize(one.signed);
+      }
     },
     async retry() {
       drops.watch();
@@ -128,6 +140,7 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       conditions.set('outage', 'proofs', first && { message, code: 'version-unknown' }, options.maxOutageMs);
     },
     unproven: () => unproven.size,
+    knownSize: () => knownSize,
     drop: drops.add,
     dropped: drops.total,
   };

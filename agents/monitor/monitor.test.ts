@@ -327,6 +327,20 @@ describe('an honest log', () => {
     await isReported(at, TAMPERING);
   });
 
+  it('has a known size before it proves that size, also after a restart', async () => {
+    const at = world({ a: {} });
+    const monitor = await start(at);
+    const node = at.nodes.get('http://a')!;
+    node.rejection = { code: 'version-unknown', path: /proofs/ };
+    node.size = 20;
+    await rounds(at);
+    expect([monitor.head()?.snapshot.version, monitor.knownSize()]).toEqual([9, 20]);
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    node.size = 10;
+    expect((await start(at)).knownSize()).toBe(20);
+  });
+
   it('may be empty', async () => {
     const at = world({ a: { rejection: { code: 'log-empty', path: /latest/ }, gossips: true } });
     await start(at);

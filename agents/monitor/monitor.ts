@@ -67,6 +67,8 @@ const monitorTiming: MonitorTiming = {
 
 export interface Monitor {
   readonly head: () => SignedSnapshot | undefined;
+  /** The largest signed size, even if it is not proven yet. */
+  readonly knownSize: () => number;
   readonly isSettled: () => boolean;
   /** Submits a checkpoint that the log has signed. */
   readonly observe: (checkpoint: SignedCheckpoint) => void;
@@ -112,6 +114,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
 
   return {
     head: () => parts?.history.head,
+    knownSize: () => parts?.checker.knownSize() ?? 0,
     isSettled: () =>
       parts?.worker.stats().waiting === 0 &&
       journal.complete >= (parts.history.head?.snapshot.version ?? -1) &&

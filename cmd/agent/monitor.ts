@@ -97,6 +97,7 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
       now: Date.now,
       jitter: Math.random,
     });
-    return withWitness(monitor, flags, agent, { onSigned: monitor.observe, isSuccessionProven });
+    const { observe: onSigned, knownSize } = monitor;
+    return withWitness(monitor, flags, agent, { onSigned, knownSize, isSuccessionProven });
   });
 }
