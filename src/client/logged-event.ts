@@ -31,6 +31,8 @@ export interface LoggedEvent {
    * Names are removed with the payload, and may be omitted for a large one.
    */
   readonly labels: readonly string[] | undefined;
+  /** How many of the labels the writer gave; the rest are derived. Undefined without a header. */
+  readonly givenLabelCount: number | undefined;
   /** Undefined for the default tenant, and without a payload. */
   readonly tenant: string | undefined;
   /** The credential name, according to the log. Undefined without a header. */
@@ -59,6 +61,7 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
     },
     labels: labelsOf(event),
     tenant: event.tenant?.name,
+    givenLabelCount: header?.given.length,
     writer: header?.writer,
     expiresAt: header?.expiresAt,
     verified: isTrusted && status !== 'withheld',

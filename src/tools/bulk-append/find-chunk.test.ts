@@ -24,6 +24,21 @@ it('does not accept the same payloads without their labels', async () => {
   await expect(findAfter({ tenants: SENT.tenants })).rejects.toThrow('cannot determine');
 });
 
+it('does not accept the same payloads with an additional label', async () => {
+  const labels = [['a', 'forged'], []];
+  await expect(findAfter({ labels, tenants: SENT.tenants })).rejects.toThrow('cannot determine');
+});
+
+it('does not accept the same digests with a label if none was sent', async () => {
+  await withTestServer(async ({ url, vkey }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, sendEvents: false });
+    await client.addBulk(payloads, { labels: [[], ['forged']] });
+    const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendEvents: false };
+    const found = findChunk(client, { ...sent, sentAt: 0, after: -1, hasReceipt: true });
+    await expect(found).rejects.toThrow('cannot determine');
+  });
+});
+
 describe('events that are dated before the chunk was sent', () => {
   const logged = { labels: SENT.labels, tenants: SENT.tenants };
   const sentAt = () => Date.now() + 1_000;

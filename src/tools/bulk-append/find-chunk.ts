@@ -63,7 +63,7 @@ function unattributed(verdict: ClientVerdict, from: number, to: number): ClientV
   return { ...verdict, status: 'incomplete', checks };
 }
 
-/** Any writer can log the same digests without payloads or labels, or outside their tenant. */
+/** Any writer can log the same digests without payloads, or with other labels or tenants. */
 async function hasContent(
   client: Client,
   { labels, tenants, sendEvents }: SentChunk,
@@ -71,12 +71,12 @@ async function hasContent(
 ): Promise<boolean> {
   for (const tenant of new Set(tenants)) {
     const open = new Set([...tenants.keys()].filter((i) => tenants[i] === tenant));
-    const isDigestsOnly = !sendEvents && [...open].every((i) => labels[i]!.length === 0);
-    if (isDigestsOnly && (tenant ?? client.tenant) === undefined) continue;
     const to = from + tenants.length - 1;
     for await (const event of client.list({ tenant, from, to, linearizable: true })) {
       const i = event.version - from;
-      const hasLabels = labels[i]!.every((label) => event.labels?.includes(label) === true);
+      const sent = labels[i]!;
+      const hasLabels =
+        event.givenLabelCount === sent.length && sent.every((label, j) => event.labels?.[j] === label);
       if (hasLabels && (!sendEvents || event.payload === 'present')) open.delete(i);
     }
     if (open.size > 0) return false;
