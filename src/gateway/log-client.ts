@@ -22,7 +22,7 @@ import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
-import { acceptReceipt, archiveReader, hasCode, nodeReader } from './log-reader.ts';
+import { acceptReceipt, archiveReader, hasCode, nodeReader, upToSize } from './log-reader.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
@@ -272,7 +272,8 @@ export function createLogClient(options: LogClientOptions): LogClient {
         const { signedSnapshot } = await latest(linearizableSession(session));
         if (!equalBytes(signedSnapshot.snapshot.historyDigest, end.root))
           throw new QedError('busy', `the nodes of ${closed.origin} do not serve its final state yet`);
-        return { vkey, next: successor, final: nodeReader(session), archivedSize: position.archivedSize };
+        const final = upToSize(nodeReader(session), end.size);
+        return { vkey, next: successor, final, archivedSize: position.archivedSize };
       });
     },
   };

@@ -145,6 +145,18 @@ export function nodeReader(base: Session): LogReader {
   };
 }
 
+/** Proofs of the entries that a log has lost stay valid, so a proxy can replay them. */
+export function upToSize(reader: LogReader, size: number): LogReader {
+  return {
+    has: async (location) => location.version < size && (await reader.has(location)),
+    async recover(...query) {
+      const { locations, alerts } = await reader.recover(...query);
+      const kept = locations.filter(({ version }) => version < size);
+      return kept.length === 0 ? NOT_INCLUDED : { locations: kept, alerts };
+    },
+  };
+}
+
 /** An archive issues no receipts, so its headers are scanned for the salts of the offsets. */
 export function archiveReader(tree: Tree, headers: HeaderReader): LogReader {
   async function* scan(since: number, kind: number): AsyncGenerator<readonly [ReplayedEvent, Uint8Array]> {

@@ -52,6 +52,8 @@ async function rotate(cluster: TestCluster, { addresses, node }: Server): Promis
 
 interface Scenario extends Partial<GatewayOptions> {
   readonly isProven?: boolean;
+  /** The log has "lost", but only the receipt of "archived" has arrived. */
+  readonly dropsLastReceipt?: boolean;
   readonly rotation?: 'archived' | 'lost';
 }
 
@@ -68,7 +70,7 @@ interface Loss {
 
 /** With `isProven`, the log also had "lost". Without, it never proved "archived" to the gateway. */
 function afterLoss(
-  { isProven = true, rotation, ...options }: Scenario,
+  { isProven = true, dropsLastReceipt = false, rotation, ...options }: Scenario,
   work: (loss: Loss) => Promise<void>,
 ): Promise<void> {
   return withTestCluster(async (cluster) => {
@@ -84,7 +86,8 @@ function afterLoss(
     const hosts = new Map<string, Transport>();
     hosts.set('log', async (...request) => {
       const response = await direct(...request);
-      return !isProven && /bulk|receipt/.test(request[1]) ? rejected() : response;
+      const isDropped = !isProven || (dropsLastReceipt && server.node.reader.version === 2);
+      return isDropped && /bulk|receipt/.test(request[1]) ? rejected() : response;
     });
     const log = { ...server.node.identity.signer.verifier };
     const settings: GatewayOptions = {
@@ -107,11 +110,14 @@ function afterLoss(
         await rotate(cluster, server);
         await until('the rotation is archived', async () => (await archivedSize(server)) === 3, TIMEOUT_MS);
       }
+      if (dropsLastReceipt) await until('it is proven', () => gateway.status().waiting === 0, TIMEOUT_MS);
       isStalled = true;
       if (rotation === 'lost') await rotate(cluster, server);
       await gateway.add('lost', { labels });
       const isRetained = (): boolean => gateway.status().waiting === 0 && gateway.status().retained === 1;
-      if (isProven) await until('only the archived event is released', isRetained, TIMEOUT_MS);
+      const isLogged = (): boolean => server.node.reader.version === 2;
+      if (dropsLastReceipt) await until('it is logged', isLogged, TIMEOUT_MS);
+      else if (isProven) await until('only the archived event is released', isRetained, TIMEOUT_MS);
       hosts.clear();
       await cluster.stop(server);
       await work({ cluster, gateway, restart, log, files, hosts });
@@ -200,46 +206,75 @@ it('redelivers to a restored log once a lost rotation is repeated', () =>
     expect(await payments(server)).toEqual(['archived', 'lost']);
   }));
 
+const following = { to: ['http://log', 'http://archive'], follow: true, acceptLoss: true, apiKey: 'key' };
+
+/** Ends the old log at its archive, and serves that archive and the successor. */
+async function startSuccessor({ cluster, log: old, files, hosts }: Loss): Promise<Server> {
+  const keyPath = join(cluster.path, 'next.pem');
+  createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
+  const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
+  const oldKeys = keyFilesAt(join(cluster.path, 'log_key.pem'), undefined).read().keys;
+  const end = await recordSuccessorAfterLoss({ files, old, oldKeys, successor });
+  await createSuccessor({
+    config: { view: EMPTY_VIEW, time: 0, isClosed: true },
+    old,
+    end,
+    keyPath,
+    path: join(cluster.path, 'node0'),
+    storeEvents: true,
+    now: Date.now,
+  });
+  const server = await cluster.start('node0', { ...open, logKeyPath: keyPath, nodeId: undefined });
+  hosts.set(
+    'archive',
+    injectTransport(await buildMirror({ files, eventKeys: [singleKey('key')], logger: silent })),
+  );
+  hosts.set('log', transportTo(server));
+  return server;
+}
+
 it.each<Scenario>([{ isProven: true }, { isProven: false }, { rotation: 'archived' }, { rotation: 'lost' }])(
   'delivers to a successor what the archive lacks: %j',
   (scenario) =>
-    afterLoss(
-      { ...scenario, to: ['http://log', 'http://archive'], follow: true, acceptLoss: true, apiKey: 'key' },
-      async ({ cluster, gateway, restart, log: old, files, hosts }) => {
-        const keyPath = join(cluster.path, 'next.pem');
-        createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
-        const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
-        const oldKeys = keyFilesAt(join(cluster.path, 'log_key.pem'), undefined).read().keys;
-        const end = await recordSuccessorAfterLoss({ files, old, oldKeys, successor });
-        await createSuccessor({
-          config: { view: EMPTY_VIEW, time: 0, isClosed: true },
-          old,
-          end,
-          keyPath,
-          path: join(cluster.path, 'node0'),
-          storeEvents: true,
-          now: Date.now,
+    afterLoss({ ...scenario, ...following }, async (loss) => {
+      const { gateway, restart } = loss;
+      const server = await startSuccessor(loss);
+      if (scenario.rotation === 'lost') {
+        const errors: unknown[] = [];
+        await restart({
+          onEvent: (event) => {
+            if (event.kind === 'delivery-failed') errors.push(event.error);
+          },
         });
-        const server = await cluster.start('node0', { ...open, logKeyPath: keyPath, nodeId: undefined });
-        hosts.set(
-          'archive',
-          injectTransport(await buildMirror({ files, eventKeys: [singleKey('key')], logger: silent })),
-        );
-        hosts.set('log', transportTo(server));
-        if (scenario.rotation === 'lost') {
-          const errors: unknown[] = [];
-          await restart({
-            onEvent: (event) => {
-              if (event.kind === 'delivery-failed') errors.push(event.error);
-            },
-          });
-          await until('it rejects the retired key', () => errors.length > 0, TIMEOUT_MS);
-          expect(errors).toMatchObject([{ code: 'note-unsigned' }]);
-          await (await restart({ forgetRotations: true })).drain();
-        } else await gateway.drain();
-        expect(await payments(server)).toEqual(['lost']);
-      },
-    ),
+        await until('it rejects the retired key', () => errors.length > 0, TIMEOUT_MS);
+        expect(errors).toMatchObject([{ code: 'note-unsigned' }]);
+        await (await restart({ forgetRotations: true })).drain();
+      } else await gateway.drain();
+      expect(await payments(server)).toEqual(['lost']);
+    }),
+);
+
+it.each<Scenario>([{}, { dropsLastReceipt: true }])(
+  'ignores replayed proofs beyond the end of a log: %j',
+  (scenario) =>
+    afterLoss({ ...scenario, ...following }, async (loss) => {
+      const { cluster, gateway, hosts } = loss;
+      // Stands in for the responses that a proxy has recorded before the loss.
+      const recorded = transportTo(await cluster.start('old', open));
+      const server = await startSuccessor(loss);
+      const archive = hosts.get('archive')!;
+      let isFinalDue = false;
+      hosts.set('archive', (method, url, ...rest) => {
+        const { pathname } = new URL(url);
+        if (pathname === '/gateways/0') isFinalDue = true;
+        else if (!/^\/(snapshots|proofs)\/|receipt$/.test(pathname)) return archive(method, url, ...rest);
+        if (pathname !== '/snapshots/latest' || !isFinalDue) return recorded(method, url, ...rest);
+        isFinalDue = false;
+        return recorded(method, url.replace('latest', '1'), ...rest);
+      });
+      await gateway.drain();
+      expect(await payments(server)).toEqual(['lost']);
+    }),
 );
 
 it('learns the archived size from a follower too', () =>
