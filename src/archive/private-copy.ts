@@ -3,6 +3,7 @@
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { QedError } from '../base/errors.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
+import { type Header } from '../protocol/header.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
 import { erasureCovers } from '../protocol/system-events/erasure.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
@@ -15,6 +16,7 @@ import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
 import { deadlineOf } from '../storage/segments/payload-block.ts';
 import { chunkPath, HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
+import { isHeldIn } from './holds.ts';
 import { policyOf, type LoggedConfig } from './logged-config.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import {
@@ -85,7 +87,7 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, now, createFrom, onRepair, signedSize } = context;
+  const { files, source, state, config, now, createFrom, onRepair, signedSize } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
@@ -117,7 +119,10 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
   /** A malformed chunk may still hold the only copy of a payload. */
   async function checkReplaceable(from: number, to: number): Promise<void> {
     const offered = emptyCounts();
-    await createAccounting(source, { counts: offered, now })(await eventsIn(source, from, to), secret());
+    const isHeld = async (header: Header): Promise<boolean> =>
+      isHeldIn(await config.policiesBefore(source, source.tree.size), header, now());
+    const count = createAccounting(source, { counts: offered, now, isHeld });
+    await count(await eventsIn(source, from, to), secret());
     if (offered.withheld === 0 && (offered.expired === 0 || source.payloads !== NO_PAYLOADS)) return;
     throw new QedError(
       'payload-withheld',

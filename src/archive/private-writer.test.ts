@@ -230,6 +230,24 @@ it.each<Partial<ArchiverOptions>>([
   expect(await archiver(files, 3, more).repair()).toEqual([path]);
 });
 
+it('keeps a malformed chunk with expired payloads that the source lacks until their hold is lifted', async () => {
+  const [files, held] = [memoryFiles(), logWith(4)];
+  const readers = { ...readersOf(() => held), payloads: NO_PAYLOADS };
+  const repair = (published: number) =>
+    archiver(files, 0, { source: filesOfLog(held, published, readers) }).repair();
+  const path = chunkPath(PAYLOADS, 0);
+  await archiver(files, 0, { source: filesOfLog(held, 4) }).advance();
+  const intact = files.content.get(path)!;
+  const truncated = intact.slice(0, -2);
+  files.content.set(path, truncated);
+  expect(await codeOf(repair(4))).toBe('payload-withheld');
+  expect(files.content.get(path)).toEqual(truncated);
+  files.content.set(path, intact);
+  await archiver(files, 0, { source: filesOfLog(held, 6) }).advance();
+  files.content.set(path, truncated);
+  expect(await repair(6)).toEqual([path]);
+});
+
 it('advances past withheld payloads, reports them on every run, and fills them later', async () => {
   const files = memoryFiles();
   const honest = readersOf(() => log);
