@@ -226,15 +226,14 @@ func (c *Client) acceptReceipt(ctx context.Context, response appendResponse, que
 	return added, nil
 }
 
-// wrapUnverified marks an operational error as having occurred after the append was accepted.
+// wrapUnverified marks an operational error as having occurred after a response, which may be forged.
 func wrapUnverified(err error, version int64) error {
 	var known *Error
 	if !errors.As(err, &known) || IsVerificationFailure(err) {
 		return err
 	}
-	wrapped := fail(known.Code, "the log accepted the events from version %d on, but verification did not complete: %s",
-		version, known.Message)
-	wrapped.Hint, wrapped.Cause = "Do not add them again. Query their membership later.", err
+	wrapped := fail(known.Code, "cannot verify that the log accepted the events from version %d on: %s", version, known.Message)
+	wrapped.Hint, wrapped.Cause = "The events may not be logged. Query their membership before you add them again.", err
 	return wrapped
 }
 

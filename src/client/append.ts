@@ -277,12 +277,12 @@ async function acceptReceipt(
 }
 
 /**
- * Adds a hint when verification could not complete. The events are already logged, so a caller that
- * retries would duplicate them.
+ * Adds a hint when verification could not complete. A retry may duplicate the events, but a proxy
+ * can also forge the response, so they may not be logged.
  */
 function withAppendedHint(version: number, error: unknown): unknown {
   if (!(error instanceof QedError) || error.kind === 'verification') return error;
-  const hint = 'Do not add it again. Request a membership proof when the log is reachable.';
-  const message = `the log accepted the events up to version ${version}, but the response could not be verified: ${error.message}`;
+  const hint = 'The events may not be logged. Request a membership proof before you add them again.';
+  const message = `cannot verify that the log accepted the events up to version ${version}: ${error.message}`;
   return new QedError(error.code, message, { hint, cause: error });
 }

@@ -365,7 +365,7 @@ describe('network failures', () => {
     expect(error instanceof QedError && error.kind).not.toBe('verification');
   });
 
-  it('reports that an event was logged when only its verification failed', async () => {
+  it('reports that an event may be logged when only its verification failed', async () => {
     const log = logTransport();
     log.log('other');
     const steps = [passed, passed, ...new Array<Step>(50).fill(refusedConnection)];
@@ -374,12 +374,15 @@ describe('network failures', () => {
     log.log('in between');
     await expect(client.add('mine')).rejects.toMatchObject({
       code: 'unreachable',
-      message: expect.stringMatching(/accepted the events up to version 2/) as string,
+      message: expect.stringMatching(
+        /^cannot verify that the log accepted the events up to version 2/,
+      ) as string,
+      hint: expect.stringContaining('may not be logged') as string,
     });
     expect(log.size()).toBe(3);
   });
 
-  it('reports that an event was logged when the retry after a stale receipt fails', async () => {
+  it('reports that an event may be logged when the retry after a stale receipt fails', async () => {
     const log = logTransport();
     log.log('other');
     const { time } = (await clientOf(log).snapshot()).snapshot;
