@@ -10,13 +10,21 @@ import { fieldOf, fieldsOf } from '../../src/base/json.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { isCurrent, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
-import { concat, encodeU64, encodeUtf8, equalBytes, readU64, U64_BYTES } from '../../src/crypto/encoding.ts';
+import {
+  concat,
+  encodeHex,
+  encodeU64,
+  encodeUtf8,
+  equalBytes,
+  readU64,
+  U64_BYTES,
+} from '../../src/crypto/encoding.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { rotationsOf } from '../../src/crypto/log-key.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { formatLine } from '../../src/gossip/snapshots.ts';
+import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
@@ -76,6 +84,7 @@ export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
   readonly gaps: () => readonly Gap[];
   /** The rotations that came with the trusted key. */
   readonly rotations: () => ReturnType<typeof rotationsOf>;
+  /** Those signed by the current key first. */
   readonly conflicts: () => Promise<readonly Conflict[]>;
   readonly addAlert: (json: string) => Promise<void>;
   /** Newest last. */
@@ -86,11 +95,12 @@ export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
 
 const SNAPSHOT = 0x73; // s
 const CONFLICT = 0x63; // c
+const CONFLICT_ROWS = { from: rowKey(CONFLICT, 0), to: Uint8Array.of(CONFLICT + 1) };
 const ALERT = 0x61; // a
 const PROOF = 0x70; // p
 const GAP = 0x67; // g
 const OWNER = Uint8Array.of(0x6f); // o
-/** Further conflicts add no evidence. */
+/** Per rank. Further conflicts add no evidence. */
 const CONFLICTS_MAX = 1_000;
 /** Maximum total size of the alerts in one response. */
 const ALERTS_CHARS_MAX = 4_000_000;
@@ -115,7 +125,11 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
   for await (const [key] of store.range({ from: rowKey(GAP, 0), to: Uint8Array.of(GAP + 1) }))
     noteGap(missing, readU64(key, 1)!, readU64(key, 1 + U64_BYTES)!);
   let snapshots = await countOf(store, SNAPSHOT);
-  let conflictCount = await countOf(store, CONFLICT);
+  /** Conflict keys by rank, so that a flood signed with a retired key cannot hide a later fork. */
+  const ranks = [new Set<string>(), new Set<string>(), new Set<string>()] as const;
+  const rankAt = (key: Uint8Array): number => ranks.findIndex((keys) => keys.has(encodeHex(key)));
+  for await (const [key, value] of store.range(CONFLICT_ROWS))
+    ranks[rankOf(textOf(value).split('\n'), trust)]!.add(encodeHex(key));
   const proofs = new Set<string | undefined>();
   for await (const { value } of rowsOf(store, PROOF)) proofs.add(evidenceOf(textOf(value)));
   const alertCount = (): number => Math.min(alerts.next - alerts.first, alertsMax);
@@ -149,17 +163,23 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 
   async function addAll(list: readonly SignedSnapshot[], previous: number | null): Promise<Added> {
     const { added, contradictions } = await index.insert(list, async (inserted, writes) => {
-      const refused = inserted.contradictions
-        .filter(({ other }) => store.get(conflictKey(other)) === undefined)
-        .slice(0, CONFLICTS_MAX - conflictCount);
-      const also = refused.map(({ known, other }): Write => {
+      const room = ranks.map(({ size }) => CONFLICTS_MAX - size);
+      const refused = new Map<string, number>();
+      const also: Write[] = [];
+      for (const { known, other } of inserted.contradictions) {
         // Both sides, because the stored snapshot may be evicted.
-        const value = encodeUtf8(`${formatLine(known)}\n${formatLine(other)}`);
-        return { type: 'put', key: conflictKey(other), value };
-      });
+        const lines = [formatLine(known), formatLine(other)];
+        const [key, rank] = [conflictKey(other), rankOf(lines, trust)];
+        if (rank <= rankAt(key) || room[rank]!-- <= 0) continue;
+        refused.set(encodeHex(key), rank);
+        also.push({ type: 'put', key, value: encodeUtf8(lines.join('\n')) });
+      }
       also.push(...writes, ...gapWrites(list, inserted.added, previous));
       if (also.length > 0) await store.write(also);
-      conflictCount += refused.length;
+      for (const [key, rank] of refused) {
+        for (const keys of ranks) keys.delete(key);
+        ranks[rank]!.add(key);
+      }
     });
     snapshots += added.length;
     for (const { snapshot } of added) missing.delete(snapshot.version);
@@ -196,12 +216,12 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
         .flatMap(([version, list]) => list.map((before) => ({ missing: version, before }))),
     rotations: () => (trust ? rotationsOf(trust.log) : []),
     async conflicts() {
-      const found: Conflict[] = [];
-      for await (const { number: version, value } of rowsOf(store, CONFLICT)) {
+      const found: [number, Conflict][] = [];
+      for await (const [key, value] of store.range(CONFLICT_ROWS)) {
         const [stored = '', refused = ''] = textOf(value).split('\n');
-        found.push({ version, stored, refused });
+        found.push([rankAt(key), { version: readU64(key, 1)!, stored, refused }]);
       }
-      return found;
+      return found.sort(([a], [b]) => b - a).map(([, one]) => one);
     },
     addAlert: (json) =>
       mutex.run(async () => {
@@ -229,7 +249,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       snapshots,
       alerts: alertCount(),
       gaps: missing.size,
-      conflicts: conflictCount,
+      conflicts: ranks.reduce((sum, { size }) => sum + size, 0),
       versionLast: index.versionLast,
     }),
     close: () => mutex.run(() => store.close()),
@@ -257,6 +277,19 @@ function evidenceOf(json: string, trust?: Trust): string | undefined {
   const { kind, evidence } = fieldsOf(fieldOf(JSON.parse(json), 'alert'));
   if (kind !== 'tampering' || evidence === undefined) return undefined;
   return !trust || provesTampering(evidence, trust, primitives) ? JSON.stringify(evidence) : undefined;
+}
+
+/** How many sides of a conflict the current key has signed. Only two prove tampering. */
+function rankOf(lines: readonly string[], trust: Trust | undefined): number {
+  return lines.slice(0, 2).filter((line) => {
+    try {
+      return !trust || isCurrent(parseLine(line), trust.log, primitives);
+    } catch (error) {
+      // `qed store verify` reports invalid rows.
+      if (error instanceof QedError) return false;
+      throw error;
+    }
+  }).length;
 }
 
 function gapKey(missing: number, before: number): Uint8Array {

@@ -293,6 +293,19 @@ it('follows a key rotation and stops accepting the retired key', async () => {
   expect(await codeOfPromise(open({ trust: impostor.trust }, store))).toBe('node-mismatch');
 });
 
+it('lists a fork of the current key first, even after a flood signed with a retired key', async () => {
+  const store = openMemoryStore();
+  const flood = Array.from({ length: 1_002 }, () => snapshotOf(0, signedLog([[random.bytes(32)]])));
+  await (await open({}, store)).database.add(flood, null);
+  const note = signRotation('example.org/log', keyOfSeed(1), keyOfSeed(3), 0);
+  const trust = { log: keyAfter(log.trust.log, openChain([{ version: 6, event: encodeUtf8(note) }])) };
+  const { database } = await open({ trust }, store);
+  const fork = signedLog(pairs(digests.toReversed()), { seed: 3 });
+  await database.add([snapshotOf(7, impostor), snapshotOf(7, fork)], null);
+  expect((await database.conflicts())[0]).toMatchObject({ version: 7 });
+  expect(database.stats().conflicts).toBe(1_001);
+}, 60_000);
+
 it('fails verification if a snapshot is stored under another version', async () => {
   const store = openMemoryStore();
   const value = new TextEncoder().encode(JSON.stringify(log.signedSnapshot(7)));
