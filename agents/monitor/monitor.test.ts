@@ -617,6 +617,20 @@ describe('a store', () => {
     expect(checked(at).conclusive).toBe(true);
   });
 
+  it('proves a fork that it rejected for a snapshot signed by a retired key', async () => {
+    const events = Array.from({ length: 10 }, (_, i) => [new Uint8Array(32).fill(i)]);
+    const [before, after] = [signedLog(events), signedLog(events, { seed: 2 })];
+    const refused = snapshot(3, signedLog(events.toReversed(), { seed: 2 }));
+    const conflicts = [{ version: 3, stored: snapshot(3, before), refused }];
+    const at = world({ a: { log: after } }, { store: { conflicts } });
+    const [old, next] = [before.trust.log, after.trust.log];
+    at.vkey = keyAfter(old, [{ old, next, until: 0, version: 6, event: new Uint8Array(0) }]);
+    await start(at);
+    await until('a conflict with the head', () =>
+      at.alerts.some(({ message }) => message.endsWith('proves: version 9 and 3')),
+    );
+  });
+
   it('proves a fork at a version evicted from the journal', async () => {
     const at = world({ a: {} }, { store: {} });
     at.published.push(...published);
