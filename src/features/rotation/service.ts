@@ -163,7 +163,9 @@ function lacksKey(lacking: readonly string[], next: Verifier, path: string, unti
     {
       hint:
         `Copy ${path} to their key directories, with mode 0600, and retry. ` +
-        (until === 0 ? 'A majority must have it.' : 'Remove permanently lost nodes from the cluster first.'),
+        (until === 0
+          ? 'A majority that includes the leader must have it.'
+          : 'Remove permanently lost nodes from the cluster first.'),
     },
   );
 }
