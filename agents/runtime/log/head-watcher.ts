@@ -72,6 +72,8 @@ export function watchHead(options: HeadWatcherOptions): () => Promise<void> {
       conditions.set('outage', 'rotations');
     } catch (error) {
       failures += 1;
+      // The list may have come from a partitioned node.
+      if (error instanceof QedError && error.code === 'query-mismatch') source.caller()?.rotate();
       const message = `cannot prove that the trusted key is current at version ${target}: ${reasonOf(error)}`;
       const code = error instanceof QedError ? error.code : 'bug';
       conditions.set('outage', 'rotations', { code, message }, ROTATION_MS);

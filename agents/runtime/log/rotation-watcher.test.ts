@@ -55,3 +55,33 @@ it.each([
     await stop();
   }
 });
+
+it('asks another node for a rotation that a partitioned node lacks', async () => {
+  const log = logTransport();
+  log.log('event');
+  const event = encodeUtf8(signRotation(log.trust.log.name, keyOfSeed(1), keyOfSeed(2), 0));
+  let isProofRequested = false;
+  const transport: Transport = (method, url, ...rest) => {
+    const isCurrent = url.startsWith('http://current');
+    if (url.endsWith('/rotations'))
+      return Promise.resolve(jsonResponse(200, rotationsJson(isCurrent ? [{ version: 1, event }] : [])));
+    isProofRequested ||= isCurrent;
+    return log.transport(method, url.replace(/stale|current/, 'log'), ...rest);
+  };
+  const urls = ['http://stale', 'http://current'];
+  const stop = watchRotations({
+    trustResolver: await openTrustResolver({
+      store: openMemoryStore(),
+      given: log.trust.log,
+      onLearned: () => undefined,
+    }),
+    source: createSnapshotSource({ urls, transport, now: Date.now, jitter: () => 0 }),
+    transport,
+    primitives: NATIVE,
+    logger: pino({ level: 'silent' }),
+    conditions: { set: () => undefined },
+    everyMs: 1,
+  });
+  await until('a request for the proof', () => isProofRequested).finally(stop);
+  expect(isProofRequested).toBe(true);
+});

@@ -3,11 +3,12 @@
 //
 // A rotation that is listed but not followed is an outage: the agent still trusts a retired key.
 import { type FastifyBaseLogger } from 'fastify';
-import { repeat } from '../../../src/base/sleep.ts';
+import { repeat, sleep } from '../../../src/base/sleep.ts';
 import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
 import { openRotations } from '../../../src/protocol/system-events/rotation.ts';
 import { isRetiredBy, type LoggedRotation } from '../../../src/crypto/log-key.ts';
 import { createClient } from '../../../src/client/client.ts';
+import { createCaller } from '../../../src/client/request-retry.ts';
 import { type Transport } from '../../../src/client/transport.ts';
 import { ROTATION_MS, type Conditions } from '../alerts/conditions.ts';
 import { type TrustResolver } from './resolve-trust.ts';
@@ -15,7 +16,7 @@ import { type SnapshotSource } from './snapshot-source.ts';
 
 export interface RotationWatcherOptions {
   readonly trustResolver: Pick<TrustResolver, 'log' | 'headStore'>;
-  readonly source: Pick<SnapshotSource, 'caller' | 'urls' | 'apiKey'>;
+  readonly source: Pick<SnapshotSource, 'urls' | 'apiKey'>;
   readonly transport: Transport;
   readonly primitives: Primitives;
   readonly logger: FastifyBaseLogger;
@@ -24,6 +25,7 @@ export interface RotationWatcherOptions {
 }
 
 const EVERY_MS = 2_000;
+const ATTEMPT_MS = 2_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Returns a function that stops the watcher. */
@@ -40,6 +42,7 @@ export function watchRotations({
   /** The last list that retired the trusted key. A later response cannot withdraw it. */
   let announced: readonly LoggedRotation[] = [];
   let failure = '';
+  let polls = 0;
 
   function report(): void {
     const { log } = trustResolver;
@@ -50,8 +53,20 @@ export function watchRotations({
 
   async function poll(): Promise<void> {
     const { log } = trustResolver;
-    const caller = source.caller();
-    if (!log || !caller) return;
+    const { urls, apiKey } = source;
+    if (!log || urls.length === 0) return;
+    // A partitioned node responds without the rotation, so each poll begins with another node.
+    const first = polls++ % urls.length;
+    const endpoints = [...urls.slice(first), ...urls.slice(0, first)];
+    const caller = createCaller({
+      endpoints,
+      apiKey,
+      transport: shared.transport,
+      now: Date.now,
+      jitter: Math.random,
+      sleep,
+      attemptMs: ATTEMPT_MS,
+    });
     const json = await caller.callJson(
       { method: 'GET', path: '/rotations' },
       Date.now() + REQUEST_TIMEOUT_MS,
@@ -65,8 +80,8 @@ export function watchRotations({
     report();
     const client = createClient({
       ...shared,
-      endpoints: source.urls,
-      apiKey: source.apiKey,
+      endpoints,
+      apiKey,
       discover: false,
       trust: { log: log.verifier },
       headStore: trustResolver.headStore,
