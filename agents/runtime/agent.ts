@@ -28,6 +28,7 @@ import { type Store } from '../../src/storage/store.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
+import { repeat } from '../../src/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
 import { gauge, gauges, counters } from '../../src/base/metrics.ts';
@@ -95,6 +96,7 @@ export interface Agent {
   readonly close: () => Promise<void>;
 }
 
+const EVIDENCE_RETRY_MS = 1_000;
 const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 /** Alert kinds for checks that failed or could not run, without proof of tampering. */
 const DEGRADED_KINDS: readonly AlertKind[] = ['inconsistent', 'stale', 'outage'];
@@ -144,6 +146,8 @@ async function composeAgent(
       logger.warn(`no --vkey was given: the one ${how} is trusted from now on: ${vkey}`),
   });
   const evidence = openEvidence(options.statePath);
+  closeLater(evidence.flush);
+  closeLater(repeat(EVIDENCE_RETRY_MS, () => Promise.resolve().then(evidence.flush)));
   const alerts = await openAlerts({
     ...clock,
     store: state,
@@ -356,7 +360,8 @@ function raised(alert: Alert, files: EvidenceFiles, logger: FastifyBaseLogger): 
     const path = files.save(alert);
     if (path !== undefined) logger.error(`evidence saved to ${path}`);
   } catch (error) {
-    logger.error({ err: error }, 'cannot write the evidence file; the evidence is in the alert');
+    // The alert queue is on the same disk, so this may be the only copy.
+    logger.error({ err: error, evidence: alert.evidence }, 'cannot write the evidence file');
   }
 }
 

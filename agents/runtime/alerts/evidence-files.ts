@@ -2,7 +2,7 @@
 //
 // A tampering case stays open until an operator moves its file to `acknowledged`. The files are the
 // only record, so cases survive restarts and acknowledging needs only write access.
-import { existsSync, readdirSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectorySync } from '../../../src/base/make-directory.ts';
 import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
@@ -15,6 +15,8 @@ export interface EvidenceFiles {
    * Returns the path of the file, or undefined if there is no directory. Throws if the disk fails.
    */
   readonly save: (alert: AlertInput) => string | undefined;
+  /** Retries the tampering cases that could not be written. Never throws. */
+  readonly flush: () => void;
   /** True for unacknowledged evidence of tampering while no case is open. */
   readonly opensCase: (alert: AlertInput) => boolean;
   /** Names of the unacknowledged tampering cases. */
@@ -24,32 +26,50 @@ export interface EvidenceFiles {
 const TAMPERING: AlertKind = 'tampering';
 
 /** Without a directory, a case is open as long as the agent runs. */
-export function openEvidence(statePath: string | undefined): EvidenceFiles {
+export function openEvidence(statePath: string | undefined, writeFile = writeFileAtomicSync): EvidenceFiles {
   const directory = statePath === undefined ? undefined : join(statePath, 'evidence');
-  const unwritten = new Set<string>();
+  const unwritten = new Map<string, AlertInput>();
 
   function tampering(): readonly string[] {
     const written = directory !== undefined && existsSync(directory) ? readdirSync(directory) : [];
     const isOpen = (name: string): boolean => name.startsWith(`${TAMPERING}-`) && name.endsWith('.json');
-    return [...written.filter(isOpen), ...unwritten];
+    return [...new Set([...written.filter(isOpen), ...unwritten.keys()])];
+  }
+
+  function save(alert: AlertInput): string | undefined {
+    const { kind, evidence } = alert;
+    if (kind !== TAMPERING && evidence === undefined) return undefined;
+    const { name, text } = fileOf(alert);
+    if (kind === TAMPERING) unwritten.set(name, alert);
+    if (directory === undefined) return undefined;
+    const path = join(directory, name);
+    const acknowledged = join(directory, 'acknowledged', name);
+    const isAcknowledged = !existsSync(path) && existsSync(acknowledged);
+    if (!isAcknowledged && !statSync(path, { throwIfNoEntry: false })?.size) {
+      makeDirectorySync(directory);
+      try {
+        writeFile(path, text);
+      } catch (error) {
+        // A full disk usually has room for an empty file, which keeps the case open after a crash.
+        if (kind === TAMPERING) appendFileSync(path, '', { mode: 0o600 });
+        throw error;
+      }
+    }
+    unwritten.delete(name);
+    return isAcknowledged ? acknowledged : path;
   }
 
   return {
-    save(alert) {
-      const { kind, evidence } = alert;
-      if (kind !== TAMPERING && evidence === undefined) return undefined;
-      const { name, text } = fileOf(alert);
-      if (kind === TAMPERING) unwritten.add(name);
-      if (directory === undefined) return undefined;
-      const path = join(directory, name);
-      const acknowledged = join(directory, 'acknowledged', name);
-      const known = [path, acknowledged].find((one) => existsSync(one));
-      if (known === undefined) {
-        makeDirectorySync(directory);
-        writeFileAtomicSync(path, text);
+    save,
+    flush() {
+      if (directory === undefined) return;
+      for (const alert of unwritten.values()) {
+        try {
+          save(alert);
+        } catch {
+          // The first failure was reported.
+        }
       }
-      unwritten.delete(name);
-      return known ?? path;
     },
     opensCase(alert) {
       if (alert.kind !== TAMPERING || tampering().length > 0) return false;
