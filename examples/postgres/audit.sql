@@ -6,7 +6,9 @@ DO $$ BEGIN CREATE PUBLICATION audit; EXCEPTION WHEN duplicate_object THEN NULL;
 SELECT pg_create_logical_replication_slot('audit_' || oid, 'pgoutput')
 FROM pg_database WHERE datname = current_database();
 
-CREATE OR REPLACE FUNCTION audit(event jsonb) RETURNS void LANGUAGE plpgsql AS $$
+-- With its own search path, a caller could replace the functions below and commit unlogged.
+CREATE OR REPLACE FUNCTION audit(event jsonb) RETURNS void LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   -- The relay skips digests that are already logged, so other writers must not predict them.
   salt text := replace(gen_random_uuid()::text, '-', '');

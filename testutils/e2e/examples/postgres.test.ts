@@ -196,6 +196,26 @@ if (binaries === undefined) {
       ),
     ));
 
+  it('ignores functions and tables of the caller that shadow those of the catalog', () =>
+    withPostgres(binaries, ({ sql }) => {
+      const setup = readFileSync(new URL('../../../examples/postgres/audit.sql', import.meta.url), 'utf8');
+      const [slot] = /audit_\d+/.exec(sql(setup))!;
+      sql(`CREATE ROLE app; CREATE SCHEMA app AUTHORIZATION app; SET ROLE app;
+           CREATE FUNCTION app.pg_logical_emit_message(boolean, text, bytea) RETURNS int RETURN 1;
+           SET search_path = app, pg_catalog; SELECT public.audit('"shadowed"');`);
+      const messages = `SELECT count(*) FROM pg_logical_slot_peek_binary_changes('${slot}', NULL, NULL,
+        'proto_version', '1', 'publication_names', 'audit', 'messages', 'true')
+        WHERE position('shadowed' IN data) > 0`;
+      expect(sql(messages)).toBe('1');
+
+      sql(`SELECT pg_drop_replication_slot('${slot}')`);
+      const withFalseSlot = `SET ROLE app;
+        CREATE TEMP VIEW pg_replication_slots AS SELECT '${slot}' AS slot_name, 'reserved' AS wal_status;`;
+      expect(() => sql(withFalseSlot)).not.toThrow();
+      expect(() => sql(`${withFalseSlot} SELECT audit('{}')`)).toThrow('Command failed');
+      return Promise.resolve();
+    }));
+
   it('rejects an event if no slot would deliver it', () =>
     withPostgres(binaries, ({ sql }) => {
       const setup = readFileSync(new URL('../../../examples/postgres/audit.sql', import.meta.url), 'utf8');
