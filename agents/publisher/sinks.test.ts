@@ -2,7 +2,8 @@
 // repeated batch, and when it already has another history.
 import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { WebSocket } from 'ws';
+import { once } from 'node:events';
+import { WebSocket, WebSocketServer } from 'ws';
 import { formatLine } from '../../src/gossip/snapshots.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Transport } from '../../src/client/transport.ts';
@@ -377,6 +378,25 @@ describe('WebSocket', () => {
     expect([reader.lines.length, reader.closed]).toEqual([8, [1000]]);
     const checked = await checkSink({ kind: 'ws', host: '127.0.0.1', port: server.port }, log.trust);
     expect(checked).toMatchObject({ snapshots: 10, first: 0, last: 9 });
+  });
+
+  it.each([
+    ['sends an invalid line', 'junk', 60_000, 'proof-malformed'],
+    ['stops sending', entries(0, 1)[0]!.line, 50, 'unreachable'],
+  ])('is disconnected by a check if it %s', async (_name, line, idleMs, code) => {
+    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+    server.on('connection', (socket) => socket.send(line));
+    await once(server, 'listening');
+    try {
+      const address = server.address();
+      const port = typeof address === 'object' && address ? address.port : 0;
+      const sink = { kind: 'ws', host: '127.0.0.1', port } as const;
+      expect(await codeOfPromise(checkSink(sink, log.trust, idleMs))).toBe(code);
+      await until('the connection is closed', () => server.clients.size === 0);
+    } finally {
+      for (const socket of server.clients) socket.terminate();
+      server.close();
+    }
   });
 
   it('rejects a replay that would skip evicted snapshots, also after a restart', async () => {

@@ -21,14 +21,17 @@ export interface SinkChecked {
   readonly late: number;
 }
 
+/** The maximum wait for the next message of a WebSocket. */
+const IDLE_MS = 30_000;
+
 /** Throws on the first invalid line, or if there is none to verify. */
-export async function checkSink(sink: SinkName, trust: Trust): Promise<SinkChecked> {
+export async function checkSink(sink: SinkName, trust: Trust, idleMs = IDLE_MS): Promise<SinkChecked> {
   const heads = new Map<number, Pick<SignedSnapshot, 'snapshot'>>();
   let snapshots = 0;
   let late = 0;
   let first: number | undefined;
   let last: number | undefined;
-  for await (const line of linesOf(sink)) {
+  for await (const line of linesOf(sink, idleMs)) {
     snapshots += 1;
     const { snapshot } = checkLine(line, snapshots, trust);
     const { version } = snapshot;
@@ -56,9 +59,9 @@ function checkLine(line: string, number: number, trust: Trust): SignedSnapshot {
   }
 }
 
-function linesOf(sink: SinkName): AsyncIterable<string> {
+function linesOf(sink: SinkName, idleMs: number): AsyncIterable<string> {
   if (sink.kind === 'ws')
-    return wsLines(`ws://${sink.host ?? '127.0.0.1'}:${sink.port}/?from=oldest&follow=0`);
+    return wsLines(`ws://${sink.host ?? '127.0.0.1'}:${sink.port}/?from=oldest&follow=0`, idleMs);
   if (!existsSync(sink.path)) throw new QedError('option-malformed', `${sink.path} does not exist`);
   return sink.kind === 'file'
     ? createInterface({ input: createReadStream(sink.path), crlfDelay: Infinity })
@@ -112,7 +115,7 @@ function checkTable(db: Database): void {
     throw new QedError('store-corrupt', 'the database fails its integrity check');
 }
 
-async function* wsLines(url: string): AsyncGenerator<string> {
+async function* wsLines(url: string, idleMs: number): AsyncGenerator<string> {
   const { WebSocket } = await import('ws');
   const socket = new WebSocket(url, { handshakeTimeout: 5_000 });
   const lines: string[] = [];
@@ -135,12 +138,23 @@ async function* wsLines(url: string): AsyncGenerator<string> {
         : new QedError('server-failed', `${url} closed with ${code}: ${reason.toString()}`);
     wake();
   });
-  for (;;) {
-    for (const line of lines.splice(0)) yield line;
-    socket.resume();
-    if (lines.length > 0) continue;
-    if (state.end === 'ended') return;
-    if (state.end) throw state.end;
-    await new Promise<void>((resolve) => (wake = resolve));
+  const onIdle = (): void => {
+    state.end ??= new QedError('unreachable', `${url} sent nothing for ${idleMs / 1_000} seconds`);
+    wake();
+  };
+  try {
+    for (;;) {
+      for (const line of lines.splice(0)) yield line;
+      socket.resume();
+      if (lines.length > 0) continue;
+      if (state.end === 'ended') return;
+      if (state.end) throw state.end;
+      const timer = setTimeout(onIdle, idleMs);
+      await new Promise<void>((resolve) => (wake = resolve));
+      clearTimeout(timer);
+    }
+  } finally {
+    // An open socket would keep the process alive after a failed check.
+    socket.terminate();
   }
 }
