@@ -219,6 +219,24 @@ itHere('rejects a node that is ahead of the one that was recovered', () =>
   }),
 );
 
+itHere('rejects a recovered node once the recovery of another has replaced its cluster', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    await untilAdded(a, 'one');
+    await until('both have it', () => has(b, 'one'));
+    await cluster.stop(b, a);
+    const logKeyPath = join(cluster.path, 'log_key.pem');
+    const lost = { ...on, etcd: { ...on.etcd!, prefix: 'empty' } };
+    for (const name of ['b', 'a'])
+      expect(await recover({ ...lost, path: join(cluster.path, name), logKeyPath })).toMatchObject({
+        isRecovered: true,
+      });
+    expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
+    await untilAdded(await cluster.start('a', lost), 'two');
+    expect(await codeOfPromise(cluster.start('b', { ...lost, isMoved: true }))).toBe('engine-mismatch');
+  }),
+);
+
 itHere('lets no second node continue a log that has left etcd', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];

@@ -121,6 +121,9 @@ async function register(
       const life = await findOpenEpoch(target);
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== state.position) throw restoredCannotJoin(path, 'in etcd');
+      // Each recovery appends its own suspension of keys, so two recovered histories conflict.
+      const isRecovered = before?.id === 0 && state.position > 0;
+      if (life && isRecovered && life.id !== before.life.id) throw recoveryReplaced();
       if (!life && before && isMoved) throw notOnEtcd();
       const isFirst = canBootstrap && !life;
       if (isFirst && isEmpty) await checkNotMoved(target);
@@ -161,6 +164,12 @@ async function checkNotMoved(target: EtcdTarget): Promise<void> {
   if (movedBy === undefined) return;
   throw new QedError('engine-mismatch', `cannot create the log: ${movedBy} has moved it off this etcd`, {
     hint: 'Start this node with the engine and settings of the other nodes, and --join-addr.',
+  });
+}
+
+function recoveryReplaced(): QedError {
+  return new QedError('engine-mismatch', 'cannot start: another node was recovered after this one', {
+    hint: 'Start that node, then run qed rebuild on this one.',
   });
 }
 
