@@ -177,7 +177,7 @@ it('total loss: continues the same log', () =>
 type Deployment = Awaited<ReturnType<typeof deploy>>;
 
 function onEtcd(name: string, work: (cluster: Deployment, etcd: TestEtcd) => Promise<void>): void {
-  itUnless(etcdMissing)(name, () =>
+  const run = () =>
     withProcesses(async (processes, directory) => {
       const etcd = await openEtcd();
       try {
@@ -185,8 +185,9 @@ function onEtcd(name: string, work: (cluster: Deployment, etcd: TestEtcd) => Pro
       } finally {
         await etcd.close();
       }
-    }),
-  );
+    });
+  // Each runbook starts dozens of processes in sequence.
+  itUnless(etcdMissing)(name, run, 480_000);
 }
 
 /** Erases version 0 and rotates the key. Returns the version of a later event. */

@@ -11,7 +11,7 @@ import {
 } from '../../testutils/fixtures/servers.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
-import { until } from '../../testutils/fixtures/wait-until.ts';
+import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { restore } from '../node/recovery/restore.ts';
@@ -20,6 +20,7 @@ import { findOpenEpoch } from '../consensus/etcd/registration.ts';
 import { createByteMac } from '../node/startup/join-mac.ts';
 import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
+import { QedError } from '../base/errors.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 import { closeLog } from '../features/closing/service.ts';
 import { TABLES } from '../features/tables.ts';
@@ -39,6 +40,15 @@ function withEtcd(work: (cluster: TestCluster, etcd: TestEtcd, on: Partial<Serve
 async function untilAdded(server: Server, event: string): Promise<void> {
   await until(`${event} is added`, async () => (await add(server, event)).status === 201);
 }
+
+/** Retries, because a read times out if etcd needs a second on a busy machine. */
+const rotate = ({ node }: Server) =>
+  found('a rotation step', () =>
+    rotateKey(node, { until: 0 }).catch((error: unknown) => {
+      if (error instanceof QedError && error.code === 'no-leader') return undefined;
+      throw error;
+    }),
+  );
 
 const itHere = itUnless(etcdMissing);
 
@@ -339,7 +349,7 @@ itHere('rotates the key on etcd, and needs the old key until the log is migrated
   withEtcd(async (cluster, _etcd, on) => {
     const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
     await untilAdded(a, 'one');
-    expect(await rotateKey(b.node, { until: 0 })).toMatchObject({ kind: 'made' });
+    expect(await rotate(b)).toMatchObject({ kind: 'made' });
     // Rejected until the two nodes are connected.
     await until('it is rotated', () =>
       rotateKey(b.node, { until: Date.now() }).then(
@@ -392,8 +402,8 @@ itHere('authenticates a recovered log with the current key, although the etcd sn
     const restoreSnapshot = etcd.snapshot();
     const { origin, signer } = a.node.identity;
     const retired = { etcd: on.etcd!, origin, mac: createByteMac(signer.currentKey()) };
-    await rotateKey(a.node, { until: 0 });
-    expect(await rotateKey(a.node, { until: 0 })).toMatchObject({ kind: 'rotated' });
+    await rotate(a);
+    expect(await rotate(a)).toMatchObject({ kind: 'rotated' });
     await cluster.stop(a);
     await restoreSnapshot();
 

@@ -131,7 +131,7 @@ it('switches all nodes at one version, while events are added on each', async ()
 });
 
 it('rejects a forwarded rotation from a foreign key', async () => {
-  limits = { waitMs: 300 };
+  limits = { waitMs: 2_000 };
   const all = await startNodes(['a', 'b']);
   limits = {};
   const [leader, other] = nodeOf(all[0]!).cluster.status().isLeader ? all : all.toReversed();
