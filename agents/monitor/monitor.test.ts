@@ -863,6 +863,32 @@ describe('a snapshot that is not verified', () => {
     }
   });
 
+  it('does not delay a shutdown, and is checked after the restart', async () => {
+    const at = world({ a: { size: 20 } });
+    const monitor = await start(at);
+    await until('the head', () => monitor.head()?.snapshot.version === 19);
+    const waiting: (() => void)[] = [];
+    at.beforeProof = () => new Promise((resolve) => waiting.push(resolve));
+    for (const one of [...range(2, 12), snapshot(12, forked)]) at.hear(received(one));
+    await until('the queue', () => JSON.stringify(monitor.status()).includes('"snapshots":11'));
+    await until('the first request', () => waiting.length === 1);
+    waiting[0]!();
+    await until('the second request', () => waiting.length === 2);
+    let later = 0;
+    at.beforeProof = () => {
+      later += 1;
+      return Promise.resolve();
+    };
+    const closed = open.pop()!.close();
+    await new Promise(setImmediate);
+    waiting[1]!();
+    await closed;
+    expect(later).toBe(0);
+    at.disk.holder = undefined;
+    await start(at);
+    await isReported(at, TAMPERING);
+  });
+
   it('is saved before its proof is requested', async () => {
     const at = world({ a: { size: 20 } });
     const monitor = await start(at);

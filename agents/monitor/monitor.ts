@@ -230,8 +230,12 @@ function verifyJournal(
     queue: journal.queue,
     store: agent.state,
     batchMax: BATCH,
-    async send(items) {
-      for (const item of items) await checker.verify(parseLine(journal.lineOf(item).line));
+    async send(items, signal) {
+      for (const item of items) {
+        // Throwing keeps the cursor, so the batch is verified after a restart.
+        signal.throwIfAborted();
+        await checker.verify(parseLine(journal.lineOf(item).line));
+      }
     },
     onFailure(error) {
       // Log outages are reported elsewhere; local disk failures are not.
