@@ -21,7 +21,8 @@ it('creates missing parents synchronously', () =>
     expect(await makeDirectory(join(path, 'a/b/c'))).toBeUndefined();
     writeFileSync(join(path, 'file'), '');
     expect(() => makeDirectorySync(join(path, 'file'))).toThrow('EEXIST');
-    expect(() => makeDirectorySync(join(path, 'file/a'))).toThrow('ENOTDIR');
+    // The code depends on the version of Node.
+    expect(() => makeDirectorySync(join(path, 'file/a'))).toThrow(/ENOTDIR|EEXIST/);
   }));
 
 it('creates siblings concurrently under a missing parent', async () => {
