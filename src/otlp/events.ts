@@ -7,7 +7,7 @@
 //
 // Protobuf and JSON encodings of a record produce the same event.
 import { canonicalJson } from '../crypto/canonical.ts';
-import { encodeBase64 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeBase64 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
 import { type Message, type ReadMessage } from './messages.ts';
@@ -22,9 +22,17 @@ const RECORD_BYTES_MIN = 64;
 /** Records of one resource and scope, not yet read. */
 interface Group {
   readonly read: ReadMessage;
-  readonly resource: Json;
-  readonly scope: Json;
+  readonly resource: Origin;
+  readonly scope: Origin;
   readonly records: readonly unknown[];
+}
+
+/** A resource or scope. */
+interface Origin {
+  readonly json: Json;
+  /** Measured once, because a large resource can have any number of scopes. */
+  readonly bytes: number;
+  readonly error?: string;
 }
 
 type Json = Readonly<Record<string, unknown>>;
@@ -36,13 +44,11 @@ export function openExport(read: ReadMessage, input: unknown): readonly Group[] 
   for (const { resource: fields, scopeLogs = [], schemaUrl } of read('Request', input).resourceLogs ?? []) {
     const scopes = scopeLogs.filter(({ logRecords = [] }) => logRecords.length > 0);
     if (scopes.length === 0) continue;
-    const resource = plainMessage({ ...fields, schemaUrl });
-    // Measured once, because a large resource can have any number of scopes.
-    const resourceBytes = canonicalJson(resource).length;
+    const resource = readOrigin(read, 'Resource', fields, schemaUrl);
     for (const each of scopes) {
-      const scope = plainMessage({ ...each.scope, schemaUrl: each.schemaUrl });
+      const scope = readOrigin(read, 'Scope', each.scope, each.schemaUrl);
       const records = each.logRecords!;
-      bytes += records.length * (RECORD_BYTES_MIN + resourceBytes + canonicalJson(scope).length);
+      bytes += records.length * (RECORD_BYTES_MIN + resource.bytes + scope.bytes);
       groups.push({ read, resource, scope, records });
     }
   }
@@ -54,19 +60,36 @@ export function openExport(read: ReadMessage, input: unknown): readonly Group[] 
   );
 }
 
+/** Accepts invalid input, because a collector sends the records of many applications together. */
+function readOrigin(read: ReadMessage, name: 'Resource' | 'Scope', input: unknown, url: unknown): Origin {
+  try {
+    const schemaUrl = url instanceof Uint8Array ? decodeUtf8(url) : (url ?? '');
+    if (typeof schemaUrl !== 'string') throw new QedError('bad-request', 'schemaUrl: expected a string');
+    const json = plainMessage({ ...(input === undefined ? {} : read(name, input)), schemaUrl });
+    // The array adds the level that the event will add.
+    return { json, bytes: canonicalJson([json]).length };
+  } catch (error) {
+    const invalid = {
+      ...describeInvalid(error, input),
+      ...(url === undefined ? {} : { schemaUrl: encodingOf(url) }),
+    };
+    const json = { 'qed:invalid': invalid };
+    return { json, bytes: canonicalJson(json).length, error: invalid.error };
+  }
+}
+
 /**
  * Yields an event for each record, even an invalid one: an attacker may control its values, and
  * exporters never resend a rejected record.
  */
 export function* readEvents(groups: readonly Group[]): Generator<{ event: string; error?: string }> {
   for (const group of groups) {
+    const originError = group.resource.error ?? group.scope.error;
     for (const record of group.records) {
       try {
-        yield { event: eventOf(group, record) };
+        yield { event: eventOf(group, record), ...(originError === undefined ? {} : { error: originError }) };
       } catch (error) {
-        if (!(error instanceof QedError)) throw error;
-        // An error message can quote invalid Unicode.
-        const invalid = { error: error.message.replaceAll(/\p{Cs}/gu, '\ufffd'), ...encodingOf(record) };
+        const invalid = describeInvalid(error, record);
         yield {
           event: withOrigin({ 'qed:invalid': invalid, ...UNPARSED_MEMBER }, group),
           error: invalid.error,
@@ -76,7 +99,14 @@ export function* readEvents(groups: readonly Group[]): Generator<{ event: string
   }
 }
 
+function describeInvalid(error: unknown, input: unknown): Json & { readonly error: string } {
+  if (!(error instanceof QedError)) throw error;
+  // An error message can quote invalid Unicode.
+  return { error: error.message.replaceAll(/\p{Cs}/gu, '\ufffd'), ...encodingOf(input) };
+}
+
 function encodingOf(record: unknown): Json {
+  if (record === undefined) return {};
   if (record instanceof Uint8Array) return { protobuf: encodeBase64(record) };
   try {
     return { json: JSON.stringify(record) };
@@ -94,8 +124,10 @@ function eventOf(group: Group, record: unknown): string {
 function withOrigin(fields: Json, { resource, scope }: Group): string {
   return canonicalJson({
     ...fields,
-    ...(isEmpty(resource) ? {} : { resource }),
-    ...(isEmpty(scope) ? {} : { scope }),
+    ...(isEmpty(resource.json) ? {} : { resource: resource.json }),
+    ...(isEmpty(scope.json) ? {} : { scope: scope.json }),
+    // Otherwise a query by a field of the resource or scope would omit the event without notice.
+    ...((resource.error ?? scope.error) === undefined ? {} : UNPARSED_MEMBER),
   });
 }
 
@@ -119,7 +151,7 @@ function plainMessage({
 function plainMap(pairs: readonly Message<'KeyValue'>[]): Json {
   const map = new Map(pairs.map(({ key = '', value = {} }) => [key, plainValue(value)]));
   if (map.size === pairs.length) return Object.fromEntries(map);
-  throw new QedError('bad-request', 'a log record has two attributes of the same name');
+  throw new QedError('bad-request', 'two attributes have the same name');
 }
 
 function plainValue(value: Message<'AnyValue'>): unknown {

@@ -59,7 +59,7 @@ function readFields(
 
 function readValue(kind: string, value: unknown, where: string, depth: number): unknown {
   if (isMessage(kind)) return readFields(kind, value, where, depth + 1);
-  if (kind === 'record') return value;
+  if (kind === 'lazy') return value;
   if (kind === 'bool') {
     if (typeof value === 'boolean') return value;
     throw typeError(where, 'true or false');

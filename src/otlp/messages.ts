@@ -18,15 +18,15 @@ interface Scalars {
   time: string;
   hex: string;
   base64: string;
-  /** A log record, decoded lazily. */
-  record: unknown;
+  /** Decoded separately, so that an invalid value does not reject the whole request. */
+  lazy: unknown;
 }
 
 /** The protobuf number and kind of each field. Brackets mark repeated fields. */
 export const MESSAGES = {
   Request: { resourceLogs: [1, ['ResourceLogs']] },
-  ResourceLogs: { resource: [1, 'Resource'], scopeLogs: [2, ['ScopeLogs']], schemaUrl: [3, 'text'] },
-  ScopeLogs: { scope: [1, 'Scope'], logRecords: [2, ['record']], schemaUrl: [3, 'text'] },
+  ResourceLogs: { resource: [1, 'lazy'], scopeLogs: [2, ['ScopeLogs']], schemaUrl: [3, 'lazy'] },
+  ScopeLogs: { scope: [1, 'lazy'], logRecords: [2, ['lazy']], schemaUrl: [3, 'lazy'] },
   Resource: {
     attributes: [1, ['KeyValue']],
     droppedAttributesCount: [2, 'integer'],

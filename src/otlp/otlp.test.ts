@@ -11,13 +11,19 @@ import { isMessage, MESSAGES, VALUES_MAX, type Fields, type MessageName } from '
 import { readProtobuf, writeProtobuf } from './protobuf.ts';
 
 const WIRE_TYPES: Readonly<Record<string, number>> = { bool: 0, integer: 0, time: 1, double: 1, flags: 5 };
+const LAZY_KINDS: Readonly<Record<string, string>> = {
+  resource: 'Resource',
+  scope: 'Scope',
+  schemaUrl: 'text',
+  logRecords: 'LogRecord',
+};
 
 /** Writes OTLP in JSON as protobuf. */
 function encode(message: MessageName, json: object): Uint8Array {
   const parts = Object.entries<Fields[string]>(MESSAGES[message]).flatMap(([name, [number, kind]]) => {
     const value: unknown = Reflect.get(json, name);
     if (value === undefined) return [];
-    const one = typeof kind === 'string' ? kind : kind[0];
+    const one = LAZY_KINDS[name] ?? (typeof kind === 'string' ? kind : kind[0]);
     return (typeof kind === 'string' ? [value] : (value as unknown[])).map((item) =>
       concat(varint(BigInt(number * 8 + (WIRE_TYPES[one] ?? 2))), encodeValue(one, item)),
     );
@@ -35,14 +41,11 @@ function encodeValue(kind: string, value: unknown): Uint8Array {
     eight.setUint32(0, value as number, true);
     return new Uint8Array(eight.buffer, 0, 4);
   } else {
-    const bytes =
-      kind === 'record'
-        ? encode('LogRecord', value as object)
-        : isMessage(kind)
-          ? encode(kind, value as object)
-          : kind === 'text'
-            ? encodeUtf8(value as string)
-            : Buffer.from(value as string, kind as 'hex' | 'base64');
+    const bytes = isMessage(kind)
+      ? encode(kind, value as object)
+      : kind === 'text'
+        ? encodeUtf8(value as string)
+        : Buffer.from(value as string, kind as 'hex' | 'base64');
     return concat(varint(BigInt(bytes.length)), bytes);
   }
   return new Uint8Array(eight.buffer);
@@ -192,6 +195,50 @@ describe('a log record', () => {
   });
 });
 
+describe('an invalid resource or scope', () => {
+  const good = exported(paid, shop).resourceLogs[0]!;
+  const twice = { attributes: [text('a', '1'), text('a', '2')] };
+  const notUtf8 = Uint8Array.of(0xff);
+  const logRecords = [paid];
+
+  function expectIsolated(read: typeof readJson, request: unknown): void {
+    const [first, second, third] = readEvents(openExport(read, request));
+    expect([first, third]).toEqual(eventsOf(readJson, { resourceLogs: [good, good] }));
+    expect(second!.error).toBeDefined();
+    expect(second!.event).toContain('"qed:invalid"');
+    expect(JSON.parse(second!.event)).toMatchObject({ body: 'paid' });
+    expect(derivedNames(PRESETS.opentelemetry, Buffer.from(second!.event))).toEqual(['qed:unparsed']);
+  }
+
+  it.each([
+    { resource: twice, scopeLogs: [{ logRecords }] },
+    { resource: 5, scopeLogs: [{ logRecords }] },
+    { schemaUrl: '\ud800', scopeLogs: [{ logRecords }] },
+    { scopeLogs: [{ scope: { name: '\ud800' }, logRecords }] },
+    { scopeLogs: [{ schemaUrl: 5, logRecords }] },
+  ])('does not reject a JSON request: %#', (wrong) => {
+    expectIsolated(readJson, { resourceLogs: [good, wrong, good] });
+  });
+
+  it.each([
+    { 1: encode('Resource', twice) },
+    { 1: writeProtobuf({ 1: writeProtobuf({ 1: notUtf8 }) }) },
+    { 3: notUtf8 },
+  ])('does not reject a protobuf request: %#', (fields) => {
+    const wrong = writeProtobuf({ ...fields, 2: encode('ScopeLogs', { logRecords }) });
+    const other = encode('Request', { resourceLogs: [good] });
+    expectIsolated(readProtobuf, concat(other, writeProtobuf({ 1: wrong }), other));
+  });
+
+  it('does not reject a request at any depth', () => {
+    let value: object = {};
+    for (let depth = 0; depth < 110; depth++) {
+      value = { arrayValue: { values: [value] } };
+      expect(eventsOf(readJson, exported(paid, { attributes: [{ key: 'a', value }] }))).toHaveLength(1);
+    }
+  });
+});
+
 describe('the readers', () => {
   const int = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map(String);
   const word = fc.string({ unit: 'grapheme', maxLength: 8 });
@@ -273,8 +320,8 @@ describe('the readers', () => {
       entityRefs: [Object.defineProperty({}, 'type', { enumerable: true, get: () => ++reads })],
     };
     const scopeLogs = Array.from({ length: 100 }, () => ({ logRecords: [{}] }));
-    const read = (() => ({ resourceLogs: [{ resource, scopeLogs }] })) as unknown as typeof readJson;
-    expect(openExport(read, undefined)).toHaveLength(100);
+    const read = ((_name: string, input: unknown) => input) as typeof readJson;
+    expect(openExport(read, { resourceLogs: [{ resource, scopeLogs }] })).toHaveLength(100);
     expect(reads).toBe(1);
   });
 

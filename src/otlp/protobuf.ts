@@ -116,7 +116,7 @@ function readFields(
 
 function fromBytes(kind: string, bytes: Uint8Array, depth: number, count: Count): unknown {
   if (isMessage(kind)) return readFields(kind, bytes, depth + 1, count);
-  if (kind === 'record') return bytes;
+  if (kind === 'lazy') return bytes;
   if (kind === 'hex') return encodeHex(bytes);
   if (kind === 'base64') return encodeBase64(bytes);
   if (kind !== 'text') return undefined;
