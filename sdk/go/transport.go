@@ -220,6 +220,10 @@ func unreachable(node string, cause error) *failure {
 
 func parseResponse(node string, response *http.Response, body []byte, bytesMax int) (any, *failure) {
 	status := response.StatusCode
+	if status == http.StatusAccepted {
+		err := fail("server-failed", "%s accepted the request without a proof, as a gateway does", node)
+		return nil, &failure{kind: failedPermanent, err: err, maybeDone: true}
+	}
 	json, err := parseJSON(body)
 	if status >= 200 && status < 300 {
 		if err == nil && len(body) <= bytesMax {

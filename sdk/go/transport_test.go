@@ -23,6 +23,18 @@ func TestOnlyBulkReceiptsMayBeLarge(t *testing.T) {
 	}
 }
 
+func TestAGatewayResponseIsNotAVerificationFailure(t *testing.T) {
+	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusAccepted)
+		io.WriteString(w, `{"range":1,"offsets":[0,0]}`)
+	}))
+	defer gateway.Close()
+	client := connect(t, Config{Endpoints: []string{gateway.URL}, VKey: someVKey})
+	if _, err := client.Add(context.Background(), []byte("a")); CodeOf(err) != "outcome-unknown" {
+		t.Error(err)
+	}
+}
+
 const someVKey = "qed.local/a71d6964+7dffcf69+AacdaWSKspoSCYEgzKUcjgc4n0F5YN6cBJSDQ2oeqC8q"
 
 func TestMalformedEndpointsAndKeysAreRejected(t *testing.T) {

@@ -292,6 +292,9 @@ class NodePool:
 
 
 def _parse_response(endpoint: str, status: int, headers: Mapping[str, str], body: bytes) -> object:
+    if status == 202:
+        message = f"{endpoint} accepted the request without a proof, as a gateway does"
+        raise _Failure(QedError("server-failed", message), again=False, maybe_done=True)
     try:
         response = parse_json(body)
     except QedError:

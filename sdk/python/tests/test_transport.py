@@ -45,6 +45,13 @@ class TransportTest(unittest.TestCase):
                     pool.call(write, time.monotonic() + 0.02)
             self.assertEqual(caught.exception.code, "unreachable")
 
+    def test_a_gateway_response_is_not_a_proof(self) -> None:
+        pool = NodePool(["http://a.example"], None, None)
+        with patch.object(Node, "send", return_value=(202, {}, b"{}")):
+            with self.assertRaisesRegex(QedError, "without a proof") as caught:
+                pool.call(post("/events", {}, "k"), time.monotonic() + 60)
+        self.assertEqual(caught.exception.code, "outcome-unknown")
+
     def test_connects_to_the_default_port_of_an_ipv6_address(self) -> None:
         for scheme, port in (("http", 80), ("https", 443)):
             connection = Node(f"{scheme}://[2001:db8::10]", None)._connection()
