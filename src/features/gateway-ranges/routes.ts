@@ -75,7 +75,9 @@ const secretField = z.string().describe('the secret of the gateway, as 32 hex di
 
 const claimBody = z.strictObject({
   secret: secretField,
-  offset: version.max(2 ** 52).describe('the offset of its first event'),
+  offset: version
+    .max(2 ** 52, 'expected an integer from 0 to 2^52')
+    .describe('the offset of its first event'),
   follows: z
     .strictObject({ range, why: z.string().max(340).refine(isUnicode) })
     .optional()
