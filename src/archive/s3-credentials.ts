@@ -2,6 +2,7 @@
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
 import { QedError, reasonOf } from '../base/errors.ts';
+import { isLoopback } from '../http/listen.ts';
 
 export interface Bucket {
   readonly bucket: string;
@@ -45,11 +46,22 @@ export async function resolveBucket(url: string): Promise<Bucket> {
   const { env } = process;
   const profile = (await parseKnownFiles({}))[getProfileName({})] ?? {};
   const endpoint = env['AWS_ENDPOINT_URL_S3'] ?? env['AWS_ENDPOINT_URL'] ?? profile['endpoint_url'];
-  if (endpoint !== undefined && !/^https?:\/\/[^/]/.test(endpoint))
-    throw new QedError('option-malformed', `the S3 endpoint ${JSON.stringify(endpoint)} is not an HTTP URL`);
+  if (endpoint !== undefined) checkEndpoint(endpoint);
   const region = env['AWS_REGION'] ?? env['AWS_DEFAULT_REGION'] ?? profile['region'] ?? 'us-east-1';
   const credentials = credentialProvider(url, region);
   return { bucket, prefix, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
+}
+
+/** S3 does not sign responses, and an archiver relies on them when it rewrites or skips a file. */
+function checkEndpoint(endpoint: string): void {
+  const name = `the S3 endpoint ${JSON.stringify(endpoint)}`;
+  if (!/^https?:\/\/[^/]/.test(endpoint) || !URL.canParse(endpoint))
+    throw new QedError('option-malformed', `${name} is not an HTTP URL`);
+  const isLocal = isLoopback({ host: new URL(endpoint).hostname.replace(/^\[|\]$/g, '') });
+  if (endpoint.startsWith('http:') && !isLocal && process.env['AWS_ALLOW_HTTP'] !== 'true')
+    throw new QedError('option-malformed', `${name} does not use TLS`, {
+      hint: 'Use https://. On a trusted network, set AWS_ALLOW_HTTP=true.',
+    });
 }
 
 function credentialProvider(url: string, region: string): Bucket['credentials'] {

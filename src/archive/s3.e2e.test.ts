@@ -88,3 +88,16 @@ it('sends anonymous requests only when no credential source is configured', asyn
     (put) => expect(put()).rejects.toMatchObject({ code: 'unreachable' }),
   );
 });
+
+it('requires TLS for a remote endpoint, unless HTTP is allowed', async () => {
+  const remote = { AWS_ENDPOINT_URL: 'http://store.example' };
+  const run = (environment: Record<string, string>) =>
+    withBucket(
+      () => environment,
+      () => Promise.resolve(),
+    );
+  await expect(run(remote)).rejects.toThrow('does not use TLS');
+  await expect(run({ ...remote, AWS_ALLOW_HTTP: 'false' })).rejects.toThrow('does not use TLS');
+  await run({ ...remote, AWS_ALLOW_HTTP: 'true' });
+  await run({ AWS_ENDPOINT_URL: 'https://store.example' });
+});

@@ -33,7 +33,7 @@ export function urlOf(
   return `${isTls ? 'https' : 'http'}://${formatAddress({ host, port })}`;
 }
 
-export function isLoopback({ host }: Address): boolean {
+export function isLoopback({ host }: Pick<Address, 'host'>): boolean {
   return host !== undefined && (host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host));
 }
 
