@@ -417,6 +417,14 @@ describe('WebSocket', () => {
     }
   });
 
+  it('reports an unreachable IPv6 address', async () => {
+    const sink = { kind: 'ws', host: '::1', port: 1 } as const;
+    await expect(checkSink(sink, log.trust)).rejects.toMatchObject({
+      code: 'unreachable',
+      message: expect.stringContaining('ws://[::1]:1/') as unknown,
+    });
+  });
+
   it('accepts any path, including an invalid URL', async () => {
     const { server, add } = await serve();
     await add(0, 2);

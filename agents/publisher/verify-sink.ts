@@ -8,6 +8,7 @@ import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
+import { formatAddress } from '../../src/http/listen.ts';
 import { requireSnapshots, verifyLine } from '../store/verify.ts';
 import { type SinkName } from './sink.ts';
 import { openDatabase, releaseDatabase, signaturesOf } from './sqlite-sink.ts';
@@ -60,8 +61,10 @@ function checkLine(line: string, number: number, trust: Trust): SignedSnapshot {
 }
 
 function linesOf(sink: SinkName, idleMs: number): AsyncIterable<string> {
-  if (sink.kind === 'ws')
-    return wsLines(`ws://${sink.host ?? '127.0.0.1'}:${sink.port}/?from=oldest&follow=0`, idleMs);
+  if (sink.kind === 'ws') {
+    const address = formatAddress({ host: sink.host ?? '127.0.0.1', port: sink.port });
+    return wsLines(`ws://${address}/?from=oldest&follow=0`, idleMs);
+  }
   if (!existsSync(sink.path)) throw new QedError('option-malformed', `${sink.path} does not exist`);
   return sink.kind === 'file'
     ? createInterface({ input: createReadStream(sink.path), crlfDelay: Infinity })
