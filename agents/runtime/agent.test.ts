@@ -1,7 +1,7 @@
 // Tests what all agents have in common, over real gossip and HTTP: where the API key is sent, and
 // how a script learns that tampering is proven.
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdirSync, readdirSync, renameSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -216,3 +216,14 @@ async function listener(directory: string): Promise<void> {
   second.alert({ ...proven, evidence: { kind: 'after-closing' } });
   expect(readdirSync(evidence).filter((name) => name.endsWith('.json'))).toHaveLength(1);
 }
+
+it('advises a new witness key if the state is corrupt', async () => {
+  await withTempDir(async (statePath) => {
+    await (await agentOf({ statePath, vkey: log })).close();
+    writeFileSync(join(statePath, 'db', 'CURRENT'), 'junk');
+    await expect(agentOf({ statePath, vkey: log })).rejects.toMatchObject({
+      code: 'store-corrupt',
+      hint: expect.stringContaining('new key') as unknown,
+    });
+  });
+});

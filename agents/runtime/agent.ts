@@ -22,7 +22,7 @@ import { type Transport } from '../../src/client/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
-import { reasonOf } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { watchWrites } from './watch-writes.ts';
@@ -266,6 +266,13 @@ async function openState({ statePath, logger }: AgentOptions): Promise<Store> {
   return openLevelStore(join(statePath, 'db'), {
     cacheBytes: 8 * 1024 * 1024,
     writeBufferBytes: 4 * 1024 * 1024,
+  }).catch((cause: unknown) => {
+    if (!(cause instanceof QedError) || cause.code !== 'store-corrupt') throw cause;
+    // The default hint is for nodes. A witness with its key but no state can cosign a fork.
+    throw new QedError(cause.code, cause.message, {
+      hint: 'Keep this directory for its evidence, and start the agent with a new --state. A witness also needs a new key.',
+      cause,
+    });
   });
 }
 
