@@ -74,8 +74,7 @@ export function rejectUnknownHost(
   allowedHosts: readonly string[],
 ): void {
   if (host === undefined || isOwnHost(host, allowedHosts)) return;
-  if (localAddress !== undefined && !isLoopback({ host: localAddress.replace(/^::ffff:/, ''), port: 0 }))
-    return;
+  if (localAddress !== undefined && !isLoopback({ host: localAddress.replace(/^::ffff:/, '') })) return;
   throw new QedError(
     'host-unknown',
     `host ${JSON.stringify(host.slice(0, 80))} is not allowed without an API key`,

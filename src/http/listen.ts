@@ -104,15 +104,15 @@ export function urlMatchesAddress(url: string, { host, port }: Address): boolean
   const { protocol, hostname, port: urlPort } = new URL(url);
   if (Number(urlPort || (protocol === 'https:' ? 443 : 80)) !== port) return false;
   const urlHost = hostname.replace(/^\[(.*)\]$/, '$1');
-  if (host !== undefined && !isLoopback({ host, port })) return urlHost === host;
-  return isLoopback({ host: urlHost, port }) || (host === undefined && isLocalAddress(urlHost));
+  if (host !== undefined && !isLoopback({ host })) return urlHost === host;
+  return isLoopback({ host: urlHost }) || (host === undefined && isLocalAddress(urlHost));
 }
 
 /** True if this is an address of this machine. Names are not looked up. */
 export function isLocalAddress(host: string): boolean {
   const plain = host.replace(/^::ffff:/, '');
   const own = Object.values(networkInterfaces()).flatMap((list = []) => list);
-  return isLoopback({ host: plain, port: 0 }) || own.some(({ address }) => address === plain);
+  return isLoopback({ host: plain }) || own.some(({ address }) => address === plain);
 }
 
 /** An external IPv4 address of this machine, or 127.0.0.1 if it has none. */

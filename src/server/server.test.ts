@@ -41,7 +41,7 @@ describe('addresses', () => {
     it(`parses ${text}`, () => {
       expect(parseAddress(text, '--x')).toEqual({ host, port });
       expect(formatAddress({ host, port })).toBe(text);
-      expect(isLoopback({ host, port })).toBe(loopback);
+      expect(isLoopback({ host })).toBe(loopback);
     });
   }
   for (const text of [

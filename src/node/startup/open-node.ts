@@ -112,7 +112,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = await discoverCluster(raftPath, options);
-    const host = cluster && !isLoopback({ host: cluster.localHost, port: 0 }) ? cluster.localHost : undefined;
+    const host = cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
     const { rotations } = await loadView(nativeHash, store);
     const restored = await readRestored(path);
     const identity = openIdentity({
