@@ -155,6 +155,24 @@ it('delivers past a journaled snapshot that a retired key signed after its rotat
   expect(agent.health()).toBe('degraded');
 });
 
+it('fails a check if gossip shows a rotation that its log hides', async () => {
+  const { before, after, trust } = retiredKeyLogs();
+  const deceived = await agentOf({ vkey: before.trust.log });
+  deceived.listen(
+    deceived.trustResolver.log!,
+    () => undefined,
+    () => [],
+  );
+  const other = await agentOf({ vkey: trust.log, join: [deceived.gossipAddr] });
+  other.listen(
+    other.trustResolver.log!,
+    () => undefined,
+    () => [snapshotOf(after, 5)],
+  );
+  await until('the failed check', () => deceived.conditions.isFailing());
+  expect(other.conditions.isFailing()).toBe(false);
+});
+
 it('is degraded once a write to its state has failed', () =>
   withTempDir(async (directory) => {
     const agent = await agentOf({ statePath: directory, vkey: log });

@@ -10,13 +10,20 @@ import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
+import { isRetiredBy, type LoggedRotation } from '../../src/crypto/log-key.ts';
 import { type Policy } from '../../src/crypto/policy.ts';
 import { attributed } from './snapshots/fork-alert.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
 import { startMembership, type Member, type Members } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
-import { joinSnapshots, type Heads, type Received, type Snapshots } from '../../src/gossip/snapshots.ts';
+import {
+  joinSnapshots,
+  subscribeHeads,
+  type Heads,
+  type Received,
+  type Snapshots,
+} from '../../src/gossip/snapshots.ts';
 import { nodeTransport } from '../../src/client/transport-node.ts';
 import { type Transport } from '../../src/client/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
@@ -185,7 +192,18 @@ async function composeAgent(
   const urlListeners: (() => void)[] = [];
   const members = joinMembers({ options, gossip, source, trustResolver, conditions, urlListeners });
   closeLater(members.close);
-  closeLater(watchRotations({ trustResolver, source, transport, primitives, logger, conditions }));
+  let gossiped: readonly LoggedRotation[] = [];
+  closeLater(
+    watchRotations({
+      trustResolver,
+      source,
+      transport,
+      primitives,
+      logger,
+      conditions,
+      gossiped: () => gossiped,
+    }),
+  );
   let roleStatus: () => Readonly<Record<string, unknown>> = () => ({});
   function health(): Health {
     if (evidence.tampering().length > 0) return 'tampering';
@@ -246,6 +264,15 @@ async function composeAgent(
           receive(received);
         },
       });
+      closeLater(
+        subscribeHeads(gossip, {
+          trust: { log: log.verifier },
+          primitives,
+          receive(_head, _author, rotations) {
+            if (isRetiredBy(log.verifier, rotations)) gossiped = rotations;
+          },
+        }),
+      );
       members.announce();
       closeLater(snapshots.close);
       return snapshots;

@@ -11,9 +11,9 @@
 //   both the number of such messages per author and the number of authors are limited.
 //
 // A starting node must discover what the log has already signed, so each member sends its latest
-// snapshot to new peers on a separate topic, `qed/heads/v1/…`. Only nodes subscribe to it, so
-// agents cannot mistake an old snapshot for a heartbeat. A second line lists the key rotations,
-// because a rolled-back node may not know the current key.
+// snapshot to new peers on a separate topic, `qed/heads/v1/…`. It is separate so that agents
+// cannot mistake an old snapshot for a heartbeat. A second line lists the key rotations, because
+// a rolled-back node, or an agent that is shown a fork, may not know the current key.
 import { formatSignedSnapshot, parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { contradict, Recent } from '../protocol/snapshot-conflicts.ts';
 import { isCurrent, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
@@ -62,6 +62,8 @@ export interface Snapshots {
 const REPEAT_MS = 1_000;
 /** Delay before sending to a new peer, which cannot receive messages immediately. */
 const SEND_HEAD_DELAY_MS = 250;
+/** Peers that were connected before a rotation ignore the new key until they receive a head. */
+const ROTATED_HEAD_MS = 10_000;
 /**
  * Anyone can append signature lines, and stores keep the first copy. A page of 256 snapshots must
  * still fit in a request or response of 4 MiB.
@@ -92,7 +94,7 @@ function headTopic(log: Verifier): string {
   return `qed/heads/v1/${log.name}`;
 }
 
-/** Subscribes a node to each peer's latest snapshot. Returns an unsubscribe function. */
+/** Subscribes to each peer's latest snapshot. Returns an unsubscribe function. */
 export function subscribeHeads(
   gossip: Gossip,
   { trust, primitives, receive }: Pick<SnapshotsOptions, 'trust' | 'primitives'> & HeadReceiver,
@@ -185,6 +187,10 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
     setTimeout(() => void sendHeads().catch(() => undefined), SEND_HEAD_DELAY_MS).unref();
   });
 
+  const resend = setInterval(() => {
+    if (trust.log.earlier?.length) void sendHeads().catch(() => undefined);
+  }, ROTATED_HEAD_MS).unref();
+
   /** Whether a copy of a known snapshot should be forwarded. */
   function shouldForward(
     found: CachedSnapshot,
@@ -245,6 +251,7 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
     },
     close() {
       isClosed = true;
+      clearInterval(resend);
       unsubscribe();
     },
   };

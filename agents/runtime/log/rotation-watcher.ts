@@ -21,6 +21,8 @@ export interface RotationWatcherOptions {
   readonly primitives: Primitives;
   readonly logger: FastifyBaseLogger;
   readonly conditions: Pick<Conditions, 'set'>;
+  /** The last rotations from gossip that retired the trusted key. The log may hide them. */
+  readonly gossiped?: () => readonly LoggedRotation[];
   readonly everyMs?: number;
 }
 
@@ -34,6 +36,7 @@ export function watchRotations({
   source,
   logger,
   conditions,
+  gossiped = () => [],
   everyMs = EVERY_MS,
   ...shared
 }: RotationWatcherOptions): () => Promise<void> {
@@ -46,7 +49,8 @@ export function watchRotations({
 
   function report(): void {
     const { log } = trustResolver;
-    const isBehind = log !== undefined && isRetiredBy(log.verifier, announced);
+    const isBehind =
+      log !== undefined && [announced, gossiped()].some((list) => isRetiredBy(log.verifier, list));
     const message = `the log has retired the trusted key, but does not prove the rotation${failure && `: ${failure}`}`;
     conditions.set('outage', 'rotation', isBehind ? { message } : undefined, ROTATION_MS);
   }
