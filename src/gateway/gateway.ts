@@ -55,7 +55,10 @@ export interface GatewayOptions {
    * gateway retains its events and reports that the log is closed.
    */
   readonly follow?: boolean | undefined;
-  /** With `follow`: also follows a log that has lost its newest events. See `openSeries`. */
+  /**
+   * With `follow`: also follows a log that has lost its newest events. See `openSeries`. With
+   * `tenant`, events of other tenants then block delivery.
+   */
   readonly acceptLoss?: boolean | undefined;
   /** Discards the key rotations that the spool has recorded, after a restore has lost them. */
   readonly forgetRotations?: boolean | undefined;
@@ -243,6 +246,9 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       follow: options.follow
         ? { policies: policiesOf(options), acceptLoss: options.acceptLoss ?? false }
         : undefined,
+      // After a loss, the operator delivers a tenant's spool with an unbound key. The tenant may
+      // have written anything to it.
+      onlyTenant: options.acceptLoss ? defaultTenant : undefined,
       onRollback: (error) => onEvent({ kind: 'rollback', error }),
       pin: (vkey) => spool.save({ vkey }),
       headStore: rotationOnlyStore(

@@ -32,6 +32,8 @@ export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'disc
   readonly pin: (vkey: string) => Promise<void>;
   /** If set, switches to the successor of a closed log. The endpoints must cover both logs. */
   readonly follow: { readonly policies: readonly Policy[]; readonly acceptLoss: boolean } | undefined;
+  /** If set, events of any other tenant block delivery. */
+  readonly onlyTenant?: string | undefined;
   /** The log contradicts a state that it signed earlier, as it does after a restore. */
   readonly onRollback: (error: QedError) => void;
   /** Stores verified key rotations. */
@@ -68,7 +70,7 @@ interface Connection {
 }
 
 export function createLogClient(options: LogClientOptions): LogClient {
-  const { now, signal, endpoints, apiKey, transport, sleep } = options;
+  const { now, signal, endpoints, apiKey, transport, sleep, onlyTenant } = options;
   const shared = { apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
   const credential = readCredential(apiKey, undefined);
   let connection: Connection | undefined;
@@ -197,6 +199,14 @@ export function createLogClient(options: LogClientOptions): LogClient {
           'cannot deliver spooled events of the default tenant with a bound key',
           {
             hint: 'Drain the spool with an unbound key first.',
+          },
+        );
+      if (onlyTenant !== undefined && events.some(({ tenant }) => tenant !== onlyTenant))
+        throw new QedError(
+          'forbidden',
+          `cannot deliver: the spool has events of another tenant than ${JSON.stringify(onlyTenant)}`,
+          {
+            hint: 'If the spool came from a tenant, these events are forged. If it is your own, restart without --accept-loss.',
           },
         );
       const { caller } = await connect();

@@ -74,6 +74,32 @@ it('gateway: does not move spooled events to the tenant of a new key', () =>
     expect(await textsOf(api, 'acme')).toEqual([]);
   }));
 
+it.each(['globex', undefined])(
+  'gateway: after a loss, does not deliver events of %s from the spool of another tenant',
+  (tenant) =>
+    withBoundKey(async (api, _bound, spool) => {
+      const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, spool };
+      const offline = await createGateway({
+        ...options,
+        apiKey: 'invented',
+        transport: () => Promise.reject(new Error('offline')),
+      });
+      await offline.add('forged', { tenant }).finally(offline.close);
+      const recovery = { ...options, apiKey: 'admin', follow: true, transport: injectTransport(api.app) };
+      const gateway = await createGateway({ ...recovery, acceptLoss: true, tenant: 'acme' });
+      await until(
+        'delivery ends',
+        () => gateway.status().waiting === 0 || gateway.status().trouble !== null,
+      ).finally(gateway.close);
+      expect(gateway.status().trouble).toContain('another tenant');
+      expect(await textsOf(api, tenant)).toEqual([]);
+
+      const trusting = await createGateway({ ...recovery, tenant: 'acme' });
+      await until('the event is proven', () => trusting.status().waiting === 0).finally(trusting.close);
+      expect(await textsOf(api, tenant)).toEqual(['forged']);
+    }),
+);
+
 it('pino: logs only lines of the bound tenant', () =>
   withBoundKey(async (api, apiKey, directory) => {
     const endpoints = [await api.app.listen({ host: '127.0.0.1', port: 0 })];
