@@ -1,5 +1,6 @@
 // qed rotate: rotates the signing key of a running log.
 import { z } from 'zod';
+import { QedError } from '../src/base/errors.ts';
 import { type Client } from '../src/client/client.ts';
 import { formatVkey } from '../src/crypto/vkey.ts';
 import { rotationEvent } from '../src/protocol/system-events/rotation.ts';
@@ -59,7 +60,7 @@ const rotate: Command<typeof options> = {
     const connection = await connectToConfirm(flags, context);
     try {
       const client = connection?.client;
-      // A rotation has no nonce, so only its version distinguishes it from an earlier one.
+      // A rotation has no nonce. Its version, `until` and key distinguish it from an earlier one.
       const before = await client?.snapshot(undefined, { linearizable: true });
       const json = await mgmtRequest(flags, context, '/rotate', body);
       const result = parseResponse(responseSchema, json);
@@ -70,7 +71,15 @@ const rotate: Command<typeof options> = {
       }
       const isRequested =
         result.version > (before?.snapshot.version ?? -1) && (flags.next ?? result.vkey) === result.vkey;
-      const confirm = client && (async () => (isRequested ? findRotation(client, result, until) : undefined));
+      const confirm =
+        client &&
+        (async () => {
+          const version = isRequested ? await findRotation(client, result, until) : undefined;
+          // `until` is always 0 with --stolen, and a proxy can replay the state in `before`.
+          if (version !== undefined && flags.stolen && flags.next === undefined)
+            throw new QedError('bad-request', unconfirmed(version));
+          return version;
+        });
       await printConfirmed(
         context,
         flags.json,
@@ -82,6 +91,10 @@ const rotate: Command<typeof options> = {
     }
   },
 };
+
+const unconfirmed = (version: number): string =>
+  `event ${version} records this vkey, but without --next it may be an earlier rotation; ` +
+  'compare the vkey with that of the new key file';
 
 async function findRotation(
   client: Client,

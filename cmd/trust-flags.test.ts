@@ -1,6 +1,6 @@
 // Every command that accepts a trust flag must fail if the log does not satisfy it.
 import { writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, request as httpRequest } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { createClient } from '../src/client/client.ts';
@@ -109,12 +109,38 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
   }),
 );
 
+it('does not confirm a rotation with --stolen that a proxy replays after an older state', () =>
+  withTestServer(async (log) => {
+    await qed(log, 'client add --event a');
+    const headers = { 'api-key': API_KEY };
+    const older = await (await fetch(`${log.url}/snapshots/latest`, { headers })).text();
+    await qed(log, 'rotate --stolen --mgmt-endpoint $URL');
+    const { out } = await qed(log, 'rotate --stolen --json --mgmt-endpoint $URL');
+    const replies = [older, out];
+    const proxy = createServer((request, reply) => {
+      const replayed = /^\/(snapshots\/latest|rotate\b)/.test(request.url!) && replies.shift();
+      const options = { method: request.method, headers: request.headers, agent: false };
+      if (replayed) reply.setHeader('content-type', 'application/json').end(replayed);
+      else
+        request.pipe(
+          httpRequest(log.url + request.url!, options, (response) =>
+            response.pipe(reply.writeHead(response.statusCode!, response.headers)),
+          ),
+        );
+    });
+    await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    const forged = await qed({ ...log, url }, 'rotate --stolen --vkey $VKEY --mgmt-endpoint $URL');
+    proxy.close().closeAllConnections();
+    expect([forged.exitCode, forged.out]).toEqual([2, expect.stringContaining('an earlier rotation')]);
+  }));
+
 it('does not confirm a replayed rotation or the closing of a fork', () =>
   withTestServer(async (log) => {
     await qed(log, 'client add --event a');
     const rotate = 'rotate --stolen --json --vkey $VKEY --mgmt-endpoint';
-    await qed(log, `${rotate} $URL`);
-    const rotated = await qed(log, `${rotate} $URL`);
+    const { vkey } = JSON.parse((await qed(log, `${rotate} $URL`)).out) as { vkey: string };
+    const rotated = await qed(log, `${rotate} $URL --next ${vkey}`);
     const close = 'close --origin example.org/log --final --json --vkey $VKEY --mgmt-endpoint';
     const closed = await withTestServer((fork) => qed(fork, `${close} $URL`));
     for (const [line, { exitCode, out }] of [
