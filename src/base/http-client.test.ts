@@ -39,6 +39,13 @@ test.each(['', 'HTTP/1.1 200 OK\r\n\r\npart', 'HTTP/1.1 200 OK\r\ncontent-length
   },
 );
 
+test('rejects a protocol upgrade', async () => {
+  const url = await serve(({ socket }) =>
+    socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: other\r\n\r\n'),
+  );
+  await expect(httpRequest(url)).rejects.toMatchObject({ code: 'unreachable' });
+});
+
 test('rejects an oversized response', async () => {
   const url = await serve((_, response) => response.end(Buffer.alloc(4 * 1024 * 1024 + 1)));
   await expect(httpRequest(url)).rejects.toMatchObject({ code: 'server-failed' });

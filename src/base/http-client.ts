@@ -74,6 +74,11 @@ export function directTransport(
       (url.startsWith('https:') ? https : http)
         .request(url, { agent: false, ...settings, method, headers, signal }, resolve)
         .on('error', reject)
+        // Node.js otherwise closes the request on status 101 without a response or an error.
+        .on('upgrade', (_response, socket) => {
+          socket.destroy();
+          reject(new Error('unexpected protocol upgrade'));
+        })
         .end(body);
     });
     const { localAddress } = response.socket;

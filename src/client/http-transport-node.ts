@@ -17,6 +17,11 @@ export const httpTransport: Transport = (method, url, headers, body, signal) =>
     const abort = (): void => fail(new Error('the request was aborted'));
     signal.addEventListener('abort', abort);
     request.on('close', () => signal.removeEventListener('abort', abort));
+    // Node.js otherwise closes the request on status 101 without a response or an error.
+    request.on('upgrade', (_response, socket) => {
+      socket.destroy();
+      fail(new Error('unexpected protocol upgrade'));
+    });
     request.on('error', fail).on('response', (response) => {
       const parts: Uint8Array[] = [];
       let bytesLeft = responseBytesMax(url);

@@ -53,6 +53,13 @@ describe.each<[string, Transport]>([
       signal,
     );
 
+  it('rejects a protocol upgrade', () =>
+    withServer(
+      ({ socket }) =>
+        socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: other\r\n\r\n'),
+      (url) => expect(send(url)).rejects.toBeDefined(),
+    ));
+
   it('preserves bodies, status and headers', async () => {
     const bytes = Uint8Array.from({ length: 70_000 }, (_, i) => (i * 7) & 0xff);
     const echo: RequestListener = (request, response) => {
