@@ -252,6 +252,7 @@ describe('an SQLite database', () => {
 
 describe('a snapshot store', () => {
   interface Fake {
+    body?: string;
     readonly posts: string[];
     status: number;
     shows: SignedLog;
@@ -271,7 +272,8 @@ describe('a snapshot store', () => {
         });
       }
       fake.posts.push(new TextDecoder().decode(body));
-      return Promise.resolve({ status: fake.status, headers: {}, bytes: bytes('{"code":"x"}') });
+      const text = fake.body ?? (fake.status === 200 ? '{"stored":2,"known":0}' : '{"code":"x"}');
+      return Promise.resolve({ status: fake.status, headers: {}, bytes: bytes(text) });
     };
     return openStoreSink({
       url: 'http://store/',
@@ -290,6 +292,11 @@ describe('a snapshot store', () => {
       previous: 2,
       snapshots: [log.signedSnapshot(3), log.signedSnapshot(4)],
     });
+  });
+
+  it.each(['<html>Sign in</html>', '', '{}', 'null'])('is retried after 200 with body %j', async (body) => {
+    const sink = openSink({ posts: [], status: 200, shows: log, body }, []);
+    expect(await codeOfPromise(sink.send(entries(0, 1), null, never))).toBe('server-failed');
   });
 
   it('is retried on rejection and queried on conflict', async () => {

@@ -1,5 +1,7 @@
 // Delivers to a snapshot store with POST /batch. A conflicting snapshot in the store is reported as
 // a fork, and delivery continues. A conflict that the store does not show is a failed delivery.
+import { QedError } from '../../src/base/errors.ts';
+import { fieldsOf } from '../../src/base/json.ts';
 import { httpRequest, requireSuccess, type HttpTransport } from '../../src/base/http-client.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -52,7 +54,19 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
       const response = await httpRequest(`${base}/batch`, { transport, apiKey, body, signal });
       if (response.status === 409 && (await reportConflicts(entries, signal))) return;
       requireSuccess(base, response);
+      if (!isAcknowledgement(response.bytes))
+        throw new QedError('server-failed', `${base} did not acknowledge the snapshots; is it a store?`);
     },
     close: () => Promise.resolve(),
   };
+}
+
+/** A proxy's login page or another service can also return 200. */
+function isAcknowledgement(body: Uint8Array): boolean {
+  try {
+    const { stored, known } = fieldsOf(JSON.parse(decodeUtf8(body) ?? ''));
+    return Number.isInteger(stored) && Number.isInteger(known);
+  } catch {
+    return false;
+  }
 }
