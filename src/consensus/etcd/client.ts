@@ -272,6 +272,8 @@ function errorOf(body: Uint8Array, status: number): QedError {
     return new QedError('etcd-refused', reason, {
       hint: 'Run etcd with --max-request-bytes=1572864, its default, or more.',
     });
+  if (message.includes('authentication is not enabled'))
+    return new QedError('etcd-refused', reason, { hint: 'Enable it in etcd, or remove --etcd-user.' });
   if (REJECTION_CODES.includes(code))
     return new QedError('etcd-refused', reason, {
       hint: 'Check --etcd-user, --etcd-password and the permissions of that user.',
