@@ -301,3 +301,45 @@ it('ignores conflicts from witnesses that trust only a retired key', async () =>
   expect(await queryAll(deceived(next.verifier.id))).toBe('cosignatures-missing');
   expect(foreign).toContain('other');
 });
+
+describe('a startup query', () => {
+  const alone = parsePolicy(`witness W1 ${one.vkey} http://one.example/w/\nquorum W1\n`);
+  const sized = (version: number) => ({ size: version + 1, checkpoint: signed(version).checkpoint });
+  const { signal } = new AbortController();
+  let conflicts: unknown[];
+  const onConflict = (seen: number | 'other'): Promise<void> => Promise.resolve(void conflicts.push(seen));
+  beforeEach(() => {
+    conflicts = [];
+  });
+
+  it('reports no conflict if it overlaps a publication of the same checkpoint', async () => {
+    const witnesses = open(fixtureOf(honest(one).respond), { policy: alone, onConflict });
+    const [, lines] = await Promise.all([
+      witnesses.sources(sized(3))[0]!.query(signal),
+      witnesses.cosign(signed(3), '').catch(() => ''),
+    ]);
+    expect(conflicts).toEqual([]);
+    expect(namesIn(3, lines)).toEqual(['1']);
+  });
+
+  it('completes after a larger checkpoint was published', async () => {
+    const place = honest(one);
+    const witnesses = open(fixtureOf(place.respond), { policy: alone, onConflict });
+    await witnesses.cosign(signed(7), '');
+    await witnesses.sources(sized(3))[0]!.query(signal);
+    expect(place.requested).toEqual(['old 0', 'old 4']);
+    expect(conflicts).toEqual([8]);
+  });
+
+  it.each([
+    ['a larger tree', responding(409, '999\n')],
+    ['another history', responding(422, 'no')],
+  ])('of a lagging node does not believe one witness that reports %s', async (_what, malicious) => {
+    const ahead = honest(one);
+    await ahead.respond(`old 0\n\n${signed(9).checkpoint}`);
+    const witnesses = open(fixtureOf(ahead.respond, malicious, down), { onConflict });
+    for (const source of witnesses.sources(sized(3)).slice(0, 2)) await source.query(signal);
+    // The node has this size once it has caught up.
+    expect(conflicts).toEqual([10]);
+  });
+});

@@ -126,16 +126,25 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
   async function recordConflict({ verifier }: Witness, seen: number | 'other', size: number): Promise<void> {
     foreign.set(verifier, seen);
     for (const [one, other] of foreign) if (other !== 'other' && other <= size) foreign.delete(one);
-    if (allowsQuorumWithout(foreign)) return;
-    await options.onConflict?.(seen, `the witness ${verifier.name}`);
+    // Honest witnesses are ahead of a lagging node too. Only the mildest report that is needed to
+    // block the quorum counts, so that they do not confirm another witness's false one.
+    const excluded = new Set<Verifier>();
+    for (const [one, other] of [...foreign].toSorted(([, a], [, b]) => severityOf(b) - severityOf(a))) {
+      excluded.add(one);
+      if (allowsQuorumWithout(excluded)) continue;
+      await options.onConflict?.(other, `the witness ${one.name}`);
+      return;
+    }
   }
 
   async function submit(witness: Witness, submission: SizedCheckpoint): Promise<string> {
     const { checkpoint } = submission;
     const { verifier } = witness;
     const url = `${witness.url.replace(/\/+$/, '')}/add-checkpoint`;
+    // A startup query can overlap a publication, which changes the cached size.
+    let oldSize = Math.min(witness.size, submission.size);
     for (let tries = 1; ; tries++) {
-      const body = encodeUtf8(formatRequest(witness.size, submission, options.incremental));
+      const body = encodeUtf8(formatRequest(oldSize, submission, options.incremental));
       const signal = AbortSignal.timeout(waitMs);
       const response = await options.post(url, body, signal);
       const text = decodeUtf8(response.bytes) ?? '';
@@ -146,11 +155,11 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
         return lines;
       }
       const size = response.status === 409 ? decodeDecimal(text.replace(/\n$/, '')) : undefined;
-      if (size === undefined || size === witness.size || size > submission.size || tries === TRIES) {
+      if (size === undefined || size === oldSize || size > submission.size || tries === TRIES) {
         const isOther =
           response.status === 422 ||
           (response.status === 409 &&
-            witness.size === submission.size &&
+            oldSize === submission.size &&
             (size ?? submission.size) === submission.size);
         const isForeign = isOther || (size !== undefined && size > submission.size);
         if (isForeign && !(await acceptsCurrentKey(url, submission)))
@@ -161,6 +170,7 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
         throw responseError(verifier, response.status, text);
       }
       witness.size = size;
+      oldSize = size;
     }
   }
 
@@ -251,6 +261,10 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
         },
       })),
   };
+}
+
+function severityOf(seen: number | 'other'): number {
+  return seen === 'other' ? Number.MAX_VALUE : seen;
 }
 
 function formatRequest(
