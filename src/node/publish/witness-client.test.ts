@@ -331,6 +331,14 @@ describe('a startup query', () => {
     expect(conflicts).toEqual([8]);
   });
 
+  it('fails, so that it is retried, if a reported size cannot be checked yet', async () => {
+    const witnesses = open(fixtureOf(responding(409, '20\n')), {
+      policy: alone,
+      onConflict: () => Promise.reject(new Error('no leader')),
+    });
+    await expect(witnesses.sources(sized(3))[0]!.query(signal)).rejects.toThrow('no leader');
+  });
+
   it.each([
     ['a larger tree', responding(409, '999\n')],
     ['another history', responding(422, 'no')],

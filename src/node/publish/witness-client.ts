@@ -132,7 +132,11 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
     for (const [one, other] of [...foreign].toSorted(([, a], [, b]) => severityOf(b) - severityOf(a))) {
       excluded.add(one);
       if (allowsQuorumWithout(excluded)) continue;
-      await options.onConflict?.(other, `the witness ${one.name}`);
+      await options.onConflict?.(other, `the witness ${one.name}`).catch((error: unknown) => {
+        // An unchecked report, for example without a leader, must not count as a response.
+        foreign.delete(verifier);
+        throw error;
+      });
       return;
     }
   }
