@@ -1,6 +1,6 @@
 // Tests what all agents have in common, over real gossip and HTTP: where the API key is sent, and
 // how a script learns that tampering is proven.
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, sign } from 'node:crypto';
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -14,7 +14,11 @@ import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { qedProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
 import { retiredKeyLogs } from '../../testutils/fixtures/rotated-log.ts';
-import { type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { conflictingRotation, keyAfter } from '../../src/crypto/log-key.ts';
+import { signRotation } from '../../src/crypto/signer.ts';
+import { openChain, rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { startPublisher } from '../publisher/publisher.ts';
 import { openJournal } from './snapshots/journal.ts';
@@ -171,6 +175,54 @@ it('fails a check if gossip shows a rotation that its log hides', async () => {
   );
   await until('the failed check', () => deceived.conditions.isFailing());
   expect(other.conditions.isFailing()).toBe(false);
+});
+
+it('is degraded if gossip shows another rotation than the one that it followed', async () => {
+  const { before, after, trust } = retiredKeyLogs();
+  const event = encodeUtf8(signRotation('example.org/log', keyOfSeed(1), keyOfSeed(3), 0));
+  const forged = openChain([{ version: 3, event }]);
+  const deceived = await agentOf({ vkey: before.trust.log });
+  await deceived.trustResolver.headStore.save({ rotations: rotationsJson(forged).rotations } as never);
+  expect(deceived.trustResolver.log!.vkey).toBe(formatVkey(forged[0]!.next));
+  deceived.listen(
+    deceived.trustResolver.log!,
+    () => undefined,
+    () => [],
+  );
+  const other = await agentOf({ vkey: trust.log, join: [deceived.gossipAddr] });
+  other.listen(
+    other.trustResolver.log!,
+    () => undefined,
+    () => [snapshotOf(after, 5)],
+  );
+  await until('the alert', () => deceived.conditions.isFiring('inconsistent', 'rotation'));
+  expect(deceived.health()).toBe('degraded');
+  // An agent that was given the new key does not depend on the retired one.
+  expect(conflictingRotation(trust.log, trust.log, forged)).toBeUndefined();
+  expect(conflictingRotation(keyAfter(before.trust.log, forged), before.trust.log, forged)).toBeUndefined();
+});
+
+it('fails a check if gossip shows a hidden rotation while both keys sign', async () => {
+  const { before, after, trust } = retiredKeyLogs();
+  const head = snapshotOf(after, 5);
+  const text = head.checkpoint.slice(0, head.checkpoint.indexOf('\n\n') + 1);
+  const signature = Buffer.alloc(68);
+  signature.writeUInt32BE(before.trust.log.id);
+  sign(undefined, Buffer.from(text), keyOfSeed(1)).copy(signature, 4);
+  const checkpoint = `${head.checkpoint}— example.org/log ${signature.toString('base64')}\n`;
+  const deceived = await agentOf({ vkey: before.trust.log });
+  deceived.listen(
+    deceived.trustResolver.log!,
+    () => undefined,
+    () => [],
+  );
+  const other = await agentOf({ vkey: trust.log, join: [deceived.gossipAddr] });
+  other.listen(
+    other.trustResolver.log!,
+    () => undefined,
+    () => [{ ...head, checkpoint }],
+  );
+  await until('the failed check', () => deceived.conditions.isFailing());
 });
 
 it('is degraded once a write to its state has failed', () =>

@@ -9,8 +9,8 @@ import { collectDefaultMetrics, Registry } from 'prom-client';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
-import { isRetiredBy, type LoggedRotation } from '../../src/crypto/log-key.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { conflictingRotation, isRetiredBy, type LoggedRotation } from '../../src/crypto/log-key.ts';
 import { type Policy } from '../../src/crypto/policy.ts';
 import { attributed } from './snapshots/fork-alert.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
@@ -268,8 +268,13 @@ async function composeAgent(
         subscribeHeads(gossip, {
           trust: { log: log.verifier },
           primitives,
-          receive(_head, _author, rotations) {
+          onRotations(rotations) {
             if (isRetiredBy(log.verifier, rotations)) gossiped = rotations;
+            const conflict = conflictingRotation(log.verifier, options.vkey, rotations);
+            if (!conflict) return;
+            // Not an outage, which would let the thief of a retired key stop a witness.
+            const message = `gossip shows a second rotation of ${formatVkey(conflict.old)}, to ${formatVkey(conflict.next)}: confirm the current vkey with the operator, and pass it as --vkey`;
+            conditions.set('inconsistent', 'rotation', { message });
           },
         }),
       );

@@ -74,6 +74,23 @@ export function isRetiredBy(key: Verifier, rotations: readonly LoggedRotation[])
   return !isSameKey(keyAfter(key, rotations), key);
 }
 
+/**
+ * Returns a rotation that replaces a retired key of `log` with a key that `log` never had. Keys
+ * retired before `anchor` are skipped, because trust in `log` does not depend on them.
+ */
+export function conflictingRotation(
+  log: Verifier,
+  anchor: Verifier | undefined,
+  rotations: readonly Rotation[],
+): Rotation | undefined {
+  const keys = [log, ...(log.earlier ?? []).map(({ verifier }) => verifier)];
+  const followed = keys.slice(1, anchor && keys.findIndex((key) => isSameKey(key, anchor)) + 1);
+  return rotations.find(
+    ({ old, next }) =>
+      followed.some((key) => isSameKey(key, old)) && !keys.some((key) => isSameKey(key, next)),
+  );
+}
+
 /** True if no rotation exists, or the last one leads to this key. */
 export function endsWithKey(rotations: readonly LoggedRotation[], key: Verifier): boolean {
   return isSameKey(rotations.at(-1)?.next ?? key, key);

@@ -97,24 +97,46 @@ function headTopic(log: Verifier): string {
 /** Subscribes to each peer's latest snapshot. Returns an unsubscribe function. */
 export function subscribeHeads(
   gossip: Gossip,
-  { trust, primitives, receive }: Pick<SnapshotsOptions, 'trust' | 'primitives'> & HeadReceiver,
+  { trust, primitives, receive, onRotations }: Pick<SnapshotsOptions, 'trust' | 'primitives'> & HeadReceiver,
 ): () => void {
+  const linesOf = ({ data }: Message): readonly string[] => (decodeUtf8(data) ?? '').split('\n');
+
+  function readRotations(chain = '{}'): readonly LoggedRotation[] {
+    const json: unknown = JSON.parse(chain);
+    const list = fieldOf(json, 'rotations');
+    if (!Array.isArray(list) || list.length > HEAD_ROTATIONS_MAX) return [];
+    return openRotations(json, primitives.verify);
+  }
+
   /** Undefined unless signed by the node's key, or by a key that has replaced it. */
-  function read({ data }: Message): readonly [SignedSnapshot, readonly LoggedRotation[]] | undefined {
-    const [line = '', chain] = (decodeUtf8(data) ?? '').split('\n');
+  function read(message: Message): readonly [SignedSnapshot, readonly LoggedRotation[]] | undefined {
+    const [line = '', chain] = linesOf(message);
     const head = parseLine(line);
     if (isByLog(head, trust.log, primitives)) return [head, []];
-    const json: unknown = JSON.parse(chain ?? '{}');
-    const list = fieldOf(json, 'rotations');
-    if (!Array.isArray(list) || list.length > HEAD_ROTATIONS_MAX) return undefined;
-    const rotations = openRotations(json, primitives.verify);
+    const rotations = readRotations(chain);
     return isByLog(head, keyAfter(trust.log, rotations), primitives) ? [head, rotations] : undefined;
   }
+
+  /** Empty unless the last key signed the head. Never throws, since nodes forward unread lists. */
+  function rotationsInUse(message: Message): readonly LoggedRotation[] {
+    const [line = '', chain] = linesOf(message);
+    try {
+      const rotations = readRotations(chain);
+      const last = rotations.at(-1);
+      return last && isByLog(parseLine(line), last.next, primitives) ? rotations : [];
+    } catch {
+      return [];
+    }
+  }
+
   return gossip.subscribe(headTopic(trust.log), {
-    validate: (message) => (read(message) ? 'accept' : 'ignore'),
+    validate(message) {
+      onRotations?.(rotationsInUse(message));
+      return read(message) ? 'accept' : 'ignore';
+    },
     receive(message) {
       const found = read(message);
-      if (found) receive(found[0], message.author, found[1]);
+      if (found) receive?.(found[0], message.author, found[1]);
     },
   });
 }
@@ -133,7 +155,9 @@ function isByLog(signedSnapshot: SignedSnapshot, log: Verifier, primitives: Prim
 }
 
 interface HeadReceiver {
-  readonly receive: (head: SignedSnapshot, author: string, rotations: readonly LoggedRotation[]) => void;
+  readonly receive?: (head: SignedSnapshot, author: string, rotations: readonly LoggedRotation[]) => void;
+  /** Receives each peer's rotations, even if they do not include the trusted key. */
+  readonly onRotations?: (rotations: readonly LoggedRotation[]) => void;
 }
 
 export function formatLine(signedSnapshot: SignedSnapshot): string {
