@@ -42,10 +42,13 @@ it(
         'all are voters',
         () => [b, c].every(isReady) && a.node.cluster.members().every(({ isVoter }) => isVoter),
       );
-      await post(a.addresses.mgmtAddr, '/transfer-leadership', { nodeId: 'a' });
-      await post(a.addresses.mgmtAddr, '/transfer-leadership', { nodeId: 'b' });
-      await post(c.addresses.mgmtAddr, '/leave', {});
-      await post(b.addresses.mgmtAddr, '/leave', { nodeId: 'a' });
+      // A removal is refused until the remaining members are connected.
+      const change = ({ addresses }: typeof a, path: string, body: { readonly nodeId?: string }) =>
+        until(`${path} succeeds`, async () => (await post(addresses.mgmtAddr, path, body)).ok, 10_000);
+      await change(a, '/transfer-leadership', { nodeId: 'a' });
+      await change(a, '/transfer-leadership', { nodeId: 'b' });
+      await change(c, '/leave', {});
+      await change(b, '/leave', { nodeId: 'a' });
       expect((await post(b.addresses.mgmtAddr, '/leave', {})).ok).toBe(false);
       await closeLog(b.node, null);
       await start('d', joining(b));
