@@ -160,6 +160,18 @@ itHere('neither removes nor rebuilds the only reachable node with the records th
   }),
 );
 
+itHere('removes a member that has registered since the last poll', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const a = await cluster.start('a', on);
+    await untilAdded(a, 'one');
+    for (const name of ['b', 'c', 'd']) {
+      const { node } = await cluster.start(name, on);
+      await a.node.cluster.admin.remove(name);
+      await until(`${name} is removed`, () => node.health.status().error?.code === 'node-removed');
+    }
+  }),
+);
+
 itHere('stops serving reads on a removed node, and on one that the log has left', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const [a, b, c] = [

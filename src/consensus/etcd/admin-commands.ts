@@ -35,6 +35,7 @@ const RETRY_MS = 100;
 
 export function createAdminCommands(options: AdminCommandsOptions): AdminCommands {
   const { client, keys, clock, leaderLease, members, leader, failure, poll } = options;
+  const isMember = (nodeId: string): boolean => members().some((member) => member.nodeId === nodeId);
 
   async function untilLeads(nodeId: string, signal?: AbortSignal): Promise<void> {
     const end = clock.now() + TIMEOUT_MS;
@@ -76,13 +77,14 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   return {
     async transferLeadership(nodeId = bestTransferee(), signal) {
       if (nodeId === undefined || nodeId === leader()) return;
-      if (!members().some((member) => member.nodeId === nodeId))
-        throw new QedError('not-found', `there is no member ${nodeId}`);
+      if (!isMember(nodeId)) throw new QedError('not-found', `there is no member ${nodeId}`);
       await leaderLease.handOver(nodeId);
       await untilLeads(nodeId, signal);
     },
     async remove(nodeId, signal) {
-      if (!members().some((member) => member.nodeId === nodeId)) return;
+      // The view is cached, and a poll in progress may predate the registration too.
+      if (!isMember(nodeId)) await poll().then(poll);
+      if (!isMember(nodeId)) return;
       await removeMember(client, keys, await checkedView(nodeId), nodeId, signal).finally(poll);
     },
     async checkRemoval(nodeId) {
