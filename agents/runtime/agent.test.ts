@@ -159,20 +159,19 @@ it('delivers past a journaled snapshot that a retired key signed after its rotat
   expect(agent.health()).toBe('degraded');
 });
 
+/** Starts a second agent that joins the first and sends it a head. */
+async function gossipHead(to: Agent, vkey: typeof log, head: ReturnType<typeof snapshotOf>): Promise<Agent> {
+  const ignore = (): undefined => undefined;
+  to.listen(to.trustResolver.log!, ignore, () => []);
+  const other = await agentOf({ vkey, join: [to.gossipAddr] });
+  other.listen(other.trustResolver.log!, ignore, () => [head]);
+  return other;
+}
+
 it('fails a check if gossip shows a rotation that its log hides', async () => {
   const { before, after, trust } = retiredKeyLogs();
   const deceived = await agentOf({ vkey: before.trust.log });
-  deceived.listen(
-    deceived.trustResolver.log!,
-    () => undefined,
-    () => [],
-  );
-  const other = await agentOf({ vkey: trust.log, join: [deceived.gossipAddr] });
-  other.listen(
-    other.trustResolver.log!,
-    () => undefined,
-    () => [snapshotOf(after, 5)],
-  );
+  const other = await gossipHead(deceived, trust.log, snapshotOf(after, 5));
   await until('the failed check', () => deceived.conditions.isFailing());
   expect(other.conditions.isFailing()).toBe(false);
 });
@@ -184,17 +183,7 @@ it('is degraded if gossip shows another rotation than the one that it followed',
   const deceived = await agentOf({ vkey: before.trust.log });
   await deceived.trustResolver.headStore.save({ rotations: rotationsJson(forged).rotations } as never);
   expect(deceived.trustResolver.log!.vkey).toBe(formatVkey(forged[0]!.next));
-  deceived.listen(
-    deceived.trustResolver.log!,
-    () => undefined,
-    () => [],
-  );
-  const other = await agentOf({ vkey: trust.log, join: [deceived.gossipAddr] });
-  other.listen(
-    other.trustResolver.log!,
-    () => undefined,
-    () => [snapshotOf(after, 5)],
-  );
+  await gossipHead(deceived, trust.log, snapshotOf(after, 5));
   await until('the alert', () => deceived.conditions.isFiring('inconsistent', 'rotation'));
   expect(deceived.health()).toBe('degraded');
   // An agent that was given the new key does not depend on the retired one.
@@ -211,17 +200,7 @@ it('fails a check if gossip shows a hidden rotation while both keys sign', async
   sign(undefined, Buffer.from(text), keyOfSeed(1)).copy(signature, 4);
   const checkpoint = `${head.checkpoint}— example.org/log ${signature.toString('base64')}\n`;
   const deceived = await agentOf({ vkey: before.trust.log });
-  deceived.listen(
-    deceived.trustResolver.log!,
-    () => undefined,
-    () => [],
-  );
-  const other = await agentOf({ vkey: trust.log, join: [deceived.gossipAddr] });
-  other.listen(
-    other.trustResolver.log!,
-    () => undefined,
-    () => [{ ...head, checkpoint }],
-  );
+  await gossipHead(deceived, trust.log, { ...head, checkpoint });
   await until('the failed check', () => deceived.conditions.isFailing());
 });
 

@@ -1,5 +1,6 @@
 // Opens a log location: a directory, s3://bucket/prefix, or the URL of a node, mirror or
 // third-party log.
+import { isLoopbackUrl } from '../../src/base/address.ts';
 import type { ArchiverOptions } from '../../src/archive/archiver.ts';
 import type { CopyScope } from '../../src/archive/private-source.ts';
 import type { Files, WritableFiles } from '../../src/storage/archive-files.ts';
@@ -87,9 +88,8 @@ export async function localVkey(
   flags: LocationFlags,
   context: ProcessContext,
 ): Promise<Verifier> {
-  const { isLoopback } = await import('../../src/client/node-pool.ts');
   const endpoints = isUrl(target) ? readUrls(splitList(target), '--from') : [];
-  if (endpoints.length === 0 || !endpoints.every(isLoopback))
+  if (endpoints.length === 0 || !endpoints.every(isLoopbackUrl))
     throw usage('--vkey must be given, unless --from is a node on this machine');
   const { nodeTransport } = await import('../../src/client/transport-node.ts');
   const { trustOnFirstUse } = await import('../client/connect.ts');

@@ -17,7 +17,7 @@ import { type Policy } from '../../src/crypto/policy.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
 import { createClient, type Client, type ClientOptions } from '../../src/client/client.ts';
 import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
-import { isLoopback } from '../../src/client/node-pool.ts';
+import { isLoopbackUrl } from '../../src/base/address.ts';
 import { nodeTransport } from '../../src/client/transport-node.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readPolicy, readSeconds, readUrls, readVkey, usage } from '../cli/flags.ts';
@@ -274,7 +274,7 @@ type PinFlags = Pick<TrustFlags, 'endpoint' | 'pins' | 'vkey'>;
 /** Local logs reuse their names, so by default only the keys in a key file count on loopback. */
 export function unlinkedKeys(flags: PinFlags, pins: Pins | undefined, vkey: string): readonly string[] {
   const keys = pins?.unlinkedKeys(vkey) ?? [];
-  if (flags.pins !== undefined || !readEndpoints(flags.endpoint).every(isLoopback)) return keys;
+  if (flags.pins !== undefined || !readEndpoints(flags.endpoint).every(isLoopbackUrl)) return keys;
   return keys.filter((one) => flags.vkey !== undefined && vkeysOf(readVkey(flags.vkey)).includes(one));
 }
 
@@ -343,7 +343,7 @@ function pinsFor(
 ): Pins | undefined {
   if (flags.pins !== undefined) return openPins(flags.pins);
   const isNamed = (flags.vkey ?? flags.policy) !== undefined;
-  if (!isNamed && endpoints.every(isLoopback)) return undefined;
+  if (!isNamed && endpoints.every(isLoopbackUrl)) return undefined;
   return openPins(join(context.configHome, 'qed', 'pins.json'));
 }
 

@@ -2,7 +2,7 @@
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
 import { QedError, reasonOf } from '../base/errors.ts';
-import { isLoopback } from '../http/listen.ts';
+import { isLoopbackUrl } from '../base/address.ts';
 
 export interface Bucket {
   readonly bucket: string;
@@ -57,8 +57,7 @@ function checkEndpoint(endpoint: string): void {
   const name = `the S3 endpoint ${JSON.stringify(endpoint)}`;
   if (!/^https?:\/\/[^/]/.test(endpoint) || !URL.canParse(endpoint))
     throw new QedError('option-malformed', `${name} is not an HTTP URL`);
-  const isLocal = isLoopback({ host: new URL(endpoint).hostname.replace(/^\[|\]$/g, '') });
-  if (endpoint.startsWith('http:') && !isLocal && process.env['AWS_ALLOW_HTTP'] !== 'true')
+  if (endpoint.startsWith('http:') && !isLoopbackUrl(endpoint) && process.env['AWS_ALLOW_HTTP'] !== 'true')
     throw new QedError('option-malformed', `${name} does not use TLS`, {
       hint: 'Use https://. On a trusted network, set AWS_ALLOW_HTTP=true.',
     });

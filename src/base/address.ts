@@ -15,6 +15,11 @@ export function tryParseAddress(text: string): Address | undefined {
   return { host: match[1] ?? (match[2] === '' ? undefined : match[2]), port };
 }
 
+export function isLoopbackUrl(url: string): boolean {
+  const { hostname } = new URL(url);
+  return hostname === 'localhost' || hostname === '[::1]' || /^127(?:\.[0-9]+){3}$/.test(hostname);
+}
+
 /** Undefined unless the server listens on a TCP port. */
 export function boundPort(server: Server): number | undefined {
   const address = server.address();

@@ -7,6 +7,7 @@
 // - A node gains nothing by advertising a third party, because it already has the key.
 //
 // Discovery queries only configured nodes and the nodes that they advertise.
+import { isLoopbackUrl } from '../base/address.ts';
 import { fieldsOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
 
@@ -144,10 +145,5 @@ export function dialable(source: string, scheme: string, address: string): strin
 const LOOPBACK_ALIAS = /^(?:0\.0\.0\.0|\[::(?:ffff:(?:0:0|7f\w\w:\w+))?\]|(?:.*\.)?localhost\.?)$/;
 
 function isThisMachine(url: string): boolean {
-  return isLoopback(url) || LOOPBACK_ALIAS.test(new URL(url).hostname);
-}
-
-export function isLoopback(url: string): boolean {
-  const { hostname } = new URL(url);
-  return hostname === 'localhost' || hostname === '[::1]' || /^127(?:\.[0-9]+){3}$/.test(hostname);
+  return isLoopbackUrl(url) || LOOPBACK_ALIAS.test(new URL(url).hostname);
 }
