@@ -158,14 +158,17 @@ export interface ChunkUpdate<Item> {
   readonly onRepair?: ((path: string) => void) | undefined;
   /** Throws if the malformed chunk for these versions must be kept. */
   readonly checkReplaceable?: (from: number, to: number) => Promise<void>;
+  /** Throws if a stored chunk must not be rewritten with these items. */
+  readonly checkRewrite?: (first: number, items: readonly Item[]) => Promise<void>;
 }
 
 /** Appends or changes items, with conditional writes. Unchanged chunks are not written. */
 export async function updateChunks<Item>(
   files: WritableFiles,
   type: ChunkType<Item>,
-  { from, to, itemAt, createFrom = Infinity, onRepair, checkReplaceable }: ChunkUpdate<NoInfer<Item>>,
+  update: ChunkUpdate<NoInfer<Item>>,
 ): Promise<void> {
+  const { from, to, itemAt, createFrom = Infinity, onRepair, checkReplaceable, checkRewrite } = update;
   // A chunk may have been lost, so a new one must end where a stored one starts.
   const paths = onRepair || createFrom < to ? await listFolder(files, type, from) : [];
   const starts = paths.map((path) => parseChunkPath(type, path) ?? 0);
@@ -183,6 +186,7 @@ export async function updateChunks<Item>(
       Array.from({ length: Math.min(to, end) - first }, (_, i) => itemAt(first + i, undefined));
     const bytes = first + items.length > from ? encodeChunk(type, items) : undefined;
     if (bytes && !(file && equalBytes(bytes, file.bytes))) {
+      if (stored) await checkRewrite?.(first, items);
       if (!(await files.put(path, bytes, file ? { tag: file.tag } : 'new'))) continue;
       onRepair?.(path);
     }

@@ -13,9 +13,9 @@ import { type ReplayedEvent } from '../replay/events.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { emptyCounts, payloadProblem, type PayloadCounts } from '../replay/payload-rules.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
-import { type WritableFiles } from '../storage/archive-files.ts';
+import { corruptFile, type WritableFiles } from '../storage/archive-files.ts';
 import { deadlineOf } from '../storage/segments/payload-block.ts';
-import { chunkPath, HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
+import { bundleEnd, chunkPath, HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
 import { isHeldIn } from './holds.ts';
 import { policyOf, type LoggedConfig } from './logged-config.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
@@ -39,8 +39,9 @@ export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | '
   /** The source has enforced the policies on its erasures. */
   readonly isLeader: boolean;
   readonly now: () => number;
-  /** For a repair: reads the largest size that the archive shows the log to have signed. */
-  readonly signedSize?: () => Promise<number>;
+  /** Reads the largest size that the archive shows the log to have signed. */
+  readonly signedSize: () => Promise<number>;
+  readonly isRepair?: boolean;
 }
 
 /** Bundles written concurrently. */
@@ -87,7 +88,7 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, config, now, createFrom, onRepair, signedSize } = context;
+  const { files, source, state, config, now, createFrom, onRepair, signedSize, isRepair } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
@@ -97,7 +98,11 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const tenant = isTenantName(stored.tenant) ? tenantOf(stored.tenant) : undefined;
     // An erasure that is yet to be copied may violate a policy. It is applied once it is checked.
     if (offered && (erasureIn(offered) ?? -1) < (createFrom ?? state.size)) return offered;
-    return payloadProblem(source.hash, event, stored, tenant) === undefined ? stored : offered;
+    const problem = payloadProblem(source.hash, event, stored, tenant);
+    if (problem === undefined) return stored;
+    // Only the response may be corrupt, and the file may have the last copy.
+    if (!offered && !onRepair) throw corruptPayload(files, event.version, problem);
+    return offered;
   }
 
   function track(event: ReplayedEvent, item: PayloadItem): void {
@@ -145,7 +150,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
 
   async function writePage(events: readonly ReplayedEvent[], page: readonly PayloadItem[]): Promise<void> {
     const { from, to } = rangeOf(events);
-    const items = signedSize ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
+    const items = isRepair ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
     const merged: PayloadItem[] = [];
     const dropped = new Map<number, number>();
     function itemAt(version: number, stored: PayloadItem): PayloadItem {
@@ -153,10 +158,12 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       const i = version - from;
       return (merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]));
     }
-    const update = { from, to, createFrom, onRepair, checkReplaceable, itemAt };
+    // Later versions are verified with their own page.
+    const checkRewrite = createRewriteCheck(context, from);
+    const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
-    const judge = createTombstoneCheck(source, signedSize);
+    const judge = createTombstoneCheck(source, isRepair ? signedSize : undefined);
     const unproven = new Set<number>();
     for (const [i, event] of events.entries()) {
       const by = erasureIn(merged[i]);
@@ -188,10 +195,10 @@ function erasureIn(item: PayloadItem): number | undefined {
 }
 
 /**
- * An erasure beyond the source's tree cannot be read, and the source may lag. Only a repair takes
- * its tombstone for false, and only if the archive does not show that the log has signed it.
+ * An erasure beyond the source's tree cannot be read, and the source may lag. Its tombstone is
+ * false only if `signedSize` is given, and does not show that the log has signed the erasure.
  */
-function createTombstoneCheck(source: PrivateSource, signedSize: CopyContext['signedSize']) {
+function createTombstoneCheck(source: PrivateSource, signedSize?: CopyContext['signedSize']) {
   let signed: number | undefined;
   const erasures = new Map<number, ReturnType<typeof asErasure>>();
   return async ({ version, kind, header }: ReplayedEvent, by: number) => {
@@ -202,6 +209,55 @@ function createTombstoneCheck(source: PrivateSource, signedSize: CopyContext['si
     erasures.set(by, erasure);
     return erasureCovers(erasure, { version, kind, tenantId: header.tenantId }) ? 'true' : 'false';
   };
+}
+
+/**
+ * Verifies the items before `to` that a rewrite keeps, because it would make a corrupt response
+ * permanent. Items beyond the source's tree are verified by the copy that reaches them.
+ */
+function createRewriteCheck(context: CopyContext, to = Infinity) {
+  const { files, source, state, config, now, createFrom = state.size } = context;
+  const judge = createTombstoneCheck(source, context.signedSize);
+
+  function isLost({ version, kind, header }: ReplayedEvent): boolean {
+    if (kind !== KIND.client) return false;
+    const status = payloadStatus({ version, kind }, header, undefined, { now: now() });
+    // It may have expired before the hold was known, so it is only fetched again.
+    if (
+      status === 'expired' &&
+      outlivesExpiry(header.expiresAt, holdStartOf(viewOf(state), header.tenantId), now())
+    )
+      state.withheld.add(groupOf(version));
+    return status === 'withheld' && !state.withheld.has(groupOf(version));
+  }
+
+  return async (first: number, items: readonly PayloadItem[]): Promise<void> => {
+    const end = first + items.length;
+    if (end < Math.min(bundleEnd(first), createFrom) && !(await files.get(chunkPath(PAYLOADS, end))))
+      throw corruptFile(files, chunkPath(PAYLOADS, first), 'it is truncated, or the next chunk is missing');
+    if (first >= to) return;
+    const events = await eventsIn(source, first, Math.min(end, to));
+    const hasTenants = events.some(({ header }) => !isDefaultTenant(header.tenantId));
+    const secret = hasTenants ? await config.secretBefore(source, first + events.length) : undefined;
+    const tenantOf = createTenantCache(source.hash, () => secret);
+    for (const event of events) {
+      const item = items[event.version - first];
+      let problem: string | undefined;
+      if (!item) problem = isLost(event) ? 'is missing' : undefined;
+      else if ('erasedBy' in item)
+        problem = (await judge(event, item.erasedBy)) === 'false' ? 'has a false tombstone' : undefined;
+      else {
+        const tenant = isTenantName(item.tenant) ? tenantOf(item.tenant) : undefined;
+        problem = payloadProblem(source.hash, event, item, tenant);
+      }
+      if (problem !== undefined) throw corruptPayload(files, event.version, problem);
+    }
+  };
+}
+
+function corruptPayload(files: WritableFiles, version: number, problem: string): QedError {
+  const folder = chunkPath(PAYLOADS, version).replace(/\d+$/, '');
+  return corruptFile(files, folder, `the payload at version ${version} ${problem}`);
 }
 
 function rangeOf(events: readonly ReplayedEvent[]): { readonly from: number; readonly to: number } {
@@ -233,12 +289,15 @@ function trackConfig(state: SyncState, event: ReplayedEvent, now: number): void 
   state.held.clear();
 }
 
-async function erase({ files, source, onRepair }: CopyContext, event: ReplayedEvent): Promise<void> {
+async function erase(context: CopyContext, event: ReplayedEvent): Promise<void> {
+  const { files, source, onRepair } = context;
+  const checkRewrite = createRewriteCheck(context);
   for await (const versions of erasedBy(source, event))
     await updateChunks(files, PAYLOADS, {
       from: versions[0]!,
       to: versions.at(-1)! + 1,
       onRepair,
+      checkRewrite,
       itemAt: (version, stored) =>
         versions.includes(version) && !(stored && 'erasedBy' in stored)
           ? { erasedBy: event.version }
@@ -260,11 +319,9 @@ function scheduleExpiry(
 }
 
 /** Deletes the payloads of a group that expired by `before` and are not held. */
-export async function expireGroup(
-  { files, source, state, config }: CopyContext,
-  group: number,
-  before: number,
-): Promise<void> {
+export async function expireGroup(context: CopyContext, group: number, before: number): Promise<void> {
+  const { files, source, state, config } = context;
+  const checkRewrite = createRewriteCheck(context);
   const view = await config.policiesBefore(source, source.tree.size);
   state.deadlines.delete(group);
   for await (const events of bundlesIn(source, group, group + GROUP_VERSIONS)) {
@@ -277,6 +334,6 @@ export async function expireGroup(
     }
     const itemAt = (version: number, stored: PayloadItem) =>
       expired.has(version) && stored && 'payload' in stored ? undefined : stored;
-    if (expired.size > 0) await updateChunks(files, PAYLOADS, { ...rangeOf(events), itemAt });
+    if (expired.size > 0) await updateChunks(files, PAYLOADS, { ...rangeOf(events), checkRewrite, itemAt });
   }
 }

@@ -8,9 +8,10 @@ import { QedError } from '../base/errors.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
+import { type PayloadItem } from '../replay/log-source.ts';
 import { createArchiver, type ArchiverOptions } from './archiver.ts';
 import { verifyBackup } from './backups.ts';
-import { chunkPath, encodeChunk, PAYLOADS } from './chunks.ts';
+import { chunkPath, decodeChunk, encodeChunk, PAYLOADS } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import { SYNC_STATE, updateState, type SyncState } from './sync-state.ts';
 
@@ -451,3 +452,94 @@ it.each([
     expect(await advance()).toMatchObject({ payloads: { withheld } });
   },
 );
+
+describe.each(['erasure', 'expiry'])('a chunk that is rewritten for an %s', (cause) => {
+  const all = [
+    secret,
+    retention({ tenant: 'acme', lifetimeMs }),
+    payloadRequest(['erased', 'kept', 'private', 'last'], {
+      tenants: [undefined, 'other', cause === 'expiry' ? 'acme' : undefined, undefined],
+      labels: [[], ['user:1'], [], []],
+    }),
+    erasureOf(2),
+    cause === 'expiry' ? payloadRequest(['later']) : erasureOf(4),
+  ];
+  const timeOf = (index: number) => (index <= 4 ? START : DUE);
+  const [early, full] = [signedLog(all.slice(0, 4), { timeOf }), signedLog(all, { timeOf })];
+  const path = chunkPath(PAYLOADS, 0);
+  const later = (files: MemoryFiles) => archiver(files, 0, { source: filesOfLog(full) });
+  const textsIn = (files: MemoryFiles) =>
+    ['kept', 'private', 'last'].filter((text) => Buffer.from(files.content.get(path)!).includes(text));
+  const changed = (version: number, item: object | undefined) => (items: readonly PayloadItem[]) =>
+    items.map((old, i) => (i === version ? item && ({ ...old, ...item } as PayloadItem) : old));
+
+  async function archivedWith(damage: (items: readonly PayloadItem[]) => readonly PayloadItem[]) {
+    const files = memoryFiles();
+    await archiver(files, 0, { source: filesOfLog(early), now: () => START }).advance();
+    const intact = files.content.get(path)!;
+    return { files, intact, bytes: encodeChunk(PAYLOADS, damage(decodeChunk(PAYLOADS, intact)!)) };
+  }
+
+  describe.each([
+    ['a wrong payload', changed(3, { payload: encodeUtf8('kelp') })],
+    ['a wrong label name', changed(3, { labels: ['user:2'] })],
+    ['a wrong tenant name', changed(3, { tenant: 'otter' })],
+    ['a missing payload', changed(3, undefined)],
+    ['a false tombstone', changed(3, { erasedBy: 6 })],
+    ['a tombstone beyond the log', changed(2, { erasedBy: 99 })],
+    ['a missing last item', (items: readonly PayloadItem[]) => items.slice(0, 5)],
+  ])('with %s', (_, damage) => {
+    it('is kept if only the response was corrupt', async () => {
+      const { files, intact, bytes } = await archivedWith(damage);
+      async function get(name: string) {
+        const file = await files.get(name);
+        return file && name === path ? { ...file, bytes } : file;
+      }
+      expect(await codeOf(later({ ...files, get }).advance())).toBe('archive-damaged');
+      expect(files.content.get(path)).toEqual(intact);
+      await later(files).advance();
+      expect(textsIn(files)).toEqual(['kept', 'last']);
+    });
+
+    it('needs a repair if the file is corrupt', async () => {
+      const { files, bytes } = await archivedWith(damage);
+      files.content.set(path, bytes);
+      const one = later(files);
+      expect(await codeOf(one.advance())).toBe('archive-damaged');
+      await one.repair();
+      await one.advance();
+      const { payloads } = await verifyBackup(location(files), undefined, () => undefined);
+      expect(payloads).toMatchObject({ withheld: 0 });
+      expect(textsIn(files)).not.toContain('private');
+    });
+  });
+});
+
+it('fetches a held payload again that is missing from a rewritten chunk', async () => {
+  const held = signedLog([...batches.slice(0, 5), payloadRequest(['last'])], {
+    timeOf: (index) => (index <= 5 ? START : DUE),
+  });
+  const [files, path] = [memoryFiles(), chunkPath(PAYLOADS, 0)];
+  await archiver(files, 0, { source: filesOfLog(held, 5), now: () => START }).advance();
+  const items = decodeChunk(PAYLOADS, files.content.get(path)!)!;
+  files.content.set(path, encodeChunk(PAYLOADS, items.with(2, undefined)));
+  const one = archiver(files, 0, { source: filesOfLog(held) });
+  await one.advance();
+  await one.advance();
+  expect(await storedIn(files)).toEqual([2]);
+});
+
+it('does not drop a payload that the source lacks because of a corrupt response', async () => {
+  const files = memoryFiles();
+  const one = signedLog([secret, payloadRequest(['kept'])]);
+  await archiver(files, 0, { source: filesOfLog(one) }).advance();
+  files.content.delete(SYNC_STATE);
+  async function get(path: string) {
+    const file = await files.get(path);
+    const bytes = encodeChunk(PAYLOADS, [undefined, { payload: encodeUtf8('kelp'), labels: [] }]);
+    return file && path === chunkPath(PAYLOADS, 0) ? { ...file, bytes } : file;
+  }
+  const source = filesOfLog(one, 2, { ...readersOf(() => one), payloads: NO_PAYLOADS });
+  expect(await codeOf(archiver({ ...files, get }, 0, { source }).advance())).toBe('archive-damaged');
+  expect((await archivedPayloads(files, 2))[1]).toMatchObject({ payload: encodeUtf8('kept') });
+});

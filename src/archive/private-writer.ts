@@ -81,8 +81,18 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   let known = emptyState();
   let pausedUntil = 0;
 
+  const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
+
   function contextOf(tree: Tree, state: SyncState, newestTree?: OpenRecorded): CopyContext {
-    return { files, state, config, isLeader, now, source: { ...readers, hash, tree, newestTree } };
+    return {
+      files,
+      state,
+      config,
+      isLeader,
+      now,
+      signedSize,
+      source: { ...readers, hash, tree, newestTree },
+    };
   }
 
   async function update(
@@ -145,11 +155,10 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
       };
     },
     async repair(tree, openRecorded) {
-      const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
       const paths = new Set<string>();
       const rebuilt = emptyState();
       const context = contextOf(tree, rebuilt, openRecorded);
-      await copy({ ...context, signedSize, onRepair: (path) => void paths.add(path) }, 0);
+      await copy({ ...context, isRepair: true, onRepair: (path) => void paths.add(path) }, 0);
       // Copied only once, because a running archiver replaces the state every few seconds.
       await update(tree, ({ state }) => Promise.resolve(void Object.assign(state, rebuilt)));
       return [...paths];
