@@ -31,6 +31,7 @@ import { openDiskReserve } from './disk-reserve.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { createLogClient } from './log-client.ts';
 import { openSpool, type Receipt, type Spool, type SpoolState, type SpoolRequest } from './spool.ts';
+import { rejectLinks } from './reject-links.ts';
 import { storeRejected } from './store-rejected.ts';
 
 export interface GatewayOptions {
@@ -56,8 +57,8 @@ export interface GatewayOptions {
    */
   readonly follow?: boolean | undefined;
   /**
-   * With `follow`: also follows a log that has lost its newest events. See `openSeries`. With
-   * `tenant`, events of other tenants then block delivery.
+   * With `follow`: also follows a log that has lost its newest events. See `openSeries`. Only
+   * events of `tenant`, or without it of the default tenant, are then delivered.
    */
   readonly acceptLoss?: boolean | undefined;
   /** Discards the key rotations that the spool has recorded, after a restore has lost them. */
@@ -194,6 +195,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     onEvent({ kind: 'failed', error: failure });
   }
   await makeDirectory(directory);
+  await rejectLinks(directory);
   const reserve = await openDiskReserve(directory);
   const store = await openGuarded(directory, () =>
     openLevelStore(join(directory, 'db'), { writeBufferBytes: WRITE_BUFFER_BYTES }),
@@ -247,8 +249,8 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         ? { policies: policiesOf(options), acceptLoss: options.acceptLoss ?? false }
         : undefined,
       // After a loss, the operator delivers a tenant's spool with an unbound key. The tenant may
-      // have written anything to it.
-      onlyTenant: options.acceptLoss ? defaultTenant : undefined,
+      // have written anything to it, so the spool cannot name its own tenant.
+      onlyTenant: options.acceptLoss ? { name: defaultTenant } : undefined,
       onRollback: (error) => onEvent({ kind: 'rollback', error }),
       pin: (vkey) => spool.save({ vkey }),
       headStore: rotationOnlyStore(

@@ -32,8 +32,8 @@ export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'disc
   readonly pin: (vkey: string) => Promise<void>;
   /** If set, switches to the successor of a closed log. The endpoints must cover both logs. */
   readonly follow: { readonly policies: readonly Policy[]; readonly acceptLoss: boolean } | undefined;
-  /** If set, events of any other tenant block delivery. */
-  readonly onlyTenant?: string | undefined;
+  /** If set, events of any other tenant block delivery. No name means the default tenant. */
+  readonly onlyTenant?: { readonly name: string | undefined } | undefined;
   /** The log contradicts a state that it signed earlier, as it does after a restore. */
   readonly onRollback: (error: QedError) => void;
   /** Stores verified key rotations. */
@@ -201,12 +201,12 @@ export function createLogClient(options: LogClientOptions): LogClient {
             hint: 'Drain the spool with an unbound key first.',
           },
         );
-      if (onlyTenant !== undefined && events.some(({ tenant }) => tenant !== onlyTenant))
+      if (onlyTenant && events.some(({ tenant }) => tenant !== onlyTenant.name))
         throw new QedError(
           'forbidden',
-          `cannot deliver: the spool has events of another tenant than ${JSON.stringify(onlyTenant)}`,
+          `cannot deliver: the spool has events of another tenant than ${onlyTenant.name === undefined ? 'the default tenant' : JSON.stringify(onlyTenant.name)}`,
           {
-            hint: 'If the spool came from a tenant, these events are forged. If it is your own, restart without --accept-loss.',
+            hint: 'If the spool came from a tenant, name it with --tenant; events of other tenants are forged. If it is your own, restart without --accept-loss.',
           },
         );
       const { caller } = await connect();

@@ -1,7 +1,8 @@
-import { appendFileSync, readFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { createGateway } from './gateway.ts';
 import { storeRejected } from './store-rejected.ts';
 
 const event = { eventDigest: new Uint8Array(32), event: Uint8Array.of(1), labels: [], tenant: undefined };
@@ -38,3 +39,26 @@ it('starts a new line after one that a crash interrupted', () =>
     await storeRejected(directory, event, 0, 'too large');
     expect(JSON.parse(linesOf(path).at(-1)!)).toMatchObject({ offset: 0, eventBase64: 'AQ==' });
   }));
+
+it('does not append to the target of a symbolic link', () =>
+  withTempDir(async (directory) => {
+    const target = join(directory, 'target');
+    writeFileSync(target, 'kept');
+    symlinkSync(target, join(directory, 'refused.ndjson'));
+    await expect(storeRejected(directory, event, 0, 'too large')).rejects.toThrow('symbolic link');
+    expect(readFileSync(target, 'utf8')).toBe('kept');
+  }));
+
+it.each(['refused.ndjson', 'reserve', 'db/LOG', 'guard/000003.log'])(
+  'a gateway does not start if %s is a symbolic link',
+  (name) =>
+    withTempDir(async (directory) => {
+      const [spool, target] = [join(directory, 'spool'), join(directory, 'target')];
+      for (const database of ['db', 'guard']) mkdirSync(join(spool, database), { recursive: true });
+      writeFileSync(target, 'kept');
+      symlinkSync(target, join(spool, name));
+      const run = createGateway({ to: ['http://log'], spool }).then((gateway) => gateway.close());
+      await expect(run).rejects.toThrow('symbolic link');
+      expect(readFileSync(target, 'utf8')).toBe('kept');
+    }),
+);

@@ -1,8 +1,10 @@
-import { open } from 'node:fs/promises';
+import { constants, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../base/atomic-file.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type SpoolEvent } from './spool.ts';
+
+const { O_APPEND, O_CREAT, O_NOFOLLOW, O_RDWR } = constants;
 
 /** Appends a rejected event to refused.ndjson, which then has the only copy of its payload. */
 export async function storeRejected(
@@ -20,7 +22,7 @@ export async function storeRejected(
     tenant,
     eventBase64,
   });
-  const file = await open(join(directory, 'refused.ndjson'), 'a+', 0o600);
+  const file = await open(join(directory, 'refused.ndjson'), O_RDWR | O_APPEND | O_CREAT | O_NOFOLLOW, 0o600);
   try {
     const { size } = await file.stat();
     // A crash can leave a partial line, which must not corrupt this one.

@@ -74,30 +74,51 @@ it('gateway: does not move spooled events to the tenant of a new key', () =>
     expect(await textsOf(api, 'acme')).toEqual([]);
   }));
 
-it.each(['globex', undefined])(
-  'gateway: after a loss, does not deliver events of %s from the spool of another tenant',
-  (tenant) =>
-    withBoundKey(async (api, _bound, spool) => {
-      const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, spool };
-      const offline = await createGateway({
-        ...options,
-        apiKey: 'invented',
-        transport: () => Promise.reject(new Error('offline')),
-      });
-      await offline.add('forged', { tenant }).finally(offline.close);
-      const recovery = { ...options, apiKey: 'admin', follow: true, transport: injectTransport(api.app) };
-      const gateway = await createGateway({ ...recovery, acceptLoss: true, tenant: 'acme' });
-      await until(
-        'delivery ends',
-        () => gateway.status().waiting === 0 || gateway.status().trouble !== null,
-      ).finally(gateway.close);
-      expect(gateway.status().trouble).toContain('another tenant');
-      expect(await textsOf(api, tenant)).toEqual([]);
+it('gateway: keeps the events of one bound key from the tenant of another', () =>
+  withBoundKey(async (api, apiKey, spool) => {
+    const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, spool };
+    const offline = await createGateway({
+      ...options,
+      apiKey,
+      transport: () => Promise.reject(new Error('offline')),
+    });
+    await offline.add('own').finally(offline.close);
+    const online = { ...options, transport: injectTransport(api.app) };
+    const other = await createGateway({ ...online, apiKey: await createBoundKey(api, 'globex', ['append']) });
+    await until('delivery fails', () => other.status().trouble !== null).finally(other.close);
+    expect(other.status()).toMatchObject({ waiting: 1, refused: 0 });
 
-      const trusting = await createGateway({ ...recovery, tenant: 'acme' });
-      await until('the event is proven', () => trusting.status().waiting === 0).finally(trusting.close);
-      expect(await textsOf(api, tenant)).toEqual(['forged']);
-    }),
+    const unbound = await createGateway({ ...online, apiKey: 'admin', tenant: 'globex' });
+    await until('the event is proven', () => unbound.status().waiting === 0).finally(unbound.close);
+    expect([await textsOf(api, 'acme'), await textsOf(api, 'globex')]).toEqual([['own'], []]);
+  }));
+
+it.each([
+  ['globex', 'acme'],
+  [undefined, 'acme'],
+  ['globex', undefined],
+])('gateway: after a loss, does not deliver events of %s from the spool of %s', (tenant, owner) =>
+  withBoundKey(async (api, _bound, spool) => {
+    const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, spool };
+    const offline = await createGateway({
+      ...options,
+      apiKey: 'invented',
+      transport: () => Promise.reject(new Error('offline')),
+    });
+    await offline.add('forged', { tenant }).finally(offline.close);
+    const recovery = { ...options, apiKey: 'admin', follow: true, transport: injectTransport(api.app) };
+    const gateway = await createGateway({ ...recovery, acceptLoss: true, tenant: owner });
+    await until(
+      'delivery ends',
+      () => gateway.status().waiting === 0 || gateway.status().trouble !== null,
+    ).finally(gateway.close);
+    expect(gateway.status().trouble).toContain('another tenant');
+    expect(await textsOf(api, tenant)).toEqual([]);
+
+    const trusting = await createGateway({ ...recovery, tenant: 'acme' });
+    await until('the event is proven', () => trusting.status().waiting === 0).finally(trusting.close);
+    expect(await textsOf(api, tenant)).toEqual(['forged']);
+  }),
 );
 
 it('pino: logs only lines of the bound tenant', () =>
