@@ -101,6 +101,15 @@ it('deduplicates only with an idempotency key', async () => {
   expect(size()).toBe(5);
 });
 
+it('logs each record once when a key is reused with additional records', async () => {
+  expect([await statusOf('a\n', KEY), await statusOf('a\nb\n', KEY), size()]).toEqual([200, 409, 1]);
+  const key = { 'idempotency-key': 'batch 2' };
+  const wholePart = LARGE.slice(0, (2 * LARGE.length) / 3);
+  expect([await statusOf(wholePart, key), size()]).toEqual([200, 3]);
+  expect([await statusOf(LARGE, key), size()]).toEqual([200, 4]);
+  expect([await statusOf(`${LARGE}{}`, key), size()]).toEqual([409, 4]);
+});
+
 it.each([
   ['rate-limited', 429, {}, 6],
   ['log-closed', 503, {}, 6],
