@@ -95,7 +95,7 @@ function hasOtherWriter(path: string, own: string): boolean {
   });
 }
 
-function syncDirectorySync(path: string): void {
+export function syncDirectorySync(path: string): void {
   if (!CAN_SYNC_DIRECTORY) return;
   const directory = openSync(path, 'r');
   try {

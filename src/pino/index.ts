@@ -142,7 +142,7 @@ export default function transport(options: PinoTransportOptions): Writable {
 interface DeliveryWorker {
   /** Starts draining the spool, unless already running. */
   readonly start: () => void;
-  /** Resolves when the spool is drained or the timeout expires, and stops delivery. */
+  /** Resolves when the spool is drained or the timeout expires. Stops delivery, and fsyncs. */
   readonly finish: (milliseconds: number) => Promise<void>;
 }
 
@@ -217,6 +217,11 @@ function createDeliveryWorker(append: Append, spool: Spool, directory: string): 
       await waitAtMost(milliseconds, idle);
       isStopped = true;
       backoff.abort();
+      try {
+        spool.sync();
+      } catch (error) {
+        warn(`cannot fsync ${directory}: ${reasonOf(error)}`);
+      }
       if (isRunning)
         warn(`undelivered lines remain in ${directory}. The next process with these settings sends them`);
     },

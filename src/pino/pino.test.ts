@@ -2,12 +2,13 @@
 // tests.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
+import fs, {
   closeSync,
   existsSync,
   mkdirSync,
   openSync,
   readdirSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -289,6 +290,16 @@ describe('spool files', () => {
       return Promise.resolve();
     }));
 
+  it('are not read or sealed through a symbolic link', () =>
+    withTempDir((directory) => {
+      const target = join(directory, 'target');
+      writeFileSync(target, 'secret\n', { mode: 0o600 });
+      symlinkSync(target, join(directory, ended));
+      expect(open(directory).next()).toBeUndefined();
+      expect(statSync(target).mode & 0o777).toBe(0o600);
+      return Promise.resolve();
+    }));
+
   it('can be recovered by two processes concurrently', () => {
     return withTempDir((directory) => {
       writeFileSync(join(directory, ended), 'a\n');
@@ -315,4 +326,25 @@ it('keeps its spool when the application changes its working directory', () =>
       process.chdir(before);
     }
     expect(filesIn(join(directory, 'qed-pino'))).toHaveLength(1);
+  }));
+
+it('fsyncs undelivered lines when it closes', () =>
+  withTempDir(async (directory) => {
+    const rejecting = () => Promise.resolve(jsonResponse(401, { code: 'unauthorized', error: 'wrong key' }));
+    const options = { endpoints: ['http://log.example'], trust: 'none', closeMs: 0, transport: rejecting };
+    const stream = transport({ ...options, directory });
+    const synced: number[] = [];
+    const { fsyncSync } = fs;
+    fs.fsyncSync = (file) => void synced.push(fs.fstatSync(file).ino);
+    stream.write('{"number":1}\n');
+    await new Promise((resolve) => stream.end('{"number":2}\n', () => resolve(undefined))).finally(
+      () => (fs.fsyncSync = fsyncSync),
+    );
+    const spool = join(directory, readdirSync(directory)[0]!);
+    expect(synced).toHaveLength(2);
+    expect(synced).toEqual(
+      filesIn(spool)
+        .sort()
+        .map((name) => statSync(join(spool, name)).ino),
+    );
   }));

@@ -2,7 +2,7 @@
 // deleted. Its name is the idempotency key, so a resent batch is logged once, even across restarts.
 //
 // Lines are written before `append` returns, without fsync. They survive a process crash, but the
-// latest can be lost in a machine crash.
+// latest can be lost in a machine crash before `sync`.
 //
 // The name also records `sendEvents`, so that a later process with another setting neither drops
 // nor discloses the payloads.
@@ -10,10 +10,11 @@
 // Processes can share the directory. Each recovers the files of processes that have exited. A
 // process in another container can look as if it had, so a file is sealed before it is recovered,
 // and its owner continues in a new one.
-import {
-  chmodSync,
+import fs, {
   closeSync,
+  constants,
   existsSync,
+  fchmodSync,
   fstatSync,
   ftruncateSync,
   openSync,
@@ -26,8 +27,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectorySync } from '../base/make-directory.ts';
-import { writeFileAtomicSync } from '../base/atomic-file.ts';
+import { syncDirectorySync, writeFileAtomicSync } from '../base/atomic-file.ts';
 import { reasonOf } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { isRunning } from '../base/is-running.ts';
 
 export interface Batch {
@@ -50,6 +52,8 @@ export interface Spool {
   readonly split: (batch: Batch) => void;
   /** Renames the file so that it is kept but no longer sent. Returns its new path. */
   readonly quarantine: (batch: Batch) => string;
+  /** Makes all undelivered lines durable. */
+  readonly sync: () => void;
 }
 
 export interface SpoolOptions {
@@ -190,6 +194,11 @@ export function openSpool(options: SpoolOptions): Spool {
       dequeue(name);
       return path;
     },
+    sync() {
+      finish();
+      for (const { name } of queue) withFile(pathOf(name), fs.fsyncSync);
+      syncDirectorySync(directory);
+    },
   };
 }
 
@@ -197,10 +206,27 @@ function halfName(name: string, half: number): string {
   return name.replace('.ndjson', `${half}.ndjson`);
 }
 
-/** Undefined if another process has already recovered and delivered the file. */
+/**
+ * Undefined if another process has already recovered and delivered the file, or if it is a symbolic
+ * link, whose target would be disclosed to the log.
+ */
+function withFile<Result>(path: string, use: (file: number) => Result): Result | undefined {
+  let file: number | undefined;
+  try {
+    file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW);
+    return use(file);
+  } catch (error) {
+    const code = fieldOf(error, 'code');
+    if (code === 'ENOENT' || code === 'ELOOP') return undefined;
+    throw error;
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+}
+
 function readBatch(path: string, { name }: SpoolFile): Batch | undefined {
-  if (!existsSync(path)) return undefined;
-  const lines = readFileSync(path, 'utf8').split('\n').slice(0, -1);
+  const lines = withFile(path, (file) => readFileSync(file, 'utf8').split('\n').slice(0, -1));
+  if (!lines) return undefined;
   return { name, lines, time: Number.parseInt(name, 10), sendEvents: !name.includes(DIGESTS_ONLY) };
 }
 
@@ -232,9 +258,9 @@ export function hasOrphanedFiles(directory: string): boolean {
 
 function seal(path: string): void {
   try {
-    chmodSync(path, READABLE);
+    withFile(path, (file) => fchmodSync(file, READABLE));
   } catch {
-    // The file is already delivered, or the file system has no modes. Recovery must still proceed.
+    // The file system may have no modes. Recovery must still proceed.
   }
 }
 
