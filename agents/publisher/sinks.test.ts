@@ -129,7 +129,7 @@ describe('an SQLite database', () => {
       const sink = openSink(path, conflicts);
       await sink.send(entries(0, 5), null, never);
       await sink.send(entries(2, 8), 1, never);
-      expect(await codeOfPromise(checkSink({ kind: 'sqlite', path }, log.trust))).toBe('accepted');
+      expect(await codeOfPromise(checkSink({ kind: 'sqlite', path }, log.trust))).toBe('store-locked');
       await sink.close();
       const checked = await checkSink({ kind: 'sqlite', path }, log.trust);
       expect(checked).toEqual({ snapshots: 8, versions: 8, first: 0, last: 7, late: 0 });
@@ -173,14 +173,20 @@ describe('an SQLite database', () => {
       const sink = openSink(path);
       await sink.send(entries(0, 2), null, never);
       await sink.close();
-      expect(existsSync(`${path}.holder`)).toBe(false);
       mkdirSync(`${path}.lock`);
-      // No process has this id, because it is above the system's limit.
-      writeFileSync(`${path}.holder`, '99999999');
       await sink.send(entries(2, 3), 1, never);
+      mkdirSync(`${path}.lock`);
+      expect(await codeOfPromise(openSink(path).send(entries(3, 4), 2, never))).toBe('store-locked');
+      expect(existsSync(`${path}.lock`)).toBe(true);
       await sink.close();
-      writeFileSync(`${path}.holder`, String(process.ppid));
-      expect(await codeOfPromise(sink.send(entries(3, 4), 2, never))).toBe('store-locked');
+    }));
+
+  it('grants the lock to one of two concurrent writers, whatever their process ids', () =>
+    withTempDir(async (directory) => {
+      const sinks = [0, 1].map(() => openSink(join(directory, 'a.db')));
+      const results = await Promise.allSettled(sinks.map((sink) => sink.send(entries(0, 2), null, never)));
+      for (const sink of sinks) await sink.close();
+      expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
     }));
 
   it('rolls back a commit that was interrupted at any write', () =>

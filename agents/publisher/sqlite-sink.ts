@@ -7,9 +7,10 @@
 // only once, even if it is delivered several times.
 //
 // The WebAssembly build of SQLite locks with a PATH.lock directory, which other programs ignore and
-// which survives a kill. The owner therefore writes its PID to PATH.holder, so that stale locks can
-// be removed. Other programs should read a copy or wait until the publisher stops.
-import fs, { existsSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+// which survives a kill. The owner therefore holds a kernel lock on PATH.holder, so that a stale
+// directory can be removed. Other programs should read a copy or wait for the publisher to stop.
+import fs, { existsSync, rmdirSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -19,7 +20,7 @@ import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snap
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { verifyLine } from '../store/verify.ts';
 import { sinkError, type Sink } from './sink.ts';
-import { isRunning } from '../../src/base/is-running.ts';
+import { tryLock } from '../../src/archive/untrusted-paths.ts';
 
 const TABLE = `
   CREATE TABLE IF NOT EXISTS snapshots (
@@ -47,7 +48,7 @@ export interface SqliteOptions {
 
 export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOptions): Sink {
   const name = `sqlite:${path}`;
-  let db: Database | undefined;
+  let opened: OpenDatabase | undefined;
   let inode: bigint | undefined;
   const inodeNow = () => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino;
 
@@ -83,13 +84,10 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
   /**
    * Closes the database after a failed write, so that the next attempt sees what is really stored.
    */
-  function close(): void {
-    try {
-      db?.close();
-    } finally {
-      db = undefined;
-      releaseDatabase(path);
-    }
+  async function close(): Promise<void> {
+    const closing = opened;
+    opened = undefined;
+    await closing?.close();
   }
 
   return {
@@ -97,27 +95,21 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
     async send(entries) {
       try {
         // Writes to a deleted file would succeed, and be lost.
-        if (db && inodeNow() !== inode) close();
-        if (!db) {
-          db = await openDatabase(path);
-          db.exec('PRAGMA synchronous = FULL');
-          db.exec(TABLE);
+        if (opened && inodeNow() !== inode) await close();
+        if (!opened) {
+          opened = await openDatabase(path);
+          opened.db.exec('PRAGMA synchronous = FULL');
+          opened.db.exec(TABLE);
           inode = inodeNow();
         }
-        insert(db, entries);
+        insert(opened.db, entries);
       } catch (error) {
-        try {
-          close();
-        } catch {
-          // Report the original error instead.
-        }
+        // Report the original error instead.
+        await close().catch(() => undefined);
         throw sinkError(name, error);
       }
     },
-    async close() {
-      await Promise.resolve();
-      if (db) close();
-    },
+    close,
   };
 }
 
@@ -127,19 +119,37 @@ export function signaturesOf(line: string): string {
   return checkpoint.slice(checkpoint.lastIndexOf('\n\n') + 2);
 }
 
-/** The caller must call `releaseDatabase`, also if this fails. */
-export async function openDatabase(path: string): Promise<Database> {
-  holdDatabase(path);
-  // Loaded lazily: only the SQLite sink needs it.
-  const { default: sqlite } = await import('node-sqlite3-wasm');
-  const db = new sqlite.Database(path);
+export interface OpenDatabase {
+  readonly db: Database;
+  /** Also releases the lock. */
+  readonly close: () => Promise<void>;
+}
+
+export async function openDatabase(path: string): Promise<OpenDatabase> {
+  const unlock = await tryLock(resolve(`${path}.holder`));
+  if (!unlock)
+    throw new QedError('store-locked', `${path} is in use by this or another process`, {
+      hint: 'Stop that process, or use a copy of the database.',
+    });
+  let db: Database | undefined;
+  const close = async (): Promise<void> => {
+    try {
+      db?.close();
+    } finally {
+      await unlock();
+    }
+  };
   try {
+    if (existsSync(`${path}.lock`)) rmdirSync(`${path}.lock`);
+    // Loaded lazily: only the SQLite sink needs it.
+    const { default: sqlite } = await import('node-sqlite3-wasm');
+    db = new sqlite.Database(path);
     rollBackJournal(db);
+    return { db, close };
   } catch (error) {
-    db.close();
+    await close();
     throw error;
   }
-  return db;
 }
 
 /**
@@ -157,22 +167,4 @@ function rollBackJournal(db: Database): void {
   } finally {
     fs.accessSync = accessSync;
   }
-}
-
-function holdDatabase(path: string): void {
-  const holderPath = `${path}.holder`;
-  const holder = existsSync(holderPath) ? Number(readFileSync(holderPath, 'utf8')) : undefined;
-  if (holder !== undefined && holder !== process.pid && isRunning(holder)) {
-    throw new QedError('store-locked', `${path} is in use by process ${holder}`, {
-      hint: `Stop it. If that process is something else, remove ${holderPath}.`,
-    });
-  }
-  writeFileSync(holderPath, String(process.pid));
-  if (existsSync(`${path}.lock`)) rmdirSync(`${path}.lock`);
-}
-
-export function releaseDatabase(path: string): void {
-  const holderPath = `${path}.holder`;
-  if (existsSync(holderPath) && Number(readFileSync(holderPath, 'utf8')) === process.pid)
-    rmSync(holderPath, { force: true });
 }

@@ -11,7 +11,7 @@ import { parseLine } from '../../src/gossip/snapshots.ts';
 import { formatAddress } from '../../src/http/listen.ts';
 import { requireSnapshots, verifyLine } from '../store/verify.ts';
 import { type SinkName } from './sink.ts';
-import { openDatabase, releaseDatabase, signaturesOf } from './sqlite-sink.ts';
+import { openDatabase, signaturesOf, type OpenDatabase } from './sqlite-sink.ts';
 
 export interface SinkChecked {
   readonly snapshots: number;
@@ -72,9 +72,10 @@ function linesOf(sink: SinkName, idleMs: number): AsyncIterable<string> {
 }
 
 async function* sqliteLines(path: string): AsyncGenerator<string> {
-  let db: Database | undefined;
+  let opened: OpenDatabase | undefined;
   try {
-    db = await openDatabase(path);
+    opened = await openDatabase(path);
+    const { db } = opened;
     checkTable(db);
     // One scan without a condition, so that no row can be skipped because of its id.
     const statement = db.prepare(`
@@ -103,8 +104,7 @@ async function* sqliteLines(path: string): AsyncGenerator<string> {
     if (cause instanceof QedError) throw cause;
     throw new QedError('store-failed', `cannot read ${path}: ${String(cause)}`, { cause });
   } finally {
-    db?.close();
-    releaseDatabase(path);
+    await opened?.close();
   }
 }
 
