@@ -170,7 +170,7 @@ const ranges: Command<typeof apiOptions> = {
   describe: 'List the gateways registered with a log',
   options: apiOptions,
   positional: withExitCodes,
-  examples: [['$0 gateway ranges', 'show the owner and event count of each range']],
+  examples: [['$0 gateway ranges', 'show the owner and next offset of each range']],
   async run(flags, context) {
     const all: z.output<typeof rangesResponse>['gateways'] = [];
     for (let from = 0; ;) {
@@ -183,7 +183,7 @@ const ranges: Command<typeof apiOptions> = {
         continue;
       }
       const rows = all.map(({ range, owner, next }) => [`${range}`, owner, `${next}`]);
-      const table = formatTable([['RANGE', 'OWNER', 'EVENTS'], ...rows]);
+      const table = formatTable([['RANGE', 'OWNER', 'NEXT OFFSET'], ...rows]);
       print(
         context,
         flags.json,
