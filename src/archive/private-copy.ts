@@ -2,6 +2,7 @@
 // Every operation is idempotent. A true tombstone is final, so a lagging archiver cannot undo it.
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { QedError } from '../base/errors.ts';
+import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type Header } from '../protocol/header.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
@@ -15,7 +16,15 @@ import { emptyCounts, payloadProblem, type PayloadCounts } from '../replay/paylo
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { corruptFile, type WritableFiles } from '../storage/archive-files.ts';
 import { deadlineOf } from '../storage/segments/payload-block.ts';
-import { bundleEnd, chunkPath, HEADERS, PAYLOADS, updateChunks, type ChunkUpdate } from './chunks.ts';
+import {
+  bundleEnd,
+  chunkPath,
+  encodeChunk,
+  HEADERS,
+  PAYLOADS,
+  updateChunks,
+  type ChunkUpdate,
+} from './chunks.ts';
 import { isHeldIn } from './holds.ts';
 import { policyOf, type LoggedConfig } from './logged-config.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
@@ -178,17 +187,26 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
 
   return async (events: readonly ReplayedEvent[]): Promise<void> => {
     const { from, to } = rangeOf(events);
-    const items = events.map(({ headerBytes: header, payload }) => ({ header, payload }));
+    const items = events.map(headerItem);
     await updateChunks(files, HEADERS, {
       from,
       to,
       createFrom,
       onRepair,
       itemAt: (version) => items[version - from]!,
+      // A rewrite would make a corrupt response permanent.
+      async checkRewrite(first, kept) {
+        const earlier = first < from ? await eventsIn(source, first, from) : [];
+        const encoded = encodeChunk(HEADERS, kept.slice(0, earlier.length));
+        if (!equalBytes(encoded, encodeChunk(HEADERS, earlier.map(headerItem))))
+          throw corruptFile(files, chunkPath(HEADERS, first), 'it has a wrong header');
+      },
     });
     await account(events, secret(), writePage);
   };
 }
+
+const headerItem = ({ headerBytes: header, payload }: ReplayedEvent) => ({ header, payload });
 
 function erasureIn(item: PayloadItem): number | undefined {
   return item && 'erasedBy' in item ? item.erasedBy : undefined;

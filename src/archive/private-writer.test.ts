@@ -11,7 +11,7 @@ import { SKEW_MS } from '../protocol/limits.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { createArchiver, type ArchiverOptions } from './archiver.ts';
 import { verifyBackup } from './backups.ts';
-import { chunkPath, decodeChunk, encodeChunk, PAYLOADS } from './chunks.ts';
+import { chunkPath, decodeChunk, encodeChunk, HEADERS, PAYLOADS } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import { SYNC_STATE, updateState, type SyncState } from './sync-state.ts';
 
@@ -542,4 +542,20 @@ it('does not drop a payload that the source lacks because of a corrupt response'
   const source = filesOfLog(one, 2, { ...readersOf(() => one), payloads: NO_PAYLOADS });
   expect(await codeOf(archiver({ ...files, get }, 0, { source }).advance())).toBe('archive-damaged');
   expect((await archivedPayloads(files, 2))[1]).toMatchObject({ payload: encodeUtf8('kept') });
+});
+
+it('does not write back corrupt headers that lie outside the copied range', async () => {
+  const [files, path] = [memoryFiles(), chunkPath(HEADERS, 0)];
+  const one = signedLog([secret, payloadRequest(['first']), payloadRequest(['second'])]);
+  await archiver(files, 0, { source: filesOfLog(one) }).advance();
+  const intact = files.content.get(path)!;
+  await updateState(files, (state) => Promise.resolve(void (state.size = 2)));
+  const bytes = encodeChunk(HEADERS, decodeChunk(HEADERS, intact)!.toReversed());
+  async function get(name: string) {
+    const file = await files.get(name);
+    return file && name === path ? { ...file, bytes } : file;
+  }
+  const sync = archiver({ ...files, get }, 0, { source: filesOfLog(one) }).advance();
+  expect(await codeOf(sync)).toBe('archive-damaged');
+  expect(files.content.get(path)).toEqual(intact);
 });
