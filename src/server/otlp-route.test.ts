@@ -78,7 +78,7 @@ async function withLossyProxy(
       count += 1;
       if (lost.includes(count)) {
         upstream.resume();
-        response.writeHead(503, { 'retry-after': '0' }).end();
+        response.writeHead(503, { 'retry-after': '1' }).end();
       } else {
         response.writeHead(upstream.statusCode!, upstream.headers);
         upstream.pipe(response);

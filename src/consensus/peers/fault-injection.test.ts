@@ -164,3 +164,14 @@ describe('two nodes', () => {
     expect(await b.peer(records[0]).fetch('x')).toHaveLength(1);
   });
 });
+
+it('starts no negative timer when a delay is lifted with messages queued', () => {
+  const original = globalThis.setTimeout;
+  const delays: number[] = [];
+  Object.assign(globalThis, { setTimeout: (_run: unknown, ms: number) => void delays.push(ms) });
+  let time = 0;
+  const queue = createDelayQueue(() => (time += 10));
+  for (const delayMs of [1, 0]) queue.pass({ isCut: false, delayMs }, () => undefined);
+  globalThis.setTimeout = original;
+  expect(delays).toEqual([1, 0]);
+});

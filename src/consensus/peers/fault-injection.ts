@@ -66,13 +66,14 @@ export function createDelayQueue(now: () => number): DelayQueue {
         work();
         return;
       }
-      lastDue = Math.max(lastDue, now() + delayMs);
+      const time = now();
+      lastDue = Math.max(lastDue, time + delayMs);
       waiting.push(work);
       // Timers may fire out of order, so each one runs the oldest queued item.
       const timer = setTimeout(() => {
         timers.delete(timer);
         waiting.shift()?.();
-      }, lastDue - now());
+      }, lastDue - time);
       timers.add(timer);
     },
     close() {
