@@ -1,5 +1,5 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { renameSync, rmSync } from 'node:fs';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   add,
@@ -18,6 +18,7 @@ import { restore } from '../node/recovery/restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { findOpenEpoch } from '../consensus/etcd/registration.ts';
 import { createByteMac } from '../node/startup/join-mac.ts';
+import { openLevelStore } from '../storage/level.ts';
 import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { QedError } from '../base/errors.ts';
@@ -157,6 +158,31 @@ itHere('neither removes nor rebuilds the only reachable node with the records th
     await cluster.start('b', on);
     const rebuilt = await rebuild();
     await until('a catches up', () => isReady(rebuilt) && has(rebuilt, 'one'));
+  }),
+);
+
+itHere('rebuilds a node without comparing it with etcd only if its database is missing', () =>
+  withEtcd(async (cluster, etcd, on) => {
+    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    await untilAdded(b, 'one');
+    await cluster.stop(b);
+    const restoreSnapshot = etcd.snapshot();
+    await untilAdded(a, 'two');
+    await cluster.stop(a);
+    await restoreSnapshot();
+    await cluster.start('b', on);
+    const rebuild = () => codeOfPromise(cluster.start('a', { ...on, isRebuilt: true }));
+    const database = join(cluster.path, 'a', 'db');
+
+    const store = await openLevelStore(database);
+    const whileOpen = await rebuild();
+    await store.close();
+    expect(whileOpen).toBe('store-locked');
+    expect(await rebuild()).toBe('etcd-lost');
+    writeFileSync(join(database, 'FLOOR'), 'corrupt');
+    expect(await rebuild()).toBe('store-corrupt');
+    renameSync(database, `${database}.old`);
+    expect(await rebuild()).toBe('accepted');
   }),
 );
 

@@ -18,7 +18,7 @@ import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engi
 import { type Engine } from '../../consensus/engine.ts';
 import { type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
-import { type MemberRecord } from '../../consensus/peers/members.ts';
+import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { hasIdentity, type Identity } from './identity.ts';
@@ -40,6 +40,8 @@ export interface StartupContext {
   /** The configured join addresses, and the cluster discovered through them. */
   readonly join: JoinOptions | undefined;
   readonly cluster: FoundCluster | undefined;
+  /** Set if a rebuild has already joined that cluster. */
+  readonly joined: JoinResponse | undefined;
   readonly joinContext: JoinContext;
   readonly isMoved: boolean;
   /** Throws if this node must not bootstrap an empty log. */

@@ -49,12 +49,6 @@ const info = z.object({
   vkey: z.string(),
   keepsEvents: z.boolean(),
 });
-const memberList = z.object({
-  nodeId: z.string(),
-  members: z.array(
-    z.object({ nodeId: z.string(), isLeader: z.boolean(), roundTripMs: z.number().nullable() }),
-  ),
-});
 const joinResponse = z.looseObject({ vkey: z.string(), mac: z.string() });
 const NONCE_BYTES = 16;
 
@@ -109,22 +103,6 @@ export function findCluster(options: JoinOptions, joinContext: JoinContext): Pro
     if (!parsed.success)
       throw new QedError('server-failed', 'invalid /info response: not a compatible qed node');
     return { url, localHost, ...parsed.data };
-  });
-}
-
-/**
- * Waits until a peer is the leader or is connected to a leader other than `nodeId`. Only a leader
- * is known to have every committed record.
- */
-export function waitForLeader(options: JoinOptions, nodeId: string, joinContext: JoinContext): Promise<void> {
-  const { signal } = joinContext;
-  return retryUntilResponse(options, joinContext, async (url) => {
-    const { json } = await requestManagement(`${url}/members`, undefined, { ...options, signal });
-    const parsed = memberList.safeParse(json);
-    if (!parsed.success) throw new QedError('server-failed', 'malformed /members response');
-    const leader = parsed.data.members.find((member) => member.isLeader && member.nodeId !== nodeId);
-    if (leader && (leader.nodeId === parsed.data.nodeId || leader.roundTripMs !== null)) return;
-    throw new QedError('no-leader', 'the other nodes have no leader, so this node keeps its data');
   });
 }
 

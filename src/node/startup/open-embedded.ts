@@ -64,7 +64,7 @@ async function chooseStart(context: StartupContext): Promise<EmbeddedEngineOptio
   }
   await writeFile(marker, `${cluster.url}\n`);
   const record = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
-  const joined = await joinCluster(wanted, record, identity, joinContext);
+  const joined = context.joined ?? (await joinCluster(wanted, record, identity, joinContext));
   onJoined(joined.members.map(({ nodeId }) => nodeId));
   return joined;
 }

@@ -228,14 +228,11 @@ async function lastRecordOf(
   return undefined;
 }
 
-/**
- * Removes a stopped node from its cluster, so that it may discard its data. `position` is its
- * applied index, unless the database is unreadable.
- */
+/** Removes a stopped node from its cluster, so that it may discard its data. */
 export async function leaveForRebuild(
   etcd: EtcdConfig,
   identity: Pick<Identity, 'origin' | 'signer' | 'nodeId' | 'nodeKey'>,
-  { path, position = 0 }: { readonly path: string; readonly position: number | undefined },
+  { path, readPosition }: { readonly path: string; readonly readPosition: () => Promise<number> },
 ): Promise<void> {
   const target = await resolveEtcdTarget(etcd, identity);
   const view = await inspectEtcd(target);
@@ -244,8 +241,8 @@ export async function leaveForRebuild(
       hint: 'Check --etcd-endpoints, --etcd-prefix and --origin.',
     });
   const end = view.life.base + view.last;
-  if ((await readRegistration(path))?.life.id === view.life.id && position > end)
-    throw dataLossError(`it ends at record ${end}, and this node has applied ${position}`);
+  const position = (await readRegistration(path))?.life.id === view.life.id ? await readPosition() : 0;
+  if (position > end) throw dataLossError(`it ends at record ${end}, and this node has applied ${position}`);
   await deregister(target, view, identity.nodeKey);
 }
 

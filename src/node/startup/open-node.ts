@@ -5,11 +5,12 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { nativeHash } from '../../crypto/hash-node.ts';
+import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
 import { type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
-import { type MemberRecord } from '../../consensus/peers/members.ts';
+import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { VERIFIED_ROWS } from '../../state/state-machine.ts';
 import { openStateMachine, storedPosition } from '../../state/open-state-machine.ts';
@@ -20,11 +21,11 @@ import { openIdentity, saveFirstKey, saveIdentity, type Identity, type IdentityO
 import {
   findCluster,
   findClusterOrBootstrap,
+  joinCluster,
   probeCluster,
   type FoundCluster,
   type JoinContext,
   type JoinOptions,
-  waitForLeader,
 } from './join.ts';
 import {
   formatAddress,
@@ -108,17 +109,16 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     checkRestoreFinished(path);
     checkEngine(path, engine, isMoved);
     if (options.isRebuilt || (engine === 'etcd' && engineOf(path) !== 'etcd')) await checkOnlyWal(raftPath);
-    if (options.isRebuilt) await discardData(raftPath, options);
+    const joined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
     checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = await discoverCluster(raftPath, options);
-    const host = cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
     const { rotations } = await loadView(nativeHash, store);
     const restored = await readRestored(path);
     const identity = openIdentity({
       ...options,
       keepsEvents: options.storeEvents,
-      host,
+      host: detectedHost(cluster),
       cluster,
       restored,
       rotations,
@@ -146,6 +146,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       etcd,
       join: options.join,
       cluster,
+      joined,
       joinContext: createJoinContext(options),
       isMoved,
       checkBootstrap: () => checkBootstrap(options),
@@ -207,38 +208,53 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
   }
 }
 
-/** Moves the data aside, after confirming that a cluster can replace it. */
-async function discardData(raftPath: string, options: OpenNodeOptions): Promise<void> {
+/**
+ * Moves the data aside once the cluster has stopped counting on it. A mere check would let several
+ * nodes pass at once. With the embedded engine, a join replaces the old member, and commits only if
+ * a majority has the log without this node.
+ */
+async function discardData(raftPath: string, options: OpenNodeOptions): Promise<JoinResponse | undefined> {
   const { path, join, now, engine, etcd, onEvent = () => undefined } = options;
   const { leaveForRebuild, resetRegistration } = await loadEtcd();
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
     throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
   const cluster = join && (await findCluster(join, createJoinContext(options)));
-  const identity = openIdentity({ ...options, cluster });
+  const identity = openIdentity({ ...options, host: detectedHost(cluster), cluster });
   await checkStopped({ path, raftPath });
-  if (isOnEtcd) await leaveForRebuild(etcd, identity, { path, position: await readPosition(path) });
-  else if (join) await waitForLeader(join, identity.nodeId, createJoinContext(options));
+  let joined: JoinResponse | undefined;
+  if (isOnEtcd) await leaveForRebuild(etcd, identity, { path, readPosition: () => readPosition(path) });
+  else if (join) {
+    const { nodeId, nodeKey } = identity;
+    const record = { nodeId, nodeKey: publicKeyOf(nodeKey), ...addressesOf(identity, options) };
+    joined = await joinCluster(join, record, identity, createJoinContext(options));
+  }
   onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
   // The rotations are gone with the database, and the node may no longer have its first key.
   saveFirstKey(path, identity);
   await resetRegistration(path);
   await rm(resolve(path, RESTORED_FILE), { force: true });
   await clearMarkers(path);
+  return joined;
 }
 
-/** Undefined if the database is unreadable, which is the usual reason for a rebuild. */
-async function readPosition(path: string): Promise<number | undefined> {
-  if (!existsSync(join(path, 'db'))) return undefined;
+/** The applied index, or 0 without a database. A corrupt one may have records that etcd lost. */
+async function readPosition(path: string): Promise<number> {
+  const directory = join(path, 'db');
+  if (!existsSync(directory)) return 0;
   try {
-    const store = await openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS });
+    const store = await openLevelStore(directory, { checkedLater: VERIFIED_ROWS });
     try {
       return storedPosition(store);
     } finally {
       await store.close();
     }
-  } catch {
-    return undefined;
+  } catch (cause) {
+    if (!(cause instanceof QedError) || cause.code !== 'store-corrupt') throw cause;
+    throw new QedError('store-corrupt', `cannot compare this node with etcd: ${cause.message}`, {
+      hint: `If etcd was restored, see docs/guides/recovery.md. Otherwise rename ${directory} and run qed rebuild again.`,
+      cause,
+    });
   }
 }
 
@@ -260,6 +276,10 @@ async function discoverCluster(
     return (options.isRebuilt ? findCluster : findClusterOrBootstrap)(join, createJoinContext(options));
   onEvent({ kind: 'join-ignored' });
   return undefined;
+}
+
+function detectedHost(cluster: FoundCluster | undefined): string | undefined {
+  return cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
 }
 
 function addressesOf(

@@ -140,6 +140,8 @@ async function damage({ cluster, random }: Round): Promise<string> {
   const edited = corruptRandomFile(dataPath(cluster, node), random);
   const outcome = await startNode(cluster, node).then(() => probeNode(cluster, node), describeStartFailure);
   await stopNode(cluster, node);
+  // On etcd, a rebuild rejects a corrupt database, whose position it cannot check.
+  if (cluster.etcd.length > 0) rmSync(join(dataPath(cluster, node), 'db'), { recursive: true });
   await startNode(cluster, node, { command: 'rebuild' });
   // Erasure does not cover the data that a rebuild sets aside. The operator removes it.
   for (const name of readdirSync(dataPath(cluster, node)))
