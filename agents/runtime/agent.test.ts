@@ -184,7 +184,7 @@ it('is degraded if gossip shows another rotation than the one that it followed',
   await deceived.trustResolver.headStore.save({ rotations: rotationsJson(forged).rotations } as never);
   expect(deceived.trustResolver.log!.vkey).toBe(formatVkey(forged[0]!.next));
   await gossipHead(deceived, trust.log, snapshotOf(after, 5));
-  await until('the alert', () => deceived.conditions.isFiring('inconsistent', 'rotation'));
+  await until('the alert', () => deceived.conditions.isActive('inconsistent', 'rotation'));
   expect(deceived.health()).toBe('degraded');
   // An agent that was given the new key does not depend on the retired one.
   expect(conflictingRotation(trust.log, trust.log, forged)).toBeUndefined();

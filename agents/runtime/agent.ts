@@ -34,7 +34,7 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
-import { watchConditions, type Conditions } from './alerts/conditions.ts';
+import { ROTATION_MS, watchConditions, type Conditions } from './alerts/conditions.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
@@ -269,7 +269,12 @@ async function composeAgent(
           trust: { log: log.verifier },
           primitives,
           onRotations(rotations) {
-            if (isRetiredBy(log.verifier, rotations)) gossiped = rotations;
+            if (isRetiredBy(log.verifier, rotations)) {
+              gossiped = rotations;
+              // A witness must stop now, and the log can delay the next poll.
+              const message = 'gossip shows that the log has retired the trusted key';
+              conditions.set('outage', 'rotation', { message }, ROTATION_MS);
+            }
             const conflict = conflictingRotation(log.verifier, options.vkey, rotations);
             if (!conflict) return;
             // Not an outage, which would let the thief of a retired key stop a witness.

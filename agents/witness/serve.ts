@@ -67,9 +67,10 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
     log: () => trustResolver.log?.verifier,
     async approve(checkpoint) {
       const verdict = (await options.approve?.(checkpoint)) ?? 'yes';
-      // The checkpoint may be signed by the holder of a retired key.
+      // The checkpoint may be signed by the holder of a retired key. The grace period only
+      // delays the alert: a cosignature cannot be withdrawn.
       const isKeyUnproven = ['rotation', 'rotations'].some((subject) =>
-        conditions.isFiring('outage', subject),
+        conditions.isActive('outage', subject),
       );
       const isUnproven = isKeyUnproven || options.isSuccessionProven?.() === false;
       return verdict === 'yes' && isUnproven ? 'later' : verdict;

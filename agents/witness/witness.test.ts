@@ -405,7 +405,7 @@ it('implements the tlog-witness HTTP protocol', async () => {
   await app.close();
 });
 
-it.each(['rotation', 'rotations'])('does not cosign while the alert %s is open', async (subject) => {
+it.each(['rotation', 'rotations'])('does not cosign while the check %s fails', async (subject) => {
   const conditions = watchConditions({ raise: () => undefined, clear: () => undefined, now: () => 0 });
   const agent = {
     ...silent,
@@ -421,8 +421,11 @@ it.each(['rotation', 'rotations'])('does not cosign while the alert %s is open',
   const url = `http://${String(fieldOf(served.status()['witness'], 'address'))}/add-checkpoint`;
   const post = async () => (await fetch(url, { method: 'POST', body: Buffer.from(grow(0, 5)) })).status;
   try {
-    conditions.set('outage', subject, { message: 'unproven' });
-    expect(await post()).toBe(503);
+    // Both before and after the alert.
+    for (const graceMs of [15_000, 0]) {
+      conditions.set('outage', subject, { message: 'unproven' }, graceMs);
+      expect(await post()).toBe(503);
+    }
     conditions.set('outage', subject);
     expect(await post()).toBe(200);
   } finally {

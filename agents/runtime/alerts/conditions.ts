@@ -28,7 +28,8 @@ export interface Conditions {
   readonly set: (kind: AlertKind, subject: string, failure?: Failure, afterMs?: number) => void;
   /** The messages of all firing conditions. */
   readonly open: () => readonly string[];
-  readonly isFiring: (kind: AlertKind, subject: string) => boolean;
+  /** True from the first failure until the condition is cleared, even within its grace period. */
+  readonly isActive: (kind: AlertKind, subject: string) => boolean;
   /** True if a check has failed and not succeeded since, even within its grace period. */
   readonly isFailing: () => boolean;
 }
@@ -80,7 +81,7 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions): Condi
       condition.lastMessage = message;
       raise({ kind, subject, ...failure, message });
     },
-    isFiring: (kind, subject) => active.get(`${kind} ${subject}`)?.lastMessage !== undefined,
+    isActive: (kind, subject) => active.has(`${kind} ${subject}`),
     isFailing: () => [...failedAt.values()].some((at) => now() - at < BACKLOG_MS),
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
   };
