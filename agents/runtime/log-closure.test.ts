@@ -20,7 +20,8 @@ let verified: SignedSnapshot | undefined;
 let health: 'ready' | 'degraded' | 'tampering' = 'ready';
 
 let isSettled = true;
-let failing: string | undefined;
+const failing = new Set<string>();
+beforeEach(() => failing.clear());
 
 const follow = (
   next: ClosureOptions['next'],
@@ -37,8 +38,9 @@ const follow = (
     logger,
     health: () => health,
     conditions: {
-      isFailing: () => failing !== undefined,
-      set: (kind: string, subject: string, failure?: object) => (failing = failure && `${kind} ${subject}`),
+      isFailing: () => failing.size > 0,
+      set: (kind: string, subject: string, failure?: object) =>
+        failing[failure ? 'add' : 'delete'](`${kind} ${subject}`),
     },
   } as unknown as ClosureOptions['agent'];
   return waitForSuccessor({
@@ -71,11 +73,25 @@ it('follows only the closure that it has verified', async () => {
   own.hosts.set('log1.example.org', injectTransport(liar.app));
   const following = follow({ urls: ['http://log2.example.org'] }, own);
   await says('Cannot continue yet: the log grew after it was closed at version 0');
-  expect(failing).toBe('inconsistent successor');
+  expect([...failing]).toEqual(['inconsistent successor']);
   own.hosts.set('log1.example.org', injectTransport(old!.app));
   await expect(following).resolves.toMatchObject({ vkey: own.logs[1]!.vkey });
-  expect(failing).toBeUndefined();
+  expect(failing.size).toBe(0);
   await liar.close();
+  await own.close();
+});
+
+it('follows a successor that is closed too, and reports one that is unreachable', async () => {
+  const own = await openTestSeries();
+  const [old, next] = [own.logs[0]!, await own.rollOver()];
+  const last = await own.rollOver();
+  verified = old.node.reader.latest().signedSnapshot;
+  const urls = [last.url];
+  const following = follow({ urls }, own);
+  await until('the failed check', () => failing.has('outage successor'));
+  urls[0] = next.url;
+  await expect(following).resolves.toMatchObject({ vkey: next.vkey });
+  expect(failing.size).toBe(0);
   await own.close();
 });
 
@@ -97,6 +113,8 @@ it('applies to each log its own policy, whichever logs the policies name', async
   ended.abort();
   await expect(refused).resolves.toBeUndefined();
   expect(lines[0]).toContain('cosign');
+  expect([...failing]).toEqual(['outage successor']);
+  failing.clear();
   const namesOld = parsePolicy(`log ${old.vkey}\nquorum none\n`);
   await expect(follow({ urls }, own, stop.signal, namesOld)).resolves.toMatchObject({ vkey: next.vkey });
   await own.close();

@@ -9,12 +9,12 @@ import {
   type SignedSnapshot,
   type SignedSnapshotJson,
 } from '../../src/protocol/proofs/proof.ts';
-import { openSeries } from '../../src/client/series.ts';
+import { successorOf } from '../../src/client/series.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Agent } from './agent.ts';
-import { ROTATION_MS, type Failure } from './alerts/conditions.ts';
+import { BACKLOG_MS, ROTATION_MS, type Failure } from './alerts/conditions.ts';
 
 export interface ClosureOptions {
   readonly agent: Pick<
@@ -61,10 +61,14 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
   };
   /** Stays set until a succession is proven, so that an outage cannot resolve the alert. */
   let failure: Failure | undefined;
+  let outage: Failure | undefined;
   async function search(vkey: string, last: SignedSnapshot): Promise<Successor | QedError> {
     const found = await findSuccessor(options, vkey, last);
-    if (!(found instanceof QedError)) failure = undefined;
+    if (!(found instanceof QedError)) failure = outage = undefined;
     else if (found.kind === 'verification') failure = { code: found.code, message: found.message };
+    else if (found.code === 'log-closed') outage = undefined;
+    else outage = { code: found.code, message: `cannot follow the successor: ${found.message}` };
+    conditions.set('outage', 'successor', outage, BACKLOG_MS);
     conditions.set('inconsistent', 'successor', failure, ROTATION_MS);
     return found;
   }
@@ -76,7 +80,7 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
     if (!log || !last || !isClosed(last.snapshot)) continue;
     const closed = `${log.verifier.name} was closed with ${last.snapshot.version + 1} entries`;
     if (!next) logOnce(`${closed}. To continue with its successor, start the agent with --successor-config`);
-    else if (failure) await search(log.vkey, last);
+    else if (failure || outage) await search(log.vkey, last);
     else if (agent.health() === 'tampering')
       logOnce(`${closed}. Review and acknowledge the evidence before the agent can continue`);
     else if (agent.health() !== 'ready')
@@ -120,7 +124,7 @@ async function findSuccessor(
   // The closing snapshot must match the one this agent verified, regardless of its source.
   const verified = { load: () => Promise.resolve(formatSignedSnapshot(last)), save: () => Promise.resolve() };
   try {
-    const series = openSeries({
+    const following = await successorOf({
       endpoints,
       trust,
       transport,
@@ -129,7 +133,6 @@ async function findSuccessor(
       policies: policiesOf(parseVkey(trust), policy, next?.policy),
       headStoreOf: (vkey) => (vkey === trust ? verified : undefined),
     });
-    const [, following] = await series.logs();
     if (!following) return new QedError('log-closed', 'the log has no successor');
     const head = parseSignedSnapshot(await following.client.head());
     return { vkey: following.vkey, head: formatSignedSnapshot(head) };

@@ -131,6 +131,16 @@ const FIND_OPTIONS: OptionNames<SeriesFindOptions> = {
 };
 
 export function openSeries(options: SeriesOptions): Series {
+  return openPrefix(options, Infinity);
+}
+
+/** The verified successor of the trusted log. Later logs need not be reachable. */
+export async function successorOf(options: SeriesOptions): Promise<SeriesLog | undefined> {
+  return (await openPrefix(options, 2).logs())[1];
+}
+
+/** The first `length` logs of a series. */
+function openPrefix(options: SeriesOptions, length: number): Series {
   const {
     endpoints,
     trust,
@@ -167,7 +177,7 @@ export function openSeries(options: SeriesOptions): Series {
     }
 
     if (known.length === 0) known.push(await open(parseVkey(trust)));
-    for (;;) {
+    while (known.length < length) {
       const last = known.at(-1)!;
       const end = last.end ?? (await last.client.end(ANY_END));
       if (!end) return undefined;
@@ -184,6 +194,7 @@ export function openSeries(options: SeriesOptions): Series {
         return queryFailed(end.successor.name, error);
       }
     }
+    return undefined;
   }
 
   function clientOf(log: Verifier, own: Partial<ClientOptions>): Client {
