@@ -4,6 +4,7 @@ import { canonicalJson, parseExactly } from '../../src/crypto/canonical.ts';
 import { decodeHex, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { checkLookupPayload } from '../../src/protocol/tenant.ts';
 import { readBytes, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
@@ -71,7 +72,7 @@ export async function readEventDigest(
   context: ProcessContext,
 ): Promise<Uint8Array> {
   const hex = flags['event-digest'];
-  if (hex === undefined) return nativeHash.digest(await readEvent(flags, context));
+  if (hex === undefined) return nativeHash.digest(checkLookupPayload(await readEvent(flags, context)));
   if (flags.event !== undefined || flags.file !== undefined)
     throw usage('give the event or its digest, not both');
   const digest = decodeHex(hex.toLowerCase(), 32);

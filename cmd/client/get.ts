@@ -3,7 +3,7 @@ import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { formatSnapshotBundle } from '../../src/client/saved-proof.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { printSnapshot, printVerdict } from './print.ts';
+import { exitWith, printSnapshot, printVerdict } from './print.ts';
 import { readVersion } from './event-flags.ts';
 import { saveBundle, saveOption } from './save-proof.ts';
 
@@ -42,6 +42,7 @@ export const get: Command<typeof options> = {
           `The log signs whole batches: this snapshot covers version ${version} and ends with ${last}.\n`,
         );
       if (!flags.json) printVerdict(verdict, context);
+      exitWith(verdict, flags, context);
       if (flags.save !== undefined)
         saveBundle(flags.save, formatSnapshotBundle(found, connection.vkey ?? null), context);
     } finally {

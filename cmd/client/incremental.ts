@@ -6,7 +6,7 @@ import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { printFields, printVerdict } from './print.ts';
+import { exitWith, printFields, printVerdict } from './print.ts';
 import { readVersion } from './event-flags.ts';
 import { saveBundle, saveOption } from './save-proof.ts';
 
@@ -36,6 +36,7 @@ export const incremental: Command<typeof options> = {
       const found = await client.incremental(start, end, { linearizable: flags.linearizable });
       if (flags.json) context.out(formatJson(incrementalJson(found)));
       else printIncremental(found, { start, end }, context);
+      exitWith(found.verdict, flags, context);
       if (flags.save !== undefined) {
         saveBundle(flags.save, formatIncrementalBundle(found, connection.vkey ?? null), context);
       }

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/client.ts';
 import { concat, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
@@ -122,4 +122,23 @@ it('saves no proof that contradicts the receipt of the added event', () =>
     });
     expect(err).toContain('contradicts its receipt');
     expect(existsSync(file)).toBe(false);
+  }));
+
+it("does not find the blinding input of a tenant's event in the default tenant", () =>
+  withTestServer(async ({ url, vkey, directory }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.add('paid', { tenant: 'acme' });
+    const input = blindingInput('paid', await client.tenantKey('acme'));
+    expect(await codeOfPromise(client.membership(input))).toBe('tenant-unproven');
+    expect(await codeOfPromise(client.memberships(['other', input]))).toBe('tenant-unproven');
+    expect(await client.membership(concat(input, Uint8Array.of(0)))).toMatchObject({ exists: false });
+
+    const [event, proof] = [join(directory, 'event'), join(directory, 'proof.json')];
+    writeFileSync(event, input);
+    const log = ['-e', url, '--vkey', vkey];
+    await runClient(['membership', '--digest', encodeHex(nativeHash.digest(input)), '--save', proof, ...log]);
+    for (const command of [['membership'], ['series'], ['verify', proof]]) {
+      const { exitCode, err } = await runClient([...command, '--file', event, ...log]);
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('blinding input')]);
+    }
   }));

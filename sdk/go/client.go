@@ -14,7 +14,6 @@ package qed
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -246,7 +245,10 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	if err != nil {
 		return nil, err
 	}
-	digest := tenant.blind(sha256.Sum256(event))
+	digest, err := tenant.lookupDigest(event)
+	if err != nil {
+		return nil, err
+	}
 	var proof membershipProof
 	query := post("/proofs/membership", map[string]any{"eventDigest": digest})
 	response, signed, err := c.fetchProof(ctx, query, nil, membershipFields, func(r *reader, object map[string]any) {
@@ -334,7 +336,9 @@ func (c *Client) someMemberships(ctx context.Context, events [][]byte) ([]Member
 	}
 	digests := make([]Digest, len(events))
 	for i, event := range events {
-		digests[i] = tenant.blind(sha256.Sum256(event))
+		if digests[i], err = tenant.lookupDigest(event); err != nil {
+			return nil, err
+		}
 	}
 	var proof entriesProof
 	query := post("/proofs/membership/bulk", map[string]any{"eventDigests": digests})

@@ -133,7 +133,11 @@ func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
 	if err := f.accept(signed); err != nil {
 		return nil, err
 	}
-	found, err := membershipOf(parsed, tenant.blind(hash(event)), signed)
+	digest, err := tenant.lookupDigest(event)
+	if err != nil {
+		return nil, err
+	}
+	found, err := membershipOf(parsed, digest, signed)
 	if err == nil && found.Exists && tenant.name != "" {
 		return nil, fail("tenant-unproven", "a membership proof does not prove the tenant: use a receipt or a saved query")
 	}

@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 )
 
+const blindingTag = "qed blinding v2\x00"
+
 // Tenant is a namespace for events and labels. The zero value is the default tenant.
 type Tenant struct {
 	Name string
@@ -71,7 +73,16 @@ func (t keyedTenant) blind(digest Digest) Digest {
 	if t.name == "" {
 		return digest
 	}
-	return hash([]byte("qed blinding v2\x00"), t.key[:], digest[:])
+	return hash([]byte(blindingTag), t.key[:], digest[:])
+}
+
+// lookupDigest rejects a payload whose plain digest can be a tenant's blinded digest. A membership
+// proof has no header, so it would present that tenant's event as this payload.
+func (t keyedTenant) lookupDigest(event []byte) (Digest, error) {
+	if len(event) == sha256.BlockSize && strings.HasPrefix(string(event), blindingTag) {
+		return Digest{}, fail("tenant-unproven", "cannot look up the event: it is a tenant's blinding input")
+	}
+	return t.blind(hash(event)), nil
 }
 
 func (t keyedTenant) labelDigest(label string) id {

@@ -163,6 +163,11 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	digest := hash(foreign)
 	_, err = writer.Add(ctx, slices.Concat([]byte("qed blinding v2\x00"), key, digest[:]))
 	must(t, err)
+	digest = hash(own)
+	input := slices.Concat([]byte(blindingTag), key, digest[:])
+	if _, err := writer.Membership(ctx, input); CodeOf(err) != "tenant-unproven" {
+		t.Errorf("blinding input: %v", err)
+	}
 
 	config.Tenant = Tenant{"go-member", key}
 	reader := connect(t, config)

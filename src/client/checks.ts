@@ -18,6 +18,7 @@ export type CheckName =
   | 'tenant'
   | 'payloads'
   | 'range'
+  | 'batch'
   | 'consistency'
   | 'series'
   | 'evidence';
@@ -55,7 +56,10 @@ export function needsQuorum(policy: Policy | undefined): boolean {
   return policy !== undefined && policy.quorum.kind !== 'none';
 }
 
-/** Without a trusted key all results are discarded, because every proof relies on a signature. */
+/**
+ * Without a trusted key all results are discarded, because every proof relies on a signature.
+ * `caveats` are only for what the caller did not request: a denied check is an incomplete result.
+ */
 export function conclude(
   { trust, maxAgeMs }: Requirements,
   requested: readonly CheckName[],

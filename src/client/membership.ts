@@ -4,7 +4,7 @@ import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { decideVerdict } from '../base/verdict.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
-import { blind, type Tenant } from '../protocol/tenant.ts';
+import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
 import { passed, type Checked } from './checks.ts';
 import {
   fetchMembership,
@@ -33,7 +33,8 @@ export async function membership(
   });
   if ('event' in target && 'eventDigest' in target)
     throw new QedError('bad-request', 'membership: specify an event or its digest, not both');
-  const eventDigest = 'eventDigest' in target ? target.eventDigest : hash.digest(bytesOf(target.event));
+  const eventDigest =
+    'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.event)));
   checkDigest(eventDigest);
   const resolved = await session.resolveTenant(tenant);
   const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, resolved);

@@ -39,7 +39,7 @@ import {
   type AcceptedSnapshot,
   type TenantOption,
 } from './session.ts';
-import { blind, type Tenant } from '../protocol/tenant.ts';
+import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
 import {
   checkEventsQuery,
   checkMemberships,
@@ -158,7 +158,7 @@ export async function incremental(session: Session, start: number, end: number):
   const { signedSnapshot: first } = await fetchSnapshot(session, start, until);
   const accepted = await fetchSnapshot(session, end, until);
   const last = accepted.signedSnapshot;
-  const caveats = [
+  const batches = [
     ...(await checkBatch(session, start, first, until)),
     ...(await checkBatch(session, end, last, until)),
   ];
@@ -170,6 +170,7 @@ export async function incremental(session: Session, start: number, end: number):
     ...accepted.checks,
     ...(await checkFreshness(session, until)),
     consistencyCheck(versions.start, versions.end),
+    ...batches,
   ];
   const quorum = await fetchQuorumProof(session, accepted, until);
   return {
@@ -177,7 +178,7 @@ export async function incremental(session: Session, start: number, end: number):
     proof: parseIncremental(json),
     signedSnapshots,
     quorum,
-    ...conclude(session, ['consistency'], checks, caveats),
+    ...conclude(session, ['consistency'], checks),
   };
 }
 
@@ -187,23 +188,22 @@ export async function snapshot(session: Session, version?: number): Promise<Snap
   const accepted = await fetchSnapshot(session, version, until);
   const freshness = version === undefined ? [] : await checkFreshness(session, until);
   const { signedSnapshot, checks } = accepted;
-  const caveats = version === undefined ? [] : await checkBatch(session, version, signedSnapshot, until);
+  const batch = version === undefined ? [] : await checkBatch(session, version, signedSnapshot, until);
   const quorum = await fetchQuorumProof(session, accepted, until);
-  return { ...signedSnapshot, quorum, ...conclude(session, [], [...checks, ...freshness], caveats) };
+  return { ...signedSnapshot, quorum, ...conclude(session, [], [...checks, ...freshness, ...batch]) };
 }
 
 /**
  * Any later snapshot covers a version too, but only that of its batch has the same index digest.
- * Returns a caveat if the credential may not read entries.
+ * If the entry is denied, the check is incomplete, because a proxy can forge the denial.
  */
 async function checkBatch(
   session: Session,
   version: number,
   { snapshot: last }: SignedSnapshot,
   until: number,
-): Promise<readonly string[]> {
+): Promise<readonly Check[]> {
   if (session.head === undefined || version === last.version) return [];
-  const claim = `version ${version} is in the batch that ends with ${last.version}`;
   const request = get(`/events?from=${version}&limit=1&detail=entries&at=${last.version}`);
   try {
     const { proof } = parseList(await session.caller.callJson(request, until));
@@ -211,8 +211,9 @@ async function checkBatch(
     const [entry] = checkList(proof, query, last, session.primitives.hash);
     if (entry && equalBytes(entry.indexDigest, last.indexDigest)) return [];
   } catch (error) {
-    if (error instanceof QedError && error.code === 'forbidden') return [`that ${claim}`];
-    throw error;
+    if (!(error instanceof QedError) || error.code !== 'forbidden') throw error;
+    const message = `no permission to read the entry that links version ${version} to this batch; use an unbound read key, or request version ${last.version}`;
+    return [{ name: 'batch', status: 'incomplete', code: error.code, message }];
   }
   throw new QedError('query-mismatch', `the snapshot is from a later batch than version ${version}`);
 }
@@ -290,7 +291,7 @@ export async function fetchMemberships(
   const digests =
     'eventDigests' in requested
       ? requested.eventDigests
-      : requested.map((event) => hash.digest(bytesOf(event)));
+      : requested.map((event) => hash.digest(checkLookupPayload(bytesOf(event))));
   checkEventsQuery(digests);
   const tenant = await session.resolveTenant(options.tenant);
   const eventDigests = digests.map((digest) => blind(hash, digest, tenant));

@@ -71,6 +71,18 @@ export function blind(hash: Hash, digest: Uint8Array, tenant: TenantKey | undefi
   return tenant ? hash.digest(concat(BLINDING_TAG, tenant.key, digest)) : digest;
 }
 
+/**
+ * Rejects a payload whose plain digest can be a tenant's blinded digest. A membership proof has no
+ * header, so it would present that tenant's event as this payload.
+ */
+export function checkLookupPayload(payload: Uint8Array): Uint8Array {
+  const tag = payload.subarray(0, BLINDING_TAG.length);
+  if (payload.length !== BLOCK_BYTES || !equalBytes(tag, BLINDING_TAG)) return payload;
+  throw new QedError('tenant-unproven', "cannot look up the event: it is a tenant's blinding input", {
+    hint: "Its digest does not identify it. Search the tenant's events instead.",
+  });
+}
+
 /** Blinds concatenated digests, each for its own tenant. Returns `digests` if none is named. */
 export function blindAll(
   hash: Hash,

@@ -17,7 +17,7 @@ from .ends import End, check_closing, check_successor_note
 from .errors import IncompleteError, QedError, VerificationError, check_is_list, require
 from .fields import find_by_field
 from .head import Head, rolled_back
-from .headers import Tenant, bytes_of, event_digest
+from .headers import Tenant, bytes_of, lookup_digest
 from .notes import NO_POLICY, parse_log_key, parse_policy
 from .payloads import Detail, LoggedEvent, check_list
 from .proofs import (
@@ -364,7 +364,7 @@ class Client:
         """Checks whether an event is in the log, or was at a version."""
         deadline = self._deadline()
         resolved = self._resolve(tenant, deadline)
-        digest = event_digest(payload, resolved)
+        digest = lookup_digest(payload, resolved)
         if version is not None and version > self._head.version:
             self._snapshot_at(version, deadline)
         query = {"eventDigest": digest.hex()}
@@ -405,7 +405,7 @@ class Client:
         check_is_list("payloads", payloads)
         deadline = self._deadline()
         resolved = self._resolve(tenant, deadline)
-        digests = [event_digest(payload, resolved) for payload in payloads]
+        digests = [lookup_digest(payload, resolved) for payload in payloads]
         found: list[Membership] = []
         for at in range(0, len(digests), PAGE_MAX):
             page = digests[at : at + PAGE_MAX]

@@ -8,13 +8,14 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import NamedTuple
 
-from .errors import QedError, VerificationError
+from .errors import IncompleteError, QedError, VerificationError
 from .notes import NUMBER_LIMIT
 from .trees import digest_of
 
 ZERO = bytes(16)
 """The id of the default tenant, and the label digest of the chain of all events."""
 HEADER_TAG = b"qed header v2\0"
+BLINDING_TAG = b"qed blinding v2\0"
 GIVEN_MAX, DERIVED_MAX = 15, 241
 _WRITER = re.compile("((?:local:)?[A-Za-z0-9._-]{1,64})?(?:@gateway:(0|[1-9][0-9]{0,4}))?")
 _SURROGATE = re.compile("[\ud800-\udfff]")
@@ -82,7 +83,7 @@ def tenant_id(tenant: Tenant | None) -> bytes:
 
 
 def blind(digest: bytes, tenant: Tenant | None) -> bytes:
-    return digest if tenant is None else digest_of(b"qed blinding v2\0", tenant.key, digest)
+    return digest if tenant is None else digest_of(BLINDING_TAG, tenant.key, digest)
 
 
 def bytes_of(payload: bytes | str) -> bytes:
@@ -91,6 +92,18 @@ def bytes_of(payload: bytes | str) -> bytes:
 
 def event_digest(payload: bytes | str, tenant: Tenant | None) -> bytes:
     return blind(digest_of(bytes_of(payload)), tenant)
+
+
+def lookup_digest(payload: bytes | str, tenant: Tenant | None) -> bytes:
+    """Rejects a payload whose plain digest can be a tenant's blinded digest.
+
+    A membership proof has no header, so it would present that tenant's event as this payload.
+    """
+    data = bytes_of(payload)
+    if len(data) == 64 and data.startswith(BLINDING_TAG):
+        message = "cannot look up the event: it is a tenant's blinding input"
+        raise IncompleteError("tenant-unproven", message)
+    return event_digest(data, tenant)
 
 
 def label_digest(label: str, tenant: Tenant | None) -> bytes:

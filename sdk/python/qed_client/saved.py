@@ -9,7 +9,7 @@ from typing import Any
 
 from .chains import Interval, Order
 from .errors import QedError, require
-from .headers import Tenant, bytes_of, event_digest
+from .headers import Tenant, bytes_of, lookup_digest
 from .notes import NO_POLICY, parse_log_key, parse_policy
 from .payloads import Context
 from .proofs import (
@@ -69,7 +69,7 @@ class Verifier:
     ) -> Membership:
         saved = _read_saved(document, "membership", "request", "membership")
         response, signed = read_response(saved["membership"], MEMBERSHIP)
-        proof, digest = read_membership(response), event_digest(payload, self._tenant)
+        proof, digest = read_membership(response), lookup_digest(payload, self._tenant)
         check_membership(proof, digest, self._accept(signed, saved).snapshot)
         found = membership_of(digest, proof.entry, signed, version)
         message = "a membership proof does not prove the tenant: use a receipt or a saved query"

@@ -291,6 +291,8 @@ class LiveTest(unittest.TestCase):
         client.add("own", tenant=name)
         tenant = client.tenant(name)
         client.add(b"qed blinding v2\0" + tenant.key + sha256(b"foreign").digest())
+        blinding_input = b"qed blinding v2\0" + tenant.key + sha256(b"own").digest()
+        self.assert_code("tenant-unproven", lambda: client.membership(blinding_input))
         own = client.membership("own", tenant=tenant)
         self.assertTrue(own.exists and client.memberships(["own"], tenant=tenant)[0].exists)
         with self.assertRaisesRegex(IncompleteError, "tenant-unproven"):

@@ -8,6 +8,7 @@ import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
+import { checkLookupPayload } from '../../protocol/tenant.ts';
 import { type LogConnection } from './connect.ts';
 import { Content } from './content.tsx';
 import { asQedError } from './hooks.tsx';
@@ -139,6 +140,7 @@ export function LookUp({
 
 async function digestOf(file: Blob): Promise<Uint8Array> {
   const bytes = await file.arrayBuffer();
+  checkLookupPayload(new Uint8Array(bytes));
   // Web Crypto is available only in secure contexts (HTTPS or localhost).
   if (!isSecureContext) return portableHash.digest(new Uint8Array(bytes));
   return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes));

@@ -3,7 +3,8 @@ import { QedError } from '../../base/errors.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { decodeHex } from '../../crypto/encoding.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
-import { TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
+import { portableHash } from '../../crypto/hash.ts';
+import { checkLookupPayload, TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
 import { parseTrustInput, trustOf } from '../console/trust.ts';
 
 /** A vkey, or a policy with a `log` line. */
@@ -19,10 +20,10 @@ export interface Expectation {
   readonly labels: string;
   readonly tenant: string;
   readonly tenantKey: string;
-  readonly eventDigest: Uint8Array | undefined;
+  readonly event: Uint8Array | undefined;
 }
 
-export function requestOf({ labels, tenant: name, tenantKey, eventDigest }: Expectation): FileRequest {
+export function requestOf({ labels, tenant: name, tenantKey, event }: Expectation): FileRequest {
   const clauses = labels
     .split('\n')
     .filter((line) => line.trim() !== '')
@@ -34,7 +35,7 @@ export function requestOf({ labels, tenant: name, tenantKey, eventDigest }: Expe
       `a tenant key is ${2 * TENANT_KEY_BYTES} hex digits, and needs the tenant name`,
     );
   return {
-    eventDigest,
+    eventDigest: event && portableHash.digest(checkLookupPayload(event)),
     label: clauses.length === 0 ? undefined : clauses,
     tenant: key ? { name, key } : name === '' ? undefined : name,
   };

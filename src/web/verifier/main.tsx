@@ -7,7 +7,6 @@ import { checkFromError } from '../../base/verdict.ts';
 import { needsQuorum } from '../../client/checks.ts';
 import { type LoggedEvent } from '../../client/logged-event.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { portableHash } from '../../crypto/hash.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
 import { Checks, fieldOf, Note, sentence } from '../console/components.tsx';
 import { formatNumber } from '../console/format.ts';
@@ -17,7 +16,7 @@ import { formatInstant } from '../explorer/instant.ts';
 import { parseTrust, requestOf, type Expectation } from './inputs.ts';
 import { detectFileKind, SNIFF_CHARS, verifySavedFile, type FileReport } from './verify-file.ts';
 
-const NO_EXPECTATION: Expectation = { labels: '', tenant: '', tenantKey: '', eventDigest: undefined };
+const NO_EXPECTATION: Expectation = { labels: '', tenant: '', tenantKey: '', event: undefined };
 const SHOWN_EVENTS = 20;
 const SHOWN_CHARS = 2_000;
 
@@ -199,7 +198,7 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation) =
       labels: fieldOf(form, 'labels'),
       tenant: fieldOf(form, 'tenant'),
       tenantKey: fieldOf(form, 'tenantKey'),
-      eventDigest: hasFile || text !== '' ? portableHash.digest(event) : undefined,
+      event: hasFile || text !== '' ? event : undefined,
     });
   }
   return (
