@@ -75,7 +75,7 @@ function pollDuringDecision(hasDecided: () => boolean) {
   return {
     /** Delays only the last request of the search, so that the poll is held briefly. */
     onSearch: async (path: string): Promise<void> => {
-      if (path !== '/snapshots/latest' || hasDecided()) return;
+      if (path !== '/proofs/label' || hasDecided()) return;
       isSearching = true;
       await until('a poll', () => heldSince !== undefined || hasDecided());
     },
