@@ -108,6 +108,14 @@ it('applies the deny list in a closed log', () => {
   });
 });
 
+it('accepts the keys of a closed log without a leader after the grace period', () =>
+  withApi({ api: { access: () => ({ ...access(), keyGraceMs: 0 }) } }, async (api) => {
+    const key = await createKey(api, 'app', ['read'], 'acme');
+    await postAs(api, 'root', '/close', { origin: api.node.identity.origin, successor: null });
+    Object.assign(api.node.reader, { linearize: () => Promise.reject(new Error('no leader')) });
+    expect(await status(api, key, '/proofs/label', {})).toBe(200);
+  }));
+
 function send({ addresses }: Server, key: string, url: string, body?: object) {
   return fetch(`http://${addresses.httpAddr}${url}`, {
     headers: { 'api-key': key, 'content-type': 'application/json', accept: 'text/event-stream' },

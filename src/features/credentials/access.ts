@@ -94,7 +94,9 @@ function createResolver(node: Node, local: () => Access, features: readonly Feat
 
   function isDefinite(found: Credential, isLinearizable: boolean): boolean {
     if (found === REVOKED || found.name.startsWith(LOCAL_PREFIX)) return true;
-    return !found.rejection && !isLinearizable && reader.stalenessMs() < (local().keyGraceMs ?? GRACE_MS);
+    if (found.rejection || isLinearizable) return false;
+    // No revocation can follow the closing.
+    return reader.stalenessMs() < (local().keyGraceMs ?? GRACE_MS) || reader.isClosed;
   }
 
   return (presented, isLinearizable) => {
