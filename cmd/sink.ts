@@ -5,12 +5,7 @@ import { readVkey } from './cli/flags.ts';
 import { reportError } from './cli/command.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { withSettings } from './cli/settings.ts';
-import {
-  CONSISTENCY_NOT_CHECKED,
-  confirmOptions,
-  verifyConfirmed,
-  type ConfirmFlags,
-} from './archive/confirm-with.ts';
+import { NOT_CHECKED, confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm-with.ts';
 
 const options = {
   vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
@@ -56,5 +51,5 @@ async function check({
   );
   if (snapshots > versions) console.log(`${snapshots - versions} are duplicates`);
   if (late > 0) console.log(`${late} arrived out of order`);
-  console.log(CONSISTENCY_NOT_CHECKED);
+  console.log(NOT_CHECKED);
 }

@@ -11,12 +11,7 @@ import { reportError } from './cli/command.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { withSettings } from './cli/settings.ts';
 import { software } from './version.ts';
-import {
-  CONSISTENCY_NOT_CHECKED,
-  confirmOptions,
-  verifyConfirmed,
-  type ConfirmFlags,
-} from './archive/confirm-with.ts';
+import { NOT_CHECKED, confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm-with.ts';
 
 const sharedOptions = {
   path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
@@ -125,7 +120,7 @@ async function verify(
       context.out(`gap: the snapshot of version ${gap.missing}, before ${gap.before}, is missing`);
     for (const { version } of conflicts)
       context.out(`conflict: the log has signed two histories for version ${version}`);
-    context.out(CONSISTENCY_NOT_CHECKED);
+    context.out(NOT_CHECKED);
     if (conflicts.length > 0) context.exit(EXIT_FAILED);
     else if (gaps.length > 0) context.exit(EXIT_INCOMPLETE);
   } finally {

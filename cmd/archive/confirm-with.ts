@@ -5,8 +5,8 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { openFiles, locationOptions, type LocationFlags } from './locations.ts';
 
 /** For commands that verify only the signatures of stored snapshots. */
-export const CONSISTENCY_NOT_CHECKED =
-  'Not checked: that snapshots of different sizes belong to one history.';
+export const NOT_CHECKED =
+  'Not checked: that snapshots of different sizes belong to one history; that none is missing; cosignatures.';
 
 export const confirmOptions = {
   'confirm-with': {
