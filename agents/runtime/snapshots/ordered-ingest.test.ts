@@ -303,3 +303,18 @@ describe('during a backfill', () => {
     expect(await inJournal(journal)).toEqual([5]);
   });
 });
+
+it.each(['store-full', 'store-failed', 'store-closed'] as const)(
+  'reports gossip as dropped and keeps running after a write fails with %s',
+  async (code) => {
+    const write = () => Promise.reject(new QedError(code, 'cannot write'));
+    const journal = await openJournal({ ...openMemoryStore(), write }, 10_000);
+    let dropped = 0;
+    const ingester = start(world(), journal, 10_000, { onDropped: () => (dropped += 1) });
+    for (const version of [0, 1]) {
+      ingester.offer(snapshotOf(version));
+      await until('the snapshot is dropped', () => dropped === version + 1);
+    }
+    expect(ingester.stats().dropped).toBe(2);
+  },
+);

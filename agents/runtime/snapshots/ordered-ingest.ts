@@ -34,7 +34,7 @@ export interface IngesterOptions {
   readonly onFailure: (error: unknown) => void;
   /** Called after each backfill, with its error if the list failed verification. */
   readonly onListed?: ((invalid: QedError | undefined) => void) | undefined;
-  /** Called when too many snapshots from gossip are waiting. */
+  /** Called when a snapshot from gossip cannot be saved, or too many are waiting. */
   readonly onDropped?: (() => void) | undefined;
   /** Polling interval when gossip is idle. */
   readonly recheckMs?: number;
@@ -60,6 +60,7 @@ const FETCH_TIMEOUT_MS = 1_000;
 /** Window for batching gossiped snapshots into one request, to reduce load on the log. */
 const GATHER_MS = 250;
 const RECHECK_MS = 10_000;
+const WRITE_FAILURES = new Set(['store-full', 'store-failed', 'store-closed']);
 
 export function startIngester(options: IngesterOptions): Ingester {
   const { journal, source, trust, primitives, onAdded = () => undefined } = options;
@@ -129,6 +130,11 @@ export function startIngester(options: IngesterOptions): Ingester {
     }
   }
 
+  function drop(): void {
+    dropped += 1;
+    options.onDropped?.();
+  }
+
   async function step(): Promise<void> {
     const offered = [...waiting.values()].sort((a, b) => a.snapshot.version - b.snapshot.version);
     waiting.clear();
@@ -141,7 +147,13 @@ export function startIngester(options: IngesterOptions): Ingester {
         await tryFill();
         shouldFetch = false;
       }
-      await ingest([one], 'gossip', version === journal.complete + 1 ? version : undefined);
+      try {
+        await ingest([one], 'gossip', version === journal.complete + 1 ? version : undefined);
+      } catch (error) {
+        // The agent must keep running to report the failed disk and any tampering.
+        if (!(error instanceof QedError && WRITE_FAILURES.has(error.code))) throw error;
+        drop();
+      }
     }
     stepSince = Infinity;
   }
@@ -178,8 +190,7 @@ export function startIngester(options: IngesterOptions): Ingester {
       waitingSince = Math.min(waitingSince, performance.now());
       if (waiting.size >= WAITING_MAX && !waiting.has(version)) {
         // The backfill recovers a dropped snapshot only if the log lists it, which a fork is not.
-        dropped += 1;
-        options.onDropped?.();
+        drop();
       } else waiting.set(version, signedSnapshot);
       wake.abort();
     },

@@ -21,7 +21,7 @@ export interface SubscriptionOptions {
   readonly head?: () => SignedSnapshot | undefined;
   /** Called with the snapshots that are new in the journal. */
   readonly onAdded?: (added: readonly SignedSnapshot[]) => void;
-  /** Called when a snapshot from gossip is discarded because too many are waiting. */
+  /** Called when a snapshot from gossip cannot be saved, or too many are waiting. */
   readonly onDropped?: () => void;
   /** Called for every snapshot from gossip, including known ones. */
   readonly onGossip?: (received: Received) => void;
