@@ -5,6 +5,7 @@
 // but not an attacker who replays an old head. With a policy, freshness is the quorum's cosignature
 // time, which resists replay, so heads fetched over HTTP count too. With neither gossip nor a
 // policy, only reachability is checked.
+import { SKEW_MS } from '../../src/protocol/limits.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { quorumTimeOf, type Policy } from '../../src/crypto/policy.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
@@ -50,7 +51,8 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
     if (policy === undefined || snapshot.version + 1 < watermarks.sizeBefore(maxLagMs)) return;
     const at = quorumMs(checkpoint, policy, options.primitives);
     if (at === undefined) return;
-    beat(at);
+    // A future time would suppress the alert until that time.
+    if (at <= now() + SKEW_MS) beat(at);
     isClosingCosigned ||= isClosing(snapshot);
   }
 

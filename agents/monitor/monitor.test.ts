@@ -568,6 +568,15 @@ describe('an outdated snapshot', () => {
     await until('the end', () => at.cleared.includes('stale heads'));
   });
 
+  it('is detected despite a cosignature that is dated in the future', async () => {
+    const at = world({ a: { gossips: true, size: 20 } });
+    at.policy = policy;
+    await start(at);
+    at.hear(received(cosigned(at.now / 1000 + 3600), 'repeated'));
+    await pass(at, 70);
+    expect(alertsOf(at)).toEqual(['stale heads head-stale']);
+  });
+
   it('of a closed log is accepted only once the quorum has cosigned the closing', async () => {
     const closed = signedLog([...lumps(1, [3]), closing]);
     const at = world({ a: { log: closed, size: 4 } });

@@ -279,6 +279,17 @@ func TestLaterCosignatureDoesNotDateProof(t *testing.T) {
 	}
 }
 
+func TestFutureTime(t *testing.T) {
+	c := clock{now: func() time.Time { return time.UnixMilli(0) }}
+	must(t, c.checkAge(Snapshot{}, skewMillis, time.Second))
+	wantCode(t, c.checkAge(Snapshot{}, skewMillis+1, time.Second), "head-stale")
+	var cache cosignedCache
+	cache.add(cosigned{time: skewMillis + 1}, c)
+	cache.add(cosigned{time: 1}, c)
+	earlier, _ := cache.around(0)
+	equal(t, earlier.time, 1)
+}
+
 func TestQuorumTime(t *testing.T) {
 	a, b, c := &verifierKey{}, &verifierKey{}, &verifierKey{}
 	two := quorum{threshold: 2, members: []*quorum{{witness: a}, {witness: b}, {witness: c}}}

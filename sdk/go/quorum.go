@@ -32,6 +32,8 @@ func (c clock) millis() int64 {
 	return c.now().UnixMilli()
 }
 
+func (c clock) isFuture(millis int64) bool { return millis > c.millis()+skewMillis }
+
 func (c clock) hasExpired(expiresAt int64) bool {
 	return expiresAt > 0 && expiresAt <= c.millis() && (c.asOf.IsZero() || expiresAt <= c.asOf.UnixMilli())
 }
@@ -42,6 +44,9 @@ func (c clock) checkAge(state Snapshot, signedAt int64, maxAge time.Duration) er
 	}
 	if signedAt == undated {
 		return fail("head-stale", "cannot determine the age of version %d: the quorum has cosigned only later versions", state.Version)
+	}
+	if c.isFuture(signedAt) {
+		return fail("head-stale", "cannot determine the age of version %d: it is dated in the future", state.Version)
 	}
 	if age := c.millis() - signedAt; age > maxAge.Milliseconds() {
 		return fail("head-stale", "the snapshot is %d ms old; the maximum age is %s", age, maxAge)
@@ -61,9 +66,11 @@ type cosignedCache struct {
 	list  []cosigned
 }
 
-func (c *cosignedCache) add(one cosigned) {
+func (c *cosignedCache) add(one cosigned, clock clock) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	// A future time would hide the correct ones that follow it.
+	c.list = slices.DeleteFunc(c.list, func(known cosigned) bool { return clock.isFuture(known.time) })
 	at, has := slices.BinarySearchFunc(c.list, one, func(a, b cosigned) int {
 		return cmp.Compare(a.Snapshot.Version, b.Snapshot.Version)
 	})
@@ -100,7 +107,7 @@ func (c *Client) awaitQuorum(ctx context.Context, signed SignedSnapshot) (int64,
 		return signedAt, missing
 	}
 	if missing == nil {
-		c.cosigned.add(cosigned{signed, signedAt})
+		c.cosigned.add(cosigned{signed, signedAt}, c.clock)
 	}
 	from := signed.Snapshot.Version
 	for polls := 0; ; polls++ {
@@ -153,7 +160,7 @@ func (c *Client) fetchCosigned(ctx context.Context, version int64, from *int64) 
 			err = c.checkAgainstHead(ctx, &signed, -1, nil)
 		}
 		if err == nil {
-			c.cosigned.add(cosigned{signed, signedAt})
+			c.cosigned.add(cosigned{signed, signedAt}, c.clock)
 		}
 		return err
 	}

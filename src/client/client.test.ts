@@ -601,6 +601,36 @@ describe('a malicious log', () => {
     );
   });
 
+  it('is not fresh when its latest snapshot is dated in the future', async () => {
+    const log = grown();
+    const { snapshot } = await clientOf(log).snapshot();
+    const codeAt = (time: number): Promise<string> =>
+      codeOf(clientOf(log, { ...fakeClock(time), maxAgeMs: 5000 }).snapshot());
+    expect(await codeAt(snapshot.time - 300_000)).toBe('accepted');
+    expect(await codeAt(snapshot.time - 360_000)).toBe('head-stale');
+  });
+
+  it('is fresh again once the quorum has corrected its clock', async () => {
+    const log = grown();
+    const { snapshot } = await clientOf(log).snapshot();
+    const cosigner = witness(51);
+    let seconds = snapshot.time / 1000 + 3600;
+    const cosigned = changed((json) => {
+      const { checkpoint } = parseSignedSnapshot(json);
+      const lines = cosigner.cosign(parseCheckpoint(parseNote(checkpoint).text), seconds);
+      return { ...json, checkpoint: addSignatures(checkpoint, lines) };
+    });
+    const client = clientOf(log, {
+      trust: { ...log.trust, policy: thresholdPolicy([cosigner.verifier], 1) },
+      ...fakeClock(snapshot.time),
+      maxAgeMs: 60_000,
+      transport: scripted(log, ...new Array<Step>(20).fill(cosigned)),
+    });
+    expect(await codeOf(client.snapshot())).toBe('head-stale');
+    seconds -= 3600;
+    expect(await codeOf(client.snapshot())).toBe('accepted');
+  });
+
   it('cannot override the quorum time with its own clock', async () => {
     const log = grown();
     const { snapshot } = await clientOf(log).snapshot();

@@ -1,6 +1,7 @@
 // Client state shared by all calls: the connection, the verified head and the clock.
 import { fieldOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
+import { SKEW_MS } from '../protocol/limits.ts';
 import { isClosed } from '../protocol/system-events/closing.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { type SignedSnapshot, formatSignedSnapshot, parseSignedSnapshot } from '../protocol/proofs/proof.ts';
@@ -238,6 +239,13 @@ function checkAge(
   }
   const age = now() - time;
   const clock = quorum ? 'the quorum' : 'the log itself';
+  // Such a snapshot could be replayed until its date.
+  if (age < -SKEW_MS) {
+    throw new QedError(
+      'head-stale',
+      `cannot determine the age of version ${snapshot.version}: ${clock} dated it ${-age} ms in the future`,
+    );
+  }
   if (age <= maxAgeMs)
     return [passed('freshness', `at most ${maxAgeMs / 1000} s old, according to ${clock}`)];
   throw new QedError('head-stale', `the latest snapshot is ${age} ms old; the maximum age is ${maxAgeMs} ms`);

@@ -6,6 +6,7 @@
 // All snapshots here are mutually consistent (verified-head.ts), so a quorum also covers every
 // older snapshot. It does not prove their freshness: that takes a cosigned snapshot of equal or
 // smaller size.
+import { SKEW_MS } from '../protocol/limits.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { QedError } from '../base/errors.ts';
@@ -57,6 +58,8 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
   function record(signed: SignedSnapshot, time: number): SignedSnapshot {
     const { version } = signed.snapshot;
     if (newest?.keyId !== trust.log.id) times.clear();
+    // A future time would hide the correct ones that follow it.
+    for (const [key, known] of times) if (known.time * 1000 > now() + SKEW_MS) times.delete(key);
     if (version >= (newest?.signed.snapshot.version ?? 0)) newest = { signed, keyId: trust.log.id };
     if (time >= (times.get(version)?.time ?? 0)) times.set(version, { time, signed });
     if (times.size > TIMES_MAX) times.delete(Math.min(...times.keys()));

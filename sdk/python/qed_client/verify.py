@@ -26,6 +26,7 @@ from .proofs import (
     read_object,
     read_tree,
 )
+from .times import SKEW_MS
 from .trees import (
     Leaf,
     are_included,
@@ -118,4 +119,5 @@ def check_age(state: Snapshot, dated: int | None, max_age: float | None, now: in
     """`dated` is the quorum time of this snapshot or an earlier one. `max_age` is in seconds."""
     if max_age is not None and not state.is_closed:
         message = f"version {state.version} is not proven to be at most {max_age:g} s old"
-        require(dated is not None and now - dated <= max_age * 1000, "head-stale", message)
+        is_fresh = dated is not None and -SKEW_MS <= now - dated <= max_age * 1000
+        require(is_fresh, "head-stale", message)
