@@ -1,10 +1,11 @@
 // qed client export: writes a part of the log to a file, which `qed client verify` checks offline.
-import { closeSync, fsyncSync, openSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { renameDurably, temporaryPath } from '../../src/base/atomic-file.ts';
 import { UNCHECKED } from '../../src/client/checks.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
+import { replaceablePath } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, payloadOptions, tenantOptions } from './connect.ts';
 import { filterOptions, ORDERS, readFilter } from './label-flags.ts';
@@ -87,9 +88,8 @@ function openOutput(path: string | undefined, context: ProcessContext): Output {
   let pending: { readonly from: string; readonly to: string } | undefined;
 
   function open(given: string): number {
-    const stat = statSync(given, { throwIfNoEntry: false });
-    if (stat && !stat.isFile()) return openSync(given, 'w');
-    const to = stat ? realpathSync(given) : given;
+    const to = replaceablePath(given);
+    if (to === undefined) return openSync(given, 'w');
     const from = temporaryPath(to);
     const opened = openSync(from, 'wx', 0o600);
     pending = { from, to };

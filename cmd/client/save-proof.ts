@@ -1,12 +1,12 @@
 // Saves proofs: --save writes a bundle for `qed client verify`, --save-tlog-proof writes a C2SP
 // tlog-proof.
-import { writeFileSync } from 'node:fs';
 import { type Options } from 'yargs';
 import { formatMembershipBundle } from '../../src/client/saved-proof.ts';
 import { type Membership } from '../../src/client/proof-requests.ts';
 import { formatTlogProof, tlogProofOf } from '../../src/client/tlog-proof.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { formatJson } from '../cli/command.ts';
+import { writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
 export const saveOption = {
@@ -53,8 +53,7 @@ export function saveBundle(path: string, bundle: unknown, context: ProcessContex
 
 function saveText(path: string, text: string, context: ProcessContext): void {
   try {
-    // A proof can contain payloads and the tenant key.
-    writeFileSync(path, text, { mode: 0o600 });
+    writeOutputFile(path, text);
   } catch (cause) {
     throw new QedError('store-failed', `the proof could not be saved to ${path}: ${reasonOf(cause)}`, {
       cause,
