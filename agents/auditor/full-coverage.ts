@@ -20,6 +20,7 @@ import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verified-head.ts';
 import { type Coverage, type Step } from './coverage.ts';
+import { openExpiredPayloads } from './expired-payloads.ts';
 import { fetchEntries } from './fetch-entries.ts';
 import { type RateLimiter } from './rate-limiter.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
@@ -31,6 +32,7 @@ import {
   type SignedHead,
   type ArchivedEntries,
 } from '../../src/replay/log-source.ts';
+import { type Replica } from '../../src/replay/replica.ts';
 import { replay } from '../../src/replay/replay.ts';
 import { implicatesLog, type Rule, type Violation } from '../../src/replay/public-rules.ts';
 import { openRotations } from '../../src/protocol/system-events/rotation.ts';
@@ -70,6 +72,23 @@ export function openFullCoverage(options: FullOptions): Coverage {
   const { log, client, limiter, prove, replica, state, primitives, raise, conditions } = options;
   const trust = { log };
   const privateData = createPrivateData(options);
+  const expired = openExpiredPayloads(state, replica);
+  const into: Replica = {
+    get view() {
+      return replica.view;
+    },
+    get last() {
+      return replica.last;
+    },
+    get config() {
+      return replica.config;
+    },
+    hasEntries: replica.hasEntries,
+    async apply(verified, signal) {
+      await expired.save();
+      return replica.apply(verified, signal);
+    },
+  };
   /** The latest snapshot whose root matched the entries. Persisted before they are applied. */
   let reached = readVerifiedHead(state, log, primitives);
   /** The newest snapshot that was replayed completely. */
@@ -118,7 +137,14 @@ export function openFullCoverage(options: FullOptions): Coverage {
       confirmed = Math.max(confirmed, checked.isDone ? Infinity : size);
   }
 
+  function reportHeld(): void {
+    const message = `${log.name} has withheld a payload as expired, but a hold covers it. Nothing is cosigned. Once the payload is served, remove the "replica" directory in --state`;
+    const failure = { code: 'payload-withheld', message } as const;
+    conditions.set('outage', 'log: payloads', expired.isAnyHeld() ? failure : undefined);
+  }
+
   async function compare(signed: SignedSnapshot): Promise<boolean> {
+    reportHeld();
     const { version, historyDigest } = signed.snapshot;
     const root = replica.rootAt(version + 1);
     // The audit proof has already tied the entry with the hyper digest to that root.
@@ -169,13 +195,16 @@ export function openFullCoverage(options: FullOptions): Coverage {
       entries: (from, to) => fetchEntries(client, limiter, from, to),
       rotations: () => followedRotations(authority),
     };
-    const events = replay(source, replica, {
+    const events = replay(source, into, {
       segmentEntries: AUDIT_ENTRIES,
       archived: options.archived,
       // Otherwise a log could hide false derived labels by withholding their payloads.
       requiresPayloads: true,
-      isHeld: async (header) =>
-        isHeldIn(await privateData.policiesAt(headOf(target), replica), header, Date.now()),
+      async isHeld(header) {
+        if (isHeldIn(await privateData.policiesAt(headOf(target), replica), header, Date.now())) return true;
+        expired.add(header, size);
+        return false;
+      },
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {
@@ -259,6 +288,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
         return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : report(event);
       head = event.head.signed;
       confirmTakeOver();
+      reportHeld();
       if (event.size < current.size) run = current;
       return 'grown';
     } finally {
@@ -311,7 +341,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
       return reached;
     },
     isFull: true,
-    rootAt: (size) => (size <= Math.min(replica.size, confirmed) ? replica.rootAt(size) : undefined),
+    rootAt: (size) =>
+      size <= Math.min(replica.size, confirmed) && !expired.isAnyHeld() ? replica.rootAt(size) : undefined,
     restMs: 0,
     compare,
     observe({ size, root, note }) {

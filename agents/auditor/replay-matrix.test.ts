@@ -489,3 +489,20 @@ it.each(['audit', 'agent'] as const)('the %s requires an expired payload under a
   const postdated = { ...held, time: Date.now() + 3_600_000 };
   expect(await judge(free, event, postdated)).toMatch(/^payload-withheld/);
 });
+
+it('reports a missing payload whose hold was hidden behind an old head', async () => {
+  const lifetimeMs = 60_000;
+  const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+  const forged = build({ batches: [free, event, held, free], payload: [1, null] });
+  const saved = { replica: await openReplica({ hash, onEvent: () => undefined }), state: openMemoryStore() };
+  const first = await openAgent(forged, {}, saved);
+  await first.coverage.advance(forged.snapshotAt(1));
+  expect([first.coverage.rootAt(2) !== undefined, first.alerts]).toEqual([true, []]);
+
+  const { coverage, alerts } = await openAgent(forged, {}, saved);
+  await coverage.advance(forged.snapshotAt(2));
+  expect(alerts).toMatchObject([{ kind: 'outage', code: 'payload-withheld' }]);
+  expect(coverage.rootAt(3)).toBeUndefined();
+  await coverage.advance(forged.snapshotAt(3));
+  expect(coverage.rootAt(4)).toBeDefined();
+});

@@ -21,7 +21,11 @@ export function withPolicy(view: LogView, { version, time, kind, header, payload
 }
 
 /** True if a hold in `view` began before the payload's expiry. */
-export function isHeldIn(view: LogView, { expiresAt, tenantId }: Header, now: number): boolean {
+export function isHeldIn(
+  view: LogView,
+  { expiresAt, tenantId }: Pick<Header, 'expiresAt' | 'tenantId'>,
+  now: number,
+): boolean {
   return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)), now);
 }
 
