@@ -250,13 +250,18 @@ function registerClockGuard(context: NodeContext): ClockSkewGuard {
   return clocks;
 }
 
-function catchUpService({ state, signed, pipeline }: NodeContext): Service {
+function catchUpService({ state, signed, health, pipeline }: NodeContext): Service {
   const handle = createCatchUpServer({
     state,
     sign: (version) => signed.at(version).signedSnapshot,
     reach: async (index) => pipeline().applier.reach(index, AbortSignal.timeout(CATCH_UP_WAIT_MS)),
   });
-  return { handle };
+  return {
+    handle: (path) =>
+      handle(path).catch((error: unknown) => {
+        throw health.reportReadError(error);
+      }),
+  };
 }
 
 function openNodePipeline(context: NodeContext, onApplied: () => void): Promise<Pipeline> {

@@ -14,6 +14,7 @@ import {
   type TestNode,
 } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { QedError } from '../base/errors.ts';
 import { encodeComparison } from '../state/record.ts';
 import { privateKeyFromSeed } from '../crypto/ed25519-node.ts';
 import { type EmbeddedEngineOptions } from '../consensus/embedded/cluster.ts';
@@ -157,6 +158,20 @@ it('catches up, resumes replication, and restarts with the database ahead of the
   await close(c);
   await open(c);
   await expectSame(all);
+});
+
+it('stops serving when it finds corrupt data while a peer catches up', async () => {
+  const [a, b, c] = await startThree();
+  await close(c);
+  await addMuch([a, b]);
+  for (const { opened } of [a, b])
+    Object.assign(opened!.state, {
+      batchEnds: () => Promise.reject(new QedError('store-corrupt', 'checksum mismatch')),
+    });
+  await open(c);
+  await until('the catch-up has failed', () => kindsOf(c).includes('catch-up-failed'));
+  for (const { opened } of [a, b])
+    expect(opened!.node.health.status()).toMatchObject({ isReady: false, error: { code: 'store-corrupt' } });
 });
 
 it('resumes an interrupted catch-up before applying any record', async () => {
