@@ -112,7 +112,8 @@ function buildRebuild(command: Argv) {
     .epilogue(
       'Use this when a node is corrupt or has diverged. Once its peers can replace them, the database and WAL ' +
         'are moved aside and the node rejoins, fetching and verifying all entries. It keeps ' +
-        'its keys and ID. Keep the old data until the node is ready. Use qed start for later restarts.',
+        'its keys and ID. Keep the old data until qed audit of the node exits with 0. ' +
+        'Use qed start for later restarts.',
     );
 }
 
