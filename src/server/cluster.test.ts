@@ -362,6 +362,40 @@ it('does not join a server that cannot prove it has the log key', () =>
     await liar.close();
   }));
 
+describe('a proxy that changes whether the cluster stores payloads', () => {
+  const etcd = { engine: 'etcd', etcd: { endpoints: ['http://127.0.0.1:1'], prefix: 'qed' } } as const;
+  it.each([
+    ['off', true, {}, 'node-mismatch'],
+    ['on', false, {}, 'node-mismatch'],
+    ['off, for a rebuild', true, { isRebuilt: true }, 'node-mismatch'],
+    ['off, on etcd', true, etcd, 'option-malformed'],
+  ])('cannot turn it %s', (_name, storeEvents, options, code) =>
+    withNodes(async (cluster) => {
+      const a = await cluster.start('a', { storeEvents });
+      const { origin, signer } = a.node.identity;
+      const proxy = Fastify();
+      proxy.get('/info', () => ({ origin, vkey: signer.vkey, keepsEvents: !storeEvents }));
+      proxy.post('/join', async ({ body }, reply) => {
+        const { status, json } = await send(a.addresses.mgmtAddr, '/join', body);
+        return reply.code(status).send(json);
+      });
+      const address = await proxy.listen({ host: '127.0.0.1', port: 0 });
+      const joins = { addresses: [address], apiKey: KEY, isTls: false };
+      const joined = cluster.start('b', { ...options, storeEvents: undefined, join: joins });
+      expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe(code);
+      expect(a.node.cluster.members()).toHaveLength(1);
+    }),
+  );
+
+  it('leaves inheritance and explicit settings intact', () =>
+    withNodes(async (cluster) => {
+      const a = await cluster.start('a', { storeEvents: false });
+      const b = await cluster.start('b', { ...joining(a), storeEvents: undefined });
+      const c = await cluster.start('c', { ...joining(a), storeEvents: true });
+      expect([b, c].map(({ node }) => node.identity.keepsEvents)).toEqual([false, true]);
+    }));
+});
+
 describe('a node whose files were edited while it was down', () => {
   /** Flips bytes in the largest file of the directory. */
   function edit(directory: string, ending: string): void {

@@ -39,6 +39,7 @@ const joinBody = z.looseObject({
   format: z.string().regex(/^qed peer v\d{1,9}$/),
   vkey: z.string().max(512),
   nonce: z.string().regex(/^[0-9a-f]{32}$/),
+  keepsEvents: z.boolean().optional(),
   mac: z.string().regex(/^[0-9a-f]{64}$/),
 });
 const leaveBody = z.strictObject({ nodeId: nodeId.optional() });
@@ -68,12 +69,20 @@ function memberRoutes(app: App, node: Node): void {
   const { admin } = node.cluster;
 
   app.post('/join', { config }, async (request, reply) => {
-    const { format, vkey, nonce, mac, ...record } = optionalBody(joinBody, request.body);
+    const { format, vkey, nonce, keepsEvents, mac, ...record } = optionalBody(joinBody, request.body);
     checkFormat({ format }, 'the joining node');
     const joiner = checkNode(record);
     checkLogKey(identity.signer.vkey, vkey, 'this address');
-    if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner)))
+    if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner, keepsEvents)))
       throw new QedError('node-mismatch', `node ${joiner.nodeId} does not hold the log key`);
+    if (keepsEvents !== undefined && keepsEvents !== identity.keepsEvents)
+      throw new QedError(
+        'node-mismatch',
+        `node ${joiner.nodeId} inherited a --store-events setting that differs from that of ${identity.nodeId}`,
+        {
+          hint: 'Pass --store-events or --no-store-events. If all members agree, a proxy changed it.',
+        },
+      );
     checkReachable(node, joiner.raftAddr, request.ip);
     const joined = await admin.join({ ...joiner, isFresh: true });
     await logMembership(node, request, 'join', joiner.nodeId);

@@ -37,6 +37,8 @@ export interface Identity {
   readonly joinMac: JoinMac;
   /** Whether the log stores the payloads that clients send to this node. */
   readonly keepsEvents: boolean;
+  /** `keepsEvents`, if it comes from an unauthenticated /info response. A join must confirm it. */
+  readonly inheritedKeepsEvents?: boolean | undefined;
   /** The advertised host, if it was auto-detected when joining. */
   readonly host: string | undefined;
 }
@@ -127,9 +129,21 @@ export function openIdentity(options: IdentityOptions): Identity {
   const nodeId = options.nodeId ?? known?.nodeId ?? defaultNodeId(publicKeyOf(nodeKey));
   const cosigner = createCosigner(nodeName(origin, nodeId), nodeKey);
   const host = known === undefined ? options.host : known.host;
-  const keepsEvents = options.keepsEvents ?? known?.keepsEvents ?? cluster?.keepsEvents ?? true;
+  const configured = options.keepsEvents ?? known?.keepsEvents;
+  const inheritedKeepsEvents = configured === undefined ? cluster?.keepsEvents : undefined;
+  const keepsEvents = configured ?? inheritedKeepsEvents ?? true;
   const joinMac = currentKeyMac(signer);
-  const identity = { origin, nodeId, signer, cosigner, nodeKey, joinMac, keepsEvents, host };
+  const identity = {
+    origin,
+    nodeId,
+    signer,
+    cosigner,
+    nodeKey,
+    joinMac,
+    keepsEvents,
+    inheritedKeepsEvents,
+    host,
+  };
   if (known !== undefined) {
     // After a rotation, a node may lack the new key, but it must have one of them.
     const isOfLog = rotations.length > 0 ? signer.all().length > 0 : !signer.keyError();

@@ -8,7 +8,7 @@ import { type LogKeys } from '../signing-keys.ts';
 
 export interface JoinMac {
   /** Both return 64 hex digits. */
-  readonly ofRequest: (nonce: string, record: NodeRecord) => string;
+  readonly ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) => string;
   readonly ofResponse: (nonce: string, joined: JoinResponse) => string;
 }
 
@@ -36,7 +36,8 @@ function createJoinMac(logKey: KeyObject): JoinMac {
       .update(`${what}\n${nonce}\n${formatJson(content)}`)
       .digest('hex');
   return {
-    ofRequest: (nonce, record) => mac('request', nonce, fieldsOf(record)),
+    ofRequest: (nonce, record, keepsEvents) =>
+      mac('request', nonce, [...fieldsOf(record), keepsEvents ?? null]),
     ofResponse: (nonce, { id, members }) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
   };
@@ -45,7 +46,7 @@ function createJoinMac(logKey: KeyObject): JoinMac {
 /** Always uses the current log key, across rotations. */
 export function currentKeyMac(keys: Pick<LogKeys, 'currentKey'>): JoinMac {
   return {
-    ofRequest: (nonce, record) => createJoinMac(keys.currentKey()).ofRequest(nonce, record),
+    ofRequest: (...request) => createJoinMac(keys.currentKey()).ofRequest(...request),
     ofResponse: (nonce, joined) => createJoinMac(keys.currentKey()).ofResponse(nonce, joined),
   };
 }

@@ -110,12 +110,12 @@ export function findCluster(options: JoinOptions, joinContext: JoinContext): Pro
 export function joinCluster(
   options: JoinOptions,
   node: NodeRecord,
-  { signer, joinMac }: Pick<Identity, 'signer' | 'joinMac'>,
+  { signer, joinMac, inheritedKeepsEvents: keepsEvents }: Identity,
   joinContext: JoinContext,
 ): Promise<JoinResponse> {
   const { signal } = joinContext;
   const nonce = randomBytes(NONCE_BYTES).toString('hex');
-  const proof = { vkey: signer.vkey, nonce, mac: joinMac.ofRequest(nonce, node) };
+  const proof = { vkey: signer.vkey, nonce, keepsEvents, mac: joinMac.ofRequest(nonce, node, keepsEvents) };
   const body = { format: formatTag('peer'), ...node, nodeKey: encodeHex(node.nodeKey), ...proof };
   return retryUntilResponse(options, joinContext, async (url) => {
     const { json } = await requestManagement(`${url}/join`, body, { ...options, signal });

@@ -109,10 +109,10 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     checkRestoreFinished(path);
     checkEngine(path, engine, isMoved);
     if (options.isRebuilt || (engine === 'etcd' && engineOf(path) !== 'etcd')) await checkOnlyWal(raftPath);
-    const joined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
+    const rejoined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
     checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
-    const cluster = await discoverCluster(raftPath, options);
+    const cluster = rejoined?.cluster ?? (await discoverCluster(raftPath, options));
     const { rotations } = await loadView(nativeHash, store);
     const restored = await readRestored(path);
     const identity = openIdentity({
@@ -123,6 +123,11 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       restored,
       rotations,
     });
+    // On etcd, no join confirms the setting, and a forged one would discard payloads.
+    if (engine === 'etcd' && identity.inheritedKeepsEvents === false)
+      throw new QedError('option-malformed', 'cannot verify that the cluster stores no payloads', {
+        hint: 'Pass --no-store-events or --store-events.',
+      });
     const openHyper = hyperOnDisk(join(path, 'hyper'), options.memory);
     const state = await openStateMachine({
       tables: options.tables,
@@ -146,7 +151,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       etcd,
       join: options.join,
       cluster,
-      joined,
+      joined: rejoined?.joined,
       joinContext: createJoinContext(options),
       isMoved,
       checkBootstrap: () => checkBootstrap(options),
@@ -213,14 +218,22 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
  * nodes pass at once. With the embedded engine, a join replaces the old member, and commits only if
  * a majority has the log without this node.
  */
-async function discardData(raftPath: string, options: OpenNodeOptions): Promise<JoinResponse | undefined> {
+async function discardData(
+  raftPath: string,
+  options: OpenNodeOptions,
+): Promise<{ readonly joined: JoinResponse; readonly cluster: FoundCluster | undefined } | undefined> {
   const { path, join, now, engine, etcd, onEvent = () => undefined } = options;
   const { leaveForRebuild, resetRegistration } = await loadEtcd();
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
     throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
   const cluster = join && (await findCluster(join, createJoinContext(options)));
-  const identity = openIdentity({ ...options, host: detectedHost(cluster), cluster });
+  const identity = openIdentity({
+    ...options,
+    keepsEvents: options.storeEvents,
+    host: detectedHost(cluster),
+    cluster,
+  });
   await checkStopped({ path, raftPath });
   let joined: JoinResponse | undefined;
   if (isOnEtcd) await leaveForRebuild(etcd, identity, { path, readPosition: () => readPosition(path) });
@@ -235,7 +248,7 @@ async function discardData(raftPath: string, options: OpenNodeOptions): Promise<
   await resetRegistration(path);
   await rm(resolve(path, RESTORED_FILE), { force: true });
   await clearMarkers(path);
-  return joined;
+  return joined && { joined, cluster };
 }
 
 /** The applied index, or 0 without a database. A corrupt one may have records that etcd lost. */
