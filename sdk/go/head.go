@@ -136,10 +136,11 @@ func readHead(file string) (saved savedHead, err error) {
 // hasSigned reports whether a line names the current key. It verifies nothing.
 func (h *head) hasSigned(signed SignedSnapshot) bool { return isNamed(signed, h.log.Load()) }
 
-// wasSigned reports the same about the earlier keys.
+// wasSigned reports the same about the earlier keys that were retired after the snapshot.
 func (h *head) wasSigned(signed SignedSnapshot) bool {
-	log := h.log.Load()
-	return slices.ContainsFunc(log.earlier, func(id [4]byte) bool { return isNamed(signed, &verifierKey{name: log.name, id: id}) })
+	return slices.ContainsFunc(h.log.Load().earlier, func(one rotation) bool {
+		return signed.Snapshot.Version < one.Version && isNamed(signed, one.old)
+	})
 }
 
 // hasUnknown reports whether a line has the log's name and none of its known keys.
@@ -147,7 +148,8 @@ func (h *head) hasUnknown(signed SignedSnapshot) bool {
 	log := h.log.Load()
 	_, lines, _ := parseNote(signed.Checkpoint)
 	return slices.ContainsFunc(lines, func(line signatureLine) bool {
-		return line.name == log.name && line.id != log.id && !slices.Contains(log.earlier, line.id)
+		isEarlier := func(one rotation) bool { return one.old.id == line.id }
+		return line.name == log.name && line.id != log.id && !slices.ContainsFunc(log.earlier, isEarlier)
 	})
 }
 

@@ -32,8 +32,8 @@ type verifierKey struct {
 	id        [4]byte
 	kind      byte
 	publicKey ed25519.PublicKey
-	// earlier are the ids of the keys that the log had before, as far as they are known.
-	earlier [][4]byte
+	// earlier are the rotations that led to this key, as far as they are known.
+	earlier []rotation
 }
 
 func parseVkey(text string) (*verifierKey, error) {

@@ -75,16 +75,14 @@ func openRotations(rotations []rotation) error {
 // keyAfter returns the last key of the chain, or nil if known is not in the chain.
 func keyAfter(known *verifierKey, rotations []rotation) *verifierKey {
 	isKnown := false
-	var earlier [][4]byte
 	for _, one := range rotations {
 		isKnown = isKnown || known.String() == one.old.String() || known.String() == one.next.String()
-		earlier = append(earlier, one.old.id)
 	}
 	if !isKnown {
 		return nil
 	}
 	current := *rotations[len(rotations)-1].next
-	current.earlier = earlier
+	current.earlier = rotations
 	return &current
 }
 
