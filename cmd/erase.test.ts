@@ -77,6 +77,7 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
     await add('old');
     const held = await erase();
     expect(held.out).toContain('not erased: legal hold');
+    expect(held.out).toContain('No proof was saved');
     expect([held.exitCode, existsSync(file)]).toEqual([2, false]);
     await postAs(api, 'admin', '/retention', { hold: false });
     // By the log's clock, the event is still too young.

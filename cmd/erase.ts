@@ -175,6 +175,7 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
   const path = flags.save ?? `erasure-${context.now()}.qed.json`;
   const lines = describeResult(result, flags);
   if (proof) lines.push(`The proof covers the label up to version ${proof.to}.`);
+  else if (flags.save !== undefined) lines.push(`No proof was saved to ${path}.`);
   print(
     context,
     flags.json,
