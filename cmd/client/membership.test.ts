@@ -142,3 +142,11 @@ it("does not find the blinding input of a tenant's event in the default tenant",
       expect([exitCode, err]).toEqual([2, expect.stringContaining('blinding input')]);
     }
   }));
+
+it('rejects --limit 0 for a series, whose result would look like a count', () =>
+  withTestServer(async ({ url, vkey }) => {
+    const flags = ['--label', 'a', '-e', url, '--vkey', vkey, '-k', API_KEY];
+    await runClient(['add', '--event', 'paid', ...flags]);
+    expect((await runClient(['series', '--limit', '1', ...flags])).exitCode).toBe(0);
+    expect((await runClient(['series', '--limit', '0', ...flags])).exitCode).toBe(64);
+  }));

@@ -57,6 +57,7 @@ export const series: Command<typeof options> = {
     const isEventQuery = ['event', 'file', 'event-digest'].some((name) => flags[name] !== undefined);
     if (isEventQuery && flags.label !== undefined) throw usage('specify an event or a label, not both');
     if (flags.limit !== undefined && flags.label === undefined) throw usage('--limit requires --label');
+    if (flags.limit === 0) throw usage('--limit must be at least 1: a series has no count');
     const { options: shared, pins, close } = readConnection(flags, context);
     try {
       const trust = formatVkey(readVkey(flags.vkey));
