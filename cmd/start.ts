@@ -54,6 +54,7 @@ function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
       [
         'engine',
         'etcd-endpoints',
+        'etcd-allow-http',
         'etcd-prefix',
         'etcd-user',
         'etcd-password',
@@ -97,7 +98,7 @@ function build(command: Argv) {
       'join a second node; restarts do not need --join-addr',
     )
     .example(
-      '$0 start -k "$KEY" -y log_key.pem --engine etcd --etcd-endpoints http://10.0.0.1:2379,http://10.0.0.2:2379',
+      '$0 start -k "$KEY" -y log_key.pem --engine etcd --etcd-endpoints https://10.0.0.1:2379,https://10.0.0.2:2379',
       'run on etcd; start the other nodes the same way',
     )
     .epilogue('Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR.');

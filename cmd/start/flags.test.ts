@@ -17,3 +17,25 @@ it.each([
     await rm(root, { recursive: true });
   }
 });
+
+describe('etcd endpoints', () => {
+  const read = (endpoints: string, more = {}) =>
+    readNodeOptions({
+      path: 'data',
+      'archive-every': 1,
+      'etcd-endpoints': [endpoints],
+      ...more,
+    } as unknown as StartFlags);
+
+  it.each(['http://etcd:2379', 'etcd:2379', 'https://a:2379,HTTP://10.0.0.1:2379'])(
+    'rejects %s without --etcd-allow-http',
+    async (endpoints) => {
+      await expect(read(endpoints)).rejects.toThrow('does not use TLS');
+      expect((await read(endpoints, { 'etcd-allow-http': true })).etcd).toBeDefined();
+    },
+  );
+
+  it.each(['https://etcd:2379', 'http://127.0.0.1:2379'])('accepts %s', async (endpoint) =>
+    expect((await read(endpoint)).etcd?.endpoints).toEqual([endpoint]),
+  );
+});

@@ -7,6 +7,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { readRotations } from '../../src/archive/rotations.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { isLoopbackUrl } from '../../src/base/address.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import {
@@ -98,8 +99,9 @@ export const startOptions = {
   },
   'etcd-endpoints': {
     ...listOption,
-    describe: 'URLs of etcd members, comma-separated, such as http://10.0.0.1:2379',
+    describe: 'URLs of etcd members, comma-separated, such as https://10.0.0.1:2379',
   },
+  'etcd-allow-http': { type: 'boolean', describe: 'Allow remote etcd endpoints without TLS' },
   'etcd-prefix': { type: 'string', default: 'qed', describe: 'Key prefix in etcd' },
   'etcd-user': { type: 'string', describe: 'etcd user name' },
   'etcd-password': { type: 'string', describe: 'etcd password; prefer QED_ETCD_PASSWORD' },
@@ -319,9 +321,15 @@ function readEtcd(flags: StartFlags): ServerOptions['etcd'] {
   const endpoints = readUrls(flags['etcd-endpoints'], '--etcd-endpoints');
   if (endpoints.length === 0 && flags.engine === 'etcd')
     throw usage('--engine etcd requires --etcd-endpoints', {
-      hint: 'Such as --etcd-endpoints http://10.0.0.1:2379,http://10.0.0.2:2379',
+      hint: 'Such as --etcd-endpoints https://10.0.0.1:2379,https://10.0.0.2:2379',
     });
   if (endpoints.length === 0) return undefined;
+  // A proxy could read payloads, and acknowledge records that etcd never stored.
+  const plain = endpoints.find((url) => new URL(url).protocol === 'http:' && !isLoopbackUrl(url));
+  if (plain !== undefined && !flags['etcd-allow-http'])
+    throw usage(`--etcd-endpoints: ${new URL(plain).host} is remote, and does not use TLS`, {
+      hint: 'Use https://. On a trusted network, pass --etcd-allow-http.',
+    });
   const { 'etcd-user': user, 'etcd-password': password, 'etcd-cert': cert, 'etcd-key': key } = flags;
   if ((cert === undefined) !== (key === undefined))
     throw usage('--etcd-cert and --etcd-key must be used together');

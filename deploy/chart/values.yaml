@@ -22,6 +22,8 @@ secrets:
 engine: embedded
 etcd:
   endpoints: []
+  # Allows http:// endpoints, on a trusted network.
+  allowHttp: false
   prefix: qed
   # Optional secret with ca.crt, and with tls.crt and tls.key if clientCertificate is true.
   tlsSecret: ''

@@ -73,6 +73,7 @@ const everything = [
   'monitoring.operator=true',
   'monitoring.dashboard=true',
   'engine=etcd,etcd.endpoints={https://etcd:2379},etcd.tlsSecret=tls,etcd.clientCertificate=true',
+  'engine=etcd,etcd.endpoints={http://etcd:2379},etcd.allowHttp=true',
   'etcd.authSecret=auth,archive.existingClaim=archive,nodes.serviceAccountName=qed',
   'secrets.logKeyEncrypted=true',
 ];

@@ -63,6 +63,9 @@ spec:
             {{- if eq .Values.engine "etcd" }}
             - --engine=etcd
             - --etcd-endpoints={{ join "," .Values.etcd.endpoints | required "etcd.endpoints: required for the etcd engine" }}
+            {{- if .Values.etcd.allowHttp }}
+            - --etcd-allow-http
+            {{- end }}
             - --etcd-prefix={{ .Values.etcd.prefix }}
             {{- if .Values.etcd.tlsSecret }}
             - --etcd-ca=/etcd-tls/ca.crt

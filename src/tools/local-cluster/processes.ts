@@ -127,8 +127,9 @@ function nodeFlags(cluster: Cluster, node: ClusterNode): string[] {
     ...PARTS.flatMap((part) => [`--${part}-addr`, addressOf(node, part)]),
     ...(bootstraps || join === '' ? [] : ['--join-addr', join]),
     ...(gossip === '' ? [] : ['--gossip-join-addr', gossip]),
-    ...(etcd.length === 0 ? ['--trace', tracePath(cluster, node)] : []),
-    ...(etcd.length === 0 ? [] : ['--engine', 'etcd', '--etcd-endpoints', endpointsOf(cluster, node)]),
+    ...(etcd.length === 0
+      ? ['--trace', tracePath(cluster, node)]
+      : ['--engine', 'etcd', '--etcd-allow-http', '--etcd-endpoints', endpointsOf(cluster, node)]),
   ];
 }
 
