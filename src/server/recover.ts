@@ -275,7 +275,9 @@ async function withoutWal(
   }
   const check: RecoveryCheck = {
     name: 'etcd',
-    success: 'has no record that this node lacks',
+    success: found?.life
+      ? 'has no record that this node lacks'
+      : 'has no log under this prefix; old members and other prefixes are not checked',
     run() {
       const message = objection();
       return message === undefined
