@@ -394,6 +394,15 @@ describe('linearizable reads', () => {
     }
   });
 
+  it('does not report a log as open if the node cannot catch up', async () => {
+    const lost = await open({
+      linearize: () => Promise.reject(new QedError('no-leader', 'the cluster has no leader')),
+    });
+    expect(await rejection({ url: '/successor' }, 404, lost)).toMatchObject({ code: 'not-found' });
+    const query = { url: '/successor?linearizable=true' };
+    expect(await rejection(query, 503, lost)).toMatchObject({ code: 'no-leader' });
+  });
+
   it('is enabled only by the value true', async () => {
     await add('a');
     for (const value of ['', 'yes', 'TRUE', '1', 'true&linearizable=true']) {

@@ -4,6 +4,7 @@ import { QedError } from '../../base/errors.ts';
 import { canSucceed } from '../../crypto/succession.ts';
 import { parseVkey } from '../../crypto/vkey.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
+import { linearizableHook, linearizableQuery } from '../../http/linearizable-reads.ts';
 import { type Node } from '../../node/node.ts';
 import { errorResponses, listResponse, TEXT_EXPECTED } from '../../http/schemas.ts';
 import { jsonBody } from '../../http/request-body.ts';
@@ -52,7 +53,9 @@ export function closingRoutes(app: App, node: Node): void {
     '/successor',
     {
       config: { scope: 'verify' },
+      onRequest: linearizableHook(node.reader),
       schema: {
+        querystring: linearizableQuery,
         tags: ['end'],
         summary: 'Get the successor of a closed log, with a proof of its closing event',
         description: 'A log that lost its newest events has a signed successor note instead.',
