@@ -38,6 +38,7 @@ import { createRateLimiter } from './rate-limiter.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
 import { credentialEvent } from '../../src/protocol/system-events/credential.ts';
+import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { type OpenPredecessor } from '../../src/replay/handover-rules.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
 import { systemRequest } from '../../src/state/request.ts';
@@ -312,7 +313,30 @@ describe('the take-over by a successor', () => {
     const judge = async (logged: Scenario['batches']) =>
       summary(await callers.audit(build({ batches: [...start, ...logged, event] }), scope));
     expect(await judge(lowered)).toBe('accepted');
-    expect(await judge([retention()])).toContain('minimum age');
+    expect(await judge(lowered.slice(1))).toContain('minimum age');
+    expect(await judge([retention()])).toContain('retention policy');
+  });
+
+  it.each([
+    ['retention policy', retention({ hold: true }), retention({ tenant: 'acme', hold: true })],
+    [
+      'label rules',
+      userRule,
+      systemRequest(hash, rulesEvent, { salt, tenant: 'acme', rules: [] }, { tenant: 'acme' }),
+    ],
+  ])('neither adds nor drops the %s of a tenant', async (part, inherited, own) => {
+    async function judge(before: Scenario['batches'], after: Scenario['batches']) {
+      const { size, signed, readers, files } = build({ batches: [secret, ...before, closing] });
+      const checkpoint = { origin: 'example.org/old', size, root: signed.snapshot.historyDigest };
+      const tree = await openTree({ files, hash, checkpoint });
+      const batches = [systemRequest(hash, predecessorEvent, checkpoint), secret, ...after, event];
+      const scope = { predecessor: () => Promise.resolve({ ...readers, tree }) };
+      return summary(await callers.audit(build({ batches }), scope));
+    }
+    expect(await judge([inherited, own], [own, inherited])).toBe('accepted');
+    expect(await judge([inherited], [inherited, own])).toBe('accepted');
+    expect(await judge([inherited], [own, inherited])).toContain(part);
+    expect(await judge([inherited, own], [inherited])).toContain(part);
   });
 
   it.each(['audit', 'agent'] as const)('is not confirmed by the %s if it is backdated', async (caller) => {

@@ -4,7 +4,6 @@ import { type Hash } from '../crypto/hash.ts';
 import { credentialStatus } from '../protocol/system-events/credential.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { effectivePolicy, minimumAgeAt } from '../protocol/system-events/retention.ts';
-import { effectiveRules } from '../protocol/system-events/label-rules.ts';
 import { type LoggedPolicy } from '../protocol/system-events/log-view.ts';
 import { tenantIdOf } from '../protocol/tenant.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
@@ -47,13 +46,17 @@ function partsOf(hash: Hash, expected: LogView): readonly Difference[] {
     ...expected.credentials
       .values()
       .map(({ name }) => same(`credential ${name}`, (view) => credentialOf(view, name))),
+    // An inherited setting is no substitute for a tenant's own: it changes with the default.
     ...expected.policies
       .values()
       .map((policy) => same('retention policy', (view) => policyOf(view, idOf(policy)))),
     ...expected.rules
       .values()
-      .map((rules) => same('label rules', (view) => effectiveRules(view, idOf(rules)))),
+      .map((rules) => same('label rules', (view) => view.rules.get(encodeHex(idOf(rules)))?.rules)),
     minimumAge,
+    // An additional setting would exempt its tenant from the default.
+    same('retention policy', ({ policies }) => policies.size),
+    same('label rules', ({ rules }) => rules.size),
   ];
 }
 
@@ -63,6 +66,6 @@ function credentialOf(view: LogView, name: string): unknown {
 }
 
 function policyOf(view: LogView, tenantId: Uint8Array): unknown {
-  const policy = effectivePolicy(view, tenantId);
+  const policy = view.policies.get(encodeHex(tenantId));
   return policy && [policy.hold, policy.lifetimeMs, policy.minimumAgeMs];
 }
