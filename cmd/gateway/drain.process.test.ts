@@ -41,6 +41,29 @@ it.each([
   }),
 );
 
+it.each([
+  ['is draining', { isDraining: true }, /has not finished[^]*the log is down/],
+  ['is not draining', { isDraining: false }, /cannot reach/],
+  ['does not respond', undefined, /cannot reach/],
+])('drain exits with 2 after a timeout if the gateway %s', (_name, changes, text) =>
+  withProcesses(async ({ start }) => {
+    const backlog = { ...DRAINED, acknowledged: 1, waiting: 2, failingSince: 0, trouble: 'the log is down' };
+    const server = createServer((request, response) => {
+      if (request.url !== '/status' || !changes) return;
+      response.setHeader('content-type', 'application/json').end(JSON.stringify({ ...backlog, ...changes }));
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const { port } = server.address() as AddressInfo;
+      const drain = start(`gateway drain --gateway-endpoint http://127.0.0.1:${port} --timeout 2`);
+      expect(await drain.ended).toBe(2);
+      expect(drain.output()).toMatch(text);
+    } finally {
+      server.close().closeAllConnections();
+    }
+  }),
+);
+
 it('drain rejects a list, because one gateway cannot report for another', () =>
   withProcesses(async ({ start }) => {
     const drain = start('gateway drain --gateway-endpoint 127.0.0.1:1,127.0.0.1:2');
