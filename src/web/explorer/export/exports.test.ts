@@ -78,3 +78,9 @@ it('says when a report omits matches', async () => {
   const { events, isTruncated } = await loadReport(jobOf('many'));
   expect([events.length, isTruncated]).toEqual([REPORT_EVENTS_MAX, true]);
 });
+
+it('states the checks of only the events that a truncated report lists', async () => {
+  const { events, verdict } = await loadReport(jobOf('many'));
+  expect(verdict.payloads).toMatchObject({ present: events.length });
+  expect(JSON.stringify(verdict.checks)).toContain(`from version ${events.at(-1)!.version} `);
+});

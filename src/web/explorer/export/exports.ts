@@ -128,12 +128,17 @@ export async function exportVerifiable({
 }
 
 export async function loadReport({ client, query, signal, onProgress }: ExportJob): Promise<Report> {
-  const found = client.find(query.clauses, { ...findOptionsOf(query), limit: REPORT_EVENTS_MAX + 1 });
-  const events: LoggedEvent[] = [];
-  for await (const event of found) {
-    signal.throwIfAborted();
-    onProgress(events.push(event));
+  async function newest(limit: number): Promise<Omit<Report, 'isTruncated'>> {
+    const found = client.find(query.clauses, { ...findOptionsOf(query), limit });
+    const events: LoggedEvent[] = [];
+    for await (const event of found) {
+      signal.throwIfAborted();
+      onProgress(events.push(event));
+    }
+    return { events, verdict: found.verdict };
   }
-  const isTruncated = events.length > REPORT_EVENTS_MAX;
-  return { events: events.slice(0, REPORT_EVENTS_MAX), isTruncated, verdict: found.verdict };
+  const report = await newest(REPORT_EVENTS_MAX + 1);
+  if (report.events.length <= REPORT_EVENTS_MAX) return { ...report, isTruncated: false };
+  // The verdict states a range and payload counts, which must cover only the listed events.
+  return { ...(await newest(REPORT_EVENTS_MAX)), isTruncated: true };
 }
