@@ -219,7 +219,8 @@ function describeStatus(now: z.output<typeof statusResponse>): string {
     `Spool:        ${megabytes(now.bytes)} of ${megabytes(now.bytesMax)}`,
     ...describeMissing(now),
   ];
-  if (now.failingSince === null) lines.push('Log:          reachable');
+  // An idle gateway does not contact the log, so it cannot report that the log is reachable.
+  if (now.failingSince === null) lines.push('Log:          no delivery failure detected');
   else
     lines.push(`Log:          unavailable since ${new Date(now.failingSince).toISOString()}: ${now.trouble}`);
   return lines.join('\n');

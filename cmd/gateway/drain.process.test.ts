@@ -43,6 +43,7 @@ it.each([
 
 it.each([
   ['is draining', { isDraining: true }, /has not finished[^]*the log is down/],
+  ['has seen no failure', { isDraining: true, failingSince: null }, /Log: +no delivery failure detected/],
   ['is not draining', { isDraining: false }, /cannot reach/],
   ['does not respond', undefined, /cannot reach/],
 ])('drain exits with 2 after a timeout if the gateway %s', (_name, changes, text) =>
