@@ -10,6 +10,7 @@ import {
   type SignedSnapshotJson,
 } from '../../src/protocol/proofs/proof.ts';
 import { successorOf } from '../../src/client/series.ts';
+import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -40,6 +41,8 @@ export interface Successor {
   readonly vkey: string;
   /** The successor's state in which the succession was proven. */
   readonly head: SignedSnapshotJson;
+  /** The key that signed the closing, and the earlier keys of that log. */
+  readonly closedBy: readonly string[];
 }
 
 const EVERY_MS = 2_000;
@@ -62,7 +65,7 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
   /** Stays set until a succession is proven, so that an outage cannot resolve the alert. */
   let failure: Failure | undefined;
   let outage: Failure | undefined;
-  async function search(vkey: string, last: SignedSnapshot): Promise<Successor | QedError> {
+  async function search(vkey: string, last: SignedSnapshot): ReturnType<typeof findSuccessor> {
     const found = await findSuccessor(options, vkey, last);
     if (!(found instanceof QedError)) failure = outage = undefined;
     else if (found.kind === 'verification') failure = { code: found.code, message: found.message };
@@ -95,7 +98,7 @@ export async function waitForSuccessor(options: ClosureOptions): Promise<Success
         // The log controls how long the search takes.
         if (agent.health() !== 'ready' || conditions.isFailing() || !isSettled()) continue;
         logger.info(`${closed}, and verified. Continuing with ${found.vkey}`);
-        return found;
+        return { ...found, closedBy: vkeysOf(log.verifier) };
       }
       logOnce(`${closed}. Cannot continue yet: ${found.message}`);
     }
@@ -117,7 +120,7 @@ async function findSuccessor(
   { agent, policy, next }: ClosureOptions,
   trust: string,
   last: SignedSnapshot,
-): Promise<Successor | QedError> {
+): Promise<Omit<Successor, 'closedBy'> | QedError> {
   const { source, transport, primitives } = agent;
   const endpoints = [...new Set([...source.urls, ...(next?.urls ?? [])])];
   const { apiKey } = source;

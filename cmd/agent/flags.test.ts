@@ -42,7 +42,7 @@ it('follows successor logs and restarts at the latest one', () =>
       expect(succession).toEqual(vkey === vkeys[0] ? undefined : head);
       runs.push([vkey, qedUrls, key]);
       if (next) expect(next.alertsUrls).toEqual(alertsUrls);
-      return Promise.resolve(next && { vkey: vkeys[vkeys.indexOf(vkey!) + 1]!, head });
+      return Promise.resolve(next && { vkey: vkeys[vkeys.indexOf(vkey!) + 1]!, head, closedBy: [vkey!] });
     };
     await runSeries(table, first, run);
     const last = [vkeys[2], ['http://log-2:8800'], 'secret'];
@@ -54,6 +54,7 @@ it('follows successor logs and restarts at the latest one', () =>
     expect(JSON.parse(readFileSync(join(states[0]!, 'followed.json'), 'utf8'))).toEqual({
       vkey: vkeys[1],
       head,
+      closedBy: [vkeys[0]],
     });
 
     runs.length = 0;
@@ -71,10 +72,37 @@ it('follows only the successor whose vkey the file names', () =>
     writeFileSync(config, JSON.stringify({ vkey: expected }));
     const first = { state: directory, 'successor-config': config } as unknown as Flags;
     const follow = (vkey?: string) =>
-      runSeries(table, first, (_now, next) => Promise.resolve(next && { vkey: vkey!, head }));
+      runSeries(table, first, (_now, next) => Promise.resolve(next && { vkey: vkey!, head, closedBy: [] }));
     await expect(follow(other)).rejects.toMatchObject({ code: 'node-mismatch' });
     await follow(expected);
   }));
+
+it.each(['vkey', 'policy'])(
+  'proves the switch again if --%s names a key that did not close the log',
+  (flag) =>
+    withTempDir(async (directory) => {
+      const [first, closing, current] = [1, 2, 3].map(
+        (seed) => createLogSigner('example.org/1', keyOfSeed(seed)).vkey,
+      );
+      const [config, policy] = [join(directory, 'next.json'), join(directory, 'policy')];
+      writeFileSync(config, '{}');
+      const followed = { vkey: vkeys[1], head, closedBy: [closing, first] };
+      writeFileSync(join(directory, 'followed.json'), JSON.stringify(followed));
+      async function isFollowed(vkey: string | undefined): Promise<boolean> {
+        writeFileSync(policy, `log ${vkey}\nquorum none\n`);
+        const trust = flag === 'vkey' ? { vkey } : { policy };
+        const flags = { ...trust, state: directory, 'successor-config': config } as unknown as Flags;
+        let watched: string | undefined;
+        await runSeries(table, flags, (now) => {
+          watched = now.vkey;
+          return Promise.resolve(undefined);
+        });
+        return watched === followed.vkey;
+      }
+      expect([await isFollowed(first), await isFollowed(closing)]).toEqual([true, true]);
+      expect(await isFollowed(current)).toBe(false);
+    }),
+);
 
 it.each(['', 'null', '{}', JSON.stringify({ vkey: vkeys[1] }), JSON.stringify({ head })])(
   'rejects a damaged record of the switch (%#)',

@@ -12,7 +12,7 @@ import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey, parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { readCount, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
+import { readCount, readPolicy, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
 import { createParser } from '../cli/parser.ts';
 import { readSettings } from '../cli/settings.ts';
 import { software } from '../version.ts';
@@ -121,6 +121,8 @@ export const endpointsOption = (describe: string) => ({ endpoints: { ...list, de
 export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>> & {
   /** Not a flag: set after a switch to a successor log. */
   readonly succession?: Successor['head'];
+  /** Only the monitor has this flag. */
+  readonly policy?: string | undefined;
 };
 
 export interface RoleOptions {
@@ -178,19 +180,25 @@ let stopped: Promise<void> | undefined;
 /** File in the state directory that records the successor after a switch. */
 const FOLLOWED = 'followed.json';
 
-async function readFollowed({
-  state,
-  'successor-config': config,
-}: AgentFlags): Promise<Successor | undefined> {
+/** A switch does not count once the closing key is retired, because a thief may have signed it. */
+async function readFollowed(flags: AgentFlags): Promise<Successor | undefined> {
+  const { state, 'successor-config': config } = flags;
   if (state === undefined || config === undefined || !existsSync(join(state, FOLLOWED))) return undefined;
-  const path = join(state, FOLLOWED);
+  const followed = await parseFollowed(join(state, FOLLOWED));
+  const trusted = readLogKey(flags.vkey, readPolicy(flags.policy, '--policy'));
+  return !trusted || followed.closedBy.includes(formatVkey(trusted)) ? followed : undefined;
+}
+
+async function parseFollowed(path: string): Promise<Successor> {
   const { formatSignedSnapshot, parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
   const text = await readFile(path, 'utf8');
   try {
-    const { vkey, head } = fieldsOf(JSON.parse(text));
+    const { vkey, head, closedBy } = fieldsOf(JSON.parse(text));
+    if (!Array.isArray(closedBy)) throw new Error('the keys of the closed log are missing');
     return {
       vkey: formatVkey(parseVkey(String(vkey))),
       head: formatSignedSnapshot(parseSignedSnapshot(head)),
+      closedBy: closedBy.map(String),
     };
   } catch (cause) {
     throw new QedError('store-corrupt', `${path} is corrupt: ${reasonOf(cause)}`, {
