@@ -156,8 +156,11 @@ describe.each<[string, Transport]>([
 
   it('distinguishes a refused connection from a dropped one', async () => {
     const dies: RequestListener = (request) => void request.socket.destroy();
+    // The deadline passes once an attempt has failed. A real one could interrupt the connection.
+    let time = Date.now();
+    const once: Transport = (...request) => transport(...request).finally(() => (time += 3_600_000));
     const add = (url: string) =>
-      createClient({ endpoints: [url], trust: 'none', transport, deadlineMs: 100 }).add('event');
+      createClient({ endpoints: [url], trust: 'none', transport: once, now: () => time }).add('event');
     await withServer(dies, async (url) => {
       await expect(add(url)).rejects.toMatchObject({ code: 'outcome-unknown' });
     });

@@ -43,6 +43,7 @@ export async function checkModel({ seed, rounds, engine, onStep }: ModelRun) {
       counts = countsOf(model);
       const predecessor = deployment.path('archive');
       await step(context, succeed);
+      await deployment.untilPublished('a', model.events.length);
       await audit(context, deployment.url('a'), '--predecessor', predecessor);
     });
   } catch (cause) {
@@ -80,6 +81,7 @@ async function play(context: Context, rounds: number): Promise<void> {
   await step(context, close);
   for (const { run, whileClosed } of OPERATIONS) if (whileClosed) await step(context, run);
   for (const name of NODES) await list(context, deployment.client(name));
+  for (const name of NODES) await deployment.untilPublished(name, context.model.events.length);
   for (const target of [deployment.url(random.pick(NODES)), deployment.path('archive')])
     await audit(context, target);
 }

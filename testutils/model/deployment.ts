@@ -121,6 +121,18 @@ export class Deployment {
     for (const name of names) await until(`${name} is ready`, () => isReady(this.server(name)), TIMEOUT_MS);
   }
 
+  /** A node publishes its checkpoint some time after it has acknowledged the events. */
+  async untilPublished(name: NodeName, size: number): Promise<void> {
+    await until(
+      `${name} has published all events`,
+      async () => {
+        const checkpoint = await (await fetch(`${this.url(name)}/checkpoint`)).text();
+        return Number(checkpoint.split('\n')[1]) >= size;
+      },
+      TIMEOUT_MS,
+    );
+  }
+
   async stop(...names: NodeName[]): Promise<void> {
     await this.#cluster.stop(...names.map((name) => this.server(name)));
     for (const name of names) {

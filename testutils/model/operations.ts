@@ -195,14 +195,7 @@ async function createBackup(context: Context): Promise<string> {
   const name = `backup-${context.random.below(2 ** 32)}`;
   const node = anyNode(context);
   // A backup covers only what its node has published.
-  await until(
-    `${node} has published all events`,
-    async () => {
-      const checkpoint = await (await fetch(`${context.deployment.url(node)}/checkpoint`)).text();
-      return Number(checkpoint.split('\n')[1]) >= context.model.events.length;
-    },
-    TIMEOUT_MS,
-  );
+  await context.deployment.untilPublished(node, context.model.events.length);
   const backup = await post(`${context.deployment.url(node, 'mgmtAddr')}/backups`, { name });
   assert.equal(fieldOf(backup, 'events'), context.model.events.length);
   return name;
