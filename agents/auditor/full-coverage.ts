@@ -32,7 +32,6 @@ import {
   type SignedHead,
   type ArchivedEntries,
 } from '../../src/replay/log-source.ts';
-import { type Replica } from '../../src/replay/replica.ts';
 import { replay } from '../../src/replay/replay.ts';
 import { implicatesLog, type Rule, type Violation } from '../../src/replay/public-rules.ts';
 import { openRotations } from '../../src/protocol/system-events/rotation.ts';
@@ -73,22 +72,6 @@ export function openFullCoverage(options: FullOptions): Coverage {
   const trust = { log };
   const privateData = createPrivateData(options);
   const expired = openExpiredPayloads(state, replica);
-  const into: Replica = {
-    get view() {
-      return replica.view;
-    },
-    get last() {
-      return replica.last;
-    },
-    get config() {
-      return replica.config;
-    },
-    hasEntries: replica.hasEntries,
-    async apply(verified, signal) {
-      await expired.save();
-      return replica.apply(verified, signal);
-    },
-  };
   /** The latest snapshot whose root matched the entries. Persisted before they are applied. */
   let reached = readVerifiedHead(state, log, primitives);
   /** The newest snapshot that was replayed completely. */
@@ -195,7 +178,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       entries: (from, to) => fetchEntries(client, limiter, from, to),
       rotations: () => followedRotations(authority),
     };
-    const events = replay(source, into, {
+    const events = replay(source, replica, {
       segmentEntries: AUDIT_ENTRIES,
       archived: options.archived,
       // Otherwise a log could hide false derived labels by withholding their payloads.
@@ -205,6 +188,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
         expired.add(header, size);
         return false;
       },
+      beforeApply: () => expired.save(),
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {

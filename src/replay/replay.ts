@@ -39,6 +39,8 @@ export interface ReplayOptions extends SegmentOptions, AccountingOptions {
   readonly evidence?: EvidenceOptions;
   /** Called once a segment matches this head, before any of it is applied. */
   readonly onAuthenticated?: (head: SignedHead) => Promise<void>;
+  /** Called after a segment's payloads are checked, before the replica grows. */
+  readonly beforeApply?: () => Promise<void>;
   readonly signal?: AbortSignal;
 }
 
@@ -120,6 +122,7 @@ async function replaySegment(context: SegmentContext): Promise<Progress | Violat
     headers: itemsOf(batch.versionFirst, endOf(batch)).map(({ header }) => header),
   }));
   const { systemEvents } = checked;
+  await context.beforeApply?.();
   signal?.throwIfAborted();
   const mismatch = await into.apply(
     { batches, systemEvents, appended: invalid ? undefined : appended },
