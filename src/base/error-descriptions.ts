@@ -61,7 +61,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'consistency-mismatch': 'The later snapshot does not extend the earlier one.',
   'head-rollback':
     'The log returned an older state than one verified earlier. If it was recreated on purpose, delete the stored head. A node also reports this when its own data is older than a signed checkpoint.',
-  'head-stale': 'The latest state of the log exceeds the maximum age set by the caller.',
+  'head-stale': "The latest state of the log exceeds the caller's maximum age, or is dated in the future.",
   'entry-backdated': 'An entry is dated over five minutes before a time at which the log did not contain it.',
   'log-invalid': 'The log signed entries that violate a rule for labels or system events.',
   'evidence-void': 'The evidence is authentic but shows no contradiction.',
@@ -70,7 +70,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'header-missing':
     'A requested header or its label names are missing, so the event cannot be verified. Use a key with the read scope, or another node.',
   'tenant-key-missing': 'The events of a named tenant cannot be verified without its tenant key.',
-  'tenant-unproven': 'The digest is not proven to be in the tenant, or the tenant key in a successor log.',
+  'tenant-unproven':
+    'The digest is not proven to be in the tenant, or the tenant key in a successor log, or the payload is a blinding input.',
   'payload-withheld':
     'A stored payload is missing, and is neither erased nor expired. Try another node or the archive.',
   'payload-not-stored':
