@@ -101,7 +101,9 @@ it('reports the unindexed events that it erases', () =>
     const { out, exitCode } = await erase();
     expect(out).toContain('Not searched: 1 event with the label qed:unparsed.');
     expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
-    expect([exitCode, out]).toEqual([0, expect.stringContaining('Verified: the log serves no payload')]);
+    expect(out).toContain('Verified: the log serves no payload');
+    // The event is not in the label's chain, so there is no proof for --save.
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('No proof was saved')]);
     const labelled = await add('labelled');
     expect(JSON.parse((await erase(`--label ${label} --json`)).out)).toMatchObject({
       complete: true,

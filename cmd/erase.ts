@@ -183,7 +183,8 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
     lines.join('\n'),
   );
   if (proof) saveBundle(path, proof.bundle, context);
-  context.exit(VERDICT_EXIT_CODES[result.verdict.status]);
+  const lacksProof = flags.save !== undefined && !flags['dry-run'] && !proof;
+  context.exit(VERDICT_EXIT_CODES[result.verdict.status] || (lacksProof ? EXIT_INCOMPLETE : 0));
 }
 
 function describeResult(
