@@ -43,7 +43,7 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
   let droppedAt = -Infinity;
 
   function watch(): void {
-    const message = `${total} signed snapshots were dropped unchecked: they arrive faster than the log proves them`;
+    const message = `${total} signed snapshots were dropped unchecked: the log proves them too slowly, or they cannot be saved`;
     conditions.set('outage', 'verification', now() - droppedAt < DROPPED_MS ? { message } : undefined);
   }
 
