@@ -51,11 +51,21 @@ func splitCredential(text string) (secret string, tenant Tenant, ok bool) {
 
 // isLabelBound reports whether the secret is a viewer token that can read only one label.
 func isLabelBound(secret string) bool {
+	return tokenClaims(secret).Label != ""
+}
+
+type viewerClaims struct{ Tenant, Label string }
+
+// tokenClaims returns the unverified claims of a viewer token. They are empty for other secrets.
+func tokenClaims(secret string) viewerClaims {
 	parts := strings.Split(secret, ".")
 	if len(parts) != 3 {
-		return false
+		return viewerClaims{}
 	}
-	var claims struct{ Label string }
+	var claims viewerClaims
 	text, err := base64.RawURLEncoding.DecodeString(parts[1])
-	return err == nil && json.Unmarshal(text, &claims) == nil && claims.Label != ""
+	if err != nil || json.Unmarshal(text, &claims) != nil {
+		return viewerClaims{}
+	}
+	return claims
 }

@@ -2,6 +2,7 @@ package qed
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/hex"
 	"io"
 	"net/http"
@@ -145,6 +146,16 @@ func TestViewerToken(t *testing.T) {
 	})}
 	if _, err := connect(t, config).CreateViewerToken(ctx, ViewerTokenOptions{}); CodeOf(err) != "proof-malformed" {
 		t.Errorf("link parameters from the server: %v", err)
+	}
+
+	for _, claims := range []string{`{"tenant":"globex","label":"a"}`, `{"label":"a"}`, `{"tenant":"acme"}`} {
+		config.HTTPClient = &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {
+			body := `{"token":"eyJa.` + base64.RawURLEncoding.EncodeToString([]byte(claims)) + `.c","expiresAt":1}`
+			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil
+		})}
+		if _, err := connect(t, config).CreateViewerToken(ctx, ViewerTokenOptions{Label: "a"}); CodeOf(err) != "server-failed" {
+			t.Errorf("token with %s: %v", claims, err)
+		}
 	}
 }
 

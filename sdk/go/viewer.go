@@ -73,6 +73,10 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if r.err != nil {
 		return nil, r.err
 	}
+	// A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
+	if tokenClaims(jwt) != (viewerClaims{tenant.name, options.Label}) {
+		return nil, fail("server-failed", "the token is for another tenant or label than requested")
+	}
 	console := strings.TrimRight(cmp.Or(options.ConsoleURL, c.caller.nodes[0]), "/")
 	link := console + "/#token=" + jwt + suffix + "&" + fields.Encode()
 	return &ViewerToken{jwt + suffix, link, time.UnixMilli(expiresAt)}, nil

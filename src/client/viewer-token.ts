@@ -3,7 +3,7 @@
 import { QedError } from '../base/errors.ts';
 import { fieldsOf } from '../base/json.ts';
 import { formatVkey } from '../crypto/vkey.ts';
-import { formatBoundCredential } from './bound-credential.ts';
+import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
 import { deadline, postJson, type Session, type TenantOption } from './session.ts';
 
 export interface ViewerTokenOptions {
@@ -45,6 +45,10 @@ export async function createViewerToken(
   // The pattern also prevents the server from attaching a tenant key or link parameters.
   if (typeof jwt !== 'string' || !/^[\w-]+\.[\w-]+\.[\w-]+$/.test(jwt) || typeof expiresAt !== 'number')
     throw new QedError('server-failed', 'malformed response: expected a token and its expiry');
+  // A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
+  const claims = tokenClaims(jwt);
+  if (claims['tenant'] !== tenant?.name || claims['label'] !== label)
+    throw new QedError('server-failed', 'the token is for another tenant or label than requested');
   const token = formatBoundCredential(jwt, tenant);
   const fields = new URLSearchParams({ vkey: formatVkey(session.trust.log) });
   if (label !== undefined) fields.set('label', label);

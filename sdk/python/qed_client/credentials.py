@@ -50,9 +50,14 @@ def expects_unbound(secret: str | None, tenant: str | Tenant | None) -> bool:
 
 def is_label_bound(secret: str | None) -> bool:
     """Whether the secret is a viewer token that can read only one label."""
+    return bool(token_claims(secret).get("label"))
+
+
+def token_claims(secret: str | None) -> dict[str, object]:
+    """The unverified claims of a viewer token. Empty for other secrets."""
     try:
         _, body, _ = (secret or "").split(".")
         claims = json.loads(urlsafe_b64decode(body + "=="))
     except ValueError:
-        return False
-    return isinstance(claims, dict) and bool(claims.get("label"))
+        return {}
+    return claims if isinstance(claims, dict) else {}

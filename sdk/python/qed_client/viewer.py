@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from urllib.parse import urlencode
 
+from .credentials import token_claims
 from .errors import QedError
 from .headers import Tenant
 from .proofs import read_number, read_object, read_text
@@ -34,6 +35,10 @@ def read_viewer_token(
     token, expiry_ms = read_text(value["token"]), read_number(value["expiresAt"])
     if not _JWT.fullmatch(token) or expiry_ms > _EXPIRY_MS_MAX:
         raise QedError("server-failed", "malformed response: expected a token and its expiry")
+    # A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
+    claims = token_claims(token)
+    if (claims.get("tenant"), claims.get("label")) != (tenant and tenant.name, label):
+        raise QedError("server-failed", "the token is for another tenant or label than requested")
     if tenant is not None:
         name = urlsafe_b64encode(tenant.name.encode()).decode().rstrip("=")
         token += f"~{name}~{tenant.key.hex()}"

@@ -3,6 +3,7 @@
 import json
 import os
 import unittest
+from base64 import urlsafe_b64encode
 from pathlib import Path
 from urllib.parse import parse_qsl
 
@@ -68,6 +69,18 @@ class TenantsTest(unittest.TestCase):
         self.assertRaisesRegex(QedError, "suffix is missing", bare.add, "rejected")
         keyed = Client(url, vkey=vkey, api_key=secret, tenant=client.tenant("acme"))
         self.assertFalse(keyed.membership("rejected").exists)
+
+    def test_token_for_another_tenant_or_label(self) -> None:
+        def read(claims: str, tenant: Tenant | None, label: str | None) -> object:
+            body = urlsafe_b64encode(claims.encode()).decode().rstrip("=")
+            response = {"token": f"eyJa.{body}.c", "expiresAt": 1}
+            return read_viewer_token(response, tenant, label, "vkey", "url")
+
+        acme, claims = Tenant("acme", bytes(16)), '{"tenant":"acme","label":"a"}'
+        read(claims, acme, "a")
+        for requested in (Tenant("globex", bytes(16)), "a"), (None, "a"), (acme, "b"):
+            self.assertRaisesRegex(QedError, "another tenant or label", read, claims, *requested)
+        self.assertRaisesRegex(QedError, "another tenant or label", read, "{}", None, "a")
 
     def test_server_cannot_choose_the_tenant_key(self) -> None:
         response = {"token": f"a.b.c~YQ~{'0' * 32}", "expiresAt": 1}

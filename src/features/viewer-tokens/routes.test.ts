@@ -1,5 +1,6 @@
 import { decodeJwt, SignJWT } from 'jose';
 import { addToken } from '../../../cmd/token.ts';
+import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
@@ -52,6 +53,25 @@ it('reads one tenant or one label, and nothing else', () =>
       expect((await issue(api, token)).statusCode).toBe(403);
     }
   }));
+
+it.each([
+  [{ tenant: 'acme' }, { tenant: 'globex' }],
+  [{ tenant: 'acme' }, {}],
+  [{}, { tenant: 'acme' }],
+  [{ label: 'alice' }, { label: 'bob' }],
+  [{ label: 'alice' }, {}],
+])('rejects the token if a proxy changes the request %j to %j', (requested, forwarded) =>
+  withLog(async (api) => {
+    const inject = injectTransport(api.app);
+    const altered = Buffer.from(JSON.stringify(forwarded));
+    const { createViewerToken } = clientOf(api, {
+      apiKey: 'root',
+      transport: (method, url, headers, body, signal) =>
+        inject(method, url, headers, url.endsWith('/tokens') ? altered : body, signal),
+    });
+    await expect(createViewerToken(requested)).rejects.toThrow('another tenant or label');
+  }),
+);
 
 it('validates the lifetime, tenant and label', () =>
   withLog(async (api) => {
