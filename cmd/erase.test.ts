@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { QedError } from '../src/base/errors.ts';
 import { fieldOf, fieldsOf } from '../src/base/json.ts';
@@ -88,6 +88,15 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
     expect(out).toContain(`(versions ${young}) not erased: minimum age`);
     expect([exitCode, await verify()]).toEqual([2, ['erased']]);
     expect(readFileSync(file, 'utf8')).not.toContain('too young');
+  }));
+
+it('prints one JSON document and exits with 2 if the proof cannot be written', () =>
+  withLog(async ({ add, erase, file }) => {
+    await add('a');
+    mkdirSync(file);
+    const { exitCode, out, err } = await erase(`--label ${label} --json`);
+    expect([exitCode, JSON.parse(out)]).toMatchObject([2, { complete: true, proof: null }]);
+    expect(err).toContain('the proof could not be saved');
   }));
 
 it('reports the unindexed events that it erases', () =>

@@ -6,6 +6,7 @@ import { commandAdder, print, type Command } from './cli/command.ts';
 import { apiRequest, apiOptions, parseResponse, withExitCodes } from './cli/admin.ts';
 import { readSeconds, splitList, usage } from './cli/flags.ts';
 import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
+import { reasonOf } from '../src/base/errors.ts';
 import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import { decodeDecimal } from '../src/crypto/encoding.ts';
 import { type Client } from '../src/client/client.ts';
@@ -173,17 +174,26 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
       (await submitErasure({ ...flags, wait: isLast ? flags.wait : 0 }, ranges, context)).json,
   }).finally(close);
   const path = flags.save ?? `erasure-${context.now()}.qed.json`;
+  // The erasure is permanent, so its result is printed even if the proof cannot be saved.
+  let saved: { readonly path: string; readonly to: number } | null = null;
+  try {
+    if (proof) {
+      saveBundle(path, proof.bundle, context);
+      saved = { path, to: proof.to };
+    }
+  } catch (error) {
+    context.err(reasonOf(error));
+  }
+  const lacksProof = !saved && !flags['dry-run'] && (proof !== undefined || flags.save !== undefined);
   const lines = describeResult(result, flags);
-  if (proof) lines.push(`The proof covers the label up to version ${proof.to}.`);
-  else if (flags.save !== undefined) lines.push(`No proof was saved to ${path}.`);
-  print(
-    context,
-    flags.json,
-    { ...result, dryRun: flags['dry-run'], proof: proof ? { path, to: proof.to } : null },
-    lines.join('\n'),
-  );
-  if (proof) saveBundle(path, proof.bundle, context);
-  const lacksProof = flags.save !== undefined && !flags['dry-run'] && !proof;
+  if (saved) lines.push(`The proof covers the label up to version ${saved.to}.`);
+  if (lacksProof) {
+    const cause = proof
+      ? 'the write failed'
+      : 'it needs an erased, indexed event before any remaining payload';
+    lines.push(`No proof was saved to ${path}: ${cause}.`);
+  }
+  print(context, flags.json, { ...result, dryRun: flags['dry-run'], proof: saved }, lines.join('\n'));
   context.exit(VERDICT_EXIT_CODES[result.verdict.status] || (lacksProof ? EXIT_INCOMPLETE : 0));
 }
 

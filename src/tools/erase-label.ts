@@ -95,7 +95,7 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   const erasure: CheckResult = {
     name: 'erasure',
     status: events > 0 && left.length === 0 && archived !== false ? 'verified' : 'incomplete',
-    message: `${left.length} of ${events} events keep a payload${archived === false ? '; the archive is behind' : ''}`,
+    message: `${left.length} of ${events} events ${isDryRun ? 'would keep' : 'keep'} a payload${archived === false ? '; the archive is behind' : ''}`,
   };
   // A rejection is unsigned, so it can conceal an altered erasure.
   const unexplained: readonly CheckResult[] =
