@@ -148,7 +148,12 @@ func TestViewerToken(t *testing.T) {
 		t.Errorf("link parameters from the server: %v", err)
 	}
 
-	for _, claims := range []string{`{"tenant":"globex","label":"a"}`, `{"label":"a"}`, `{"tenant":"acme"}`} {
+	for _, claims := range []string{
+		`{"sub":"k","tenant":"globex","label":"a"}`,
+		`{"sub":"k","label":"a"}`,
+		`{"sub":"k","tenant":"acme"}`,
+		`{"tenant":"acme","label":"a"}`,
+	} {
 		config.HTTPClient = &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {
 			body := `{"token":"eyJa.` + base64.RawURLEncoding.EncodeToString([]byte(claims)) + `.c","expiresAt":1}`
 			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil

@@ -74,7 +74,8 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 		return nil, r.err
 	}
 	// A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
-	if tokenClaims(jwt) != (viewerClaims{tenant.name, options.Label}) {
+	// Without a subject, the response is not a token: it could be this client's API key.
+	if claims := tokenClaims(jwt); claims.Sub == "" || claims.Tenant != tenant.name || claims.Label != options.Label {
 		return nil, fail("server-failed", "the token is for another tenant or label than requested")
 	}
 	console := strings.TrimRight(cmp.Or(options.ConsoleURL, c.caller.nodes[0]), "/")

@@ -46,8 +46,9 @@ export async function createViewerToken(
   if (typeof jwt !== 'string' || !/^[\w-]+\.[\w-]+\.[\w-]+$/.test(jwt) || typeof expiresAt !== 'number')
     throw new QedError('server-failed', 'malformed response: expected a token and its expiry');
   // A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
+  // Without a subject, the response is not a token: it could be this client's API key.
   const claims = tokenClaims(jwt);
-  if (claims['tenant'] !== tenant?.name || claims['label'] !== label)
+  if (!claims['sub'] || claims['tenant'] !== tenant?.name || claims['label'] !== label)
     throw new QedError('server-failed', 'the token is for another tenant or label than requested');
   const token = formatBoundCredential(jwt, tenant);
   const fields = new URLSearchParams({ vkey: formatVkey(session.trust.log) });

@@ -36,8 +36,10 @@ def read_viewer_token(
     if not _JWT.fullmatch(token) or expiry_ms > _EXPIRY_MS_MAX:
         raise QedError("server-failed", "malformed response: expected a token and its expiry")
     # A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
+    # Without a subject, the response is not a token: it could be this client's API key.
     claims = token_claims(token)
-    if (claims.get("tenant"), claims.get("label")) != (tenant and tenant.name, label):
+    granted = claims.get("tenant"), claims.get("label")
+    if not claims.get("sub") or granted != (tenant and tenant.name, label):
         raise QedError("server-failed", "the token is for another tenant or label than requested")
     if tenant is not None:
         name = urlsafe_b64encode(tenant.name.encode()).decode().rstrip("=")

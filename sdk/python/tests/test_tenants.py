@@ -76,11 +76,12 @@ class TenantsTest(unittest.TestCase):
             response = {"token": f"eyJa.{body}.c", "expiresAt": 1}
             return read_viewer_token(response, tenant, label, "vkey", "url")
 
-        acme, claims = Tenant("acme", bytes(16)), '{"tenant":"acme","label":"a"}'
+        acme, claims = Tenant("acme", bytes(16)), '{"sub":"k","tenant":"acme","label":"a"}'
         read(claims, acme, "a")
         for requested in (Tenant("globex", bytes(16)), "a"), (None, "a"), (acme, "b"):
             self.assertRaisesRegex(QedError, "another tenant or label", read, claims, *requested)
-        self.assertRaisesRegex(QedError, "another tenant or label", read, "{}", None, "a")
+        self.assertRaisesRegex(QedError, "another tenant or label", read, '{"sub":"k"}', None, "a")
+        self.assertRaisesRegex(QedError, "another tenant or label", read, "secret", None, None)
 
     def test_server_cannot_choose_the_tenant_key(self) -> None:
         response = {"token": f"a.b.c~YQ~{'0' * 32}", "expiresAt": 1}
