@@ -188,7 +188,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
         expired.add(header, size);
         return false;
       },
-      beforeApply: () => expired.save(),
+      // The saved expiries belong to the full replica, which a public replay leaves in place.
+      beforeApply: options.publicOnly ? undefined : () => expired.save(),
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {

@@ -523,6 +523,10 @@ it('reports a missing payload whose hold was hidden behind an old head', async (
   await first.coverage.advance(forged.snapshotAt(1));
   expect([first.coverage.rootAt(2) !== undefined, first.alerts]).toEqual([true, []]);
 
+  // A public replay has its own replica, which starts empty, but shares the state.
+  const publicOnly = await openAgent(forged, { publicOnly: true }, { state: saved.state });
+  expect(await publicOnly.coverage.advance(forged.snapshotAt(1))).toBe('grown');
+
   const { coverage, alerts } = await openAgent(forged, {}, saved);
   await coverage.advance(forged.snapshotAt(2));
   expect(alerts).toMatchObject([{ kind: 'outage', code: 'payload-withheld' }]);

@@ -40,7 +40,7 @@ export interface ReplayOptions extends SegmentOptions, AccountingOptions {
   /** Called once a segment matches this head, before any of it is applied. */
   readonly onAuthenticated?: (head: SignedHead) => Promise<void>;
   /** Called after a segment's payloads are checked, before the replica grows. */
-  readonly beforeApply?: () => Promise<void>;
+  readonly beforeApply?: (() => Promise<void>) | undefined;
   readonly signal?: AbortSignal;
 }
 
