@@ -1,7 +1,12 @@
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { createServer, type RequestListener } from 'node:http';
+import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { QedError } from '../src/base/errors.ts';
 import { fieldOf, fieldsOf } from '../src/base/json.ts';
+import { type TransportResponse } from '../src/client/transport.ts';
 import { countVersions, eraseLabel, splitErasures } from '../src/tools/erase-label.ts';
 import { injectTransport } from '../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../testutils/fixtures/api-client.ts';
@@ -28,10 +33,10 @@ async function setUp(api: TestApi, directory: string, clock: { lagMs: number }) 
     file,
     add: async (text: string, tenant = 'acme', labels = [label]) =>
       (await client.add(text, { tenant, labels })).version,
-    erase: (flags = `--label ${label}`, apiKey = key) =>
+    erase: (flags = `--label ${label}`, apiKey = key, endpoint = url) =>
       runCommand(
         addErase,
-        `erase -e ${url} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' '),
+        `erase -e ${endpoint} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' '),
       ),
     verify: async () => {
       const { exitCode, out } = await runCommand(
@@ -192,6 +197,34 @@ it('is incomplete if the log only claims an erasure, an event arrives, or the ar
         archived: false,
       }));
     expect(await eraseLabel({ ...options, erase })).toMatchObject({ complete: false, remaining: [] });
+  }));
+
+it('rejects a final query that is older than the erasure that it confirmed', () =>
+  withLog(async ({ api, add, erase }) => {
+    await add('a');
+    const inject = injectTransport(api.app);
+    const recorded = new Map<string, TransportResponse>();
+    // Replays the first response to the label query, and forwards everything else.
+    const replay: RequestListener = (request, response) =>
+      void buffer(request).then(async (body) => {
+        const { method = '', url = '', headers } = request;
+        const query = String(body).includes(label) ? url : undefined;
+        const forwarded = headers as Record<string, string>;
+        const reply =
+          (query && recorded.get(query)) ||
+          (await inject(method, `http://node${url}`, forwarded, body, new AbortController().signal));
+        if (query) recorded.set(query, reply);
+        response.writeHead(reply.status, reply.headers).end(reply.bytes);
+      });
+    const proxy = createServer(replay).listen(0, '127.0.0.1');
+    try {
+      await once(proxy, 'listening');
+      const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+      const { exitCode, err } = await erase(`--label ${label}`, undefined, url);
+      expect([exitCode, err]).toEqual([1, expect.stringContaining('head-rollback')]);
+    } finally {
+      proxy.close();
+    }
   }));
 
 it('splits versions by both limits of an erasure', () => {

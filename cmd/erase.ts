@@ -90,18 +90,24 @@ const erase: Command<typeof options> = {
   },
 };
 
-/** `isApplied` is an additional condition for confirming the erasure. */
+interface Confirmation {
+  readonly client?: Client;
+  /** An additional condition for confirming the erasure. */
+  readonly isApplied?: (ignored: readonly number[], client: Client) => Promise<boolean> | boolean;
+}
+
 function submitErasure(
   flags: Flags,
   ranges: Ranges,
   context: ProcessContext,
-  isApplied: (ignored: readonly number[], client: Client) => Promise<boolean> | boolean = () => true,
+  { client: reader, isApplied = () => true }: Confirmation,
 ) {
   const { reason, wait } = flags;
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
   const body = { ranges, reason, tenant: tenantName(tenant), wait };
   return submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
+    client: reader,
     tenant,
     send: async (query) =>
       parseResponse(
@@ -116,9 +122,9 @@ function submitErasure(
 async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessContext): Promise<void> {
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
   const owner = tenantName(tenant) ?? 'the default tenant';
-  const { json, text, exitCode } = await submitErasure(flags, ranges, context, (ignored, client) =>
-    areErased(client, tenant, ranges, ignored),
-  );
+  const { json, text, exitCode } = await submitErasure(flags, ranges, context, {
+    isApplied: (ignored, client) => areErased(client, tenant, ranges, ignored),
+  });
   const { version, archived, ignored } = json;
   const named = countVersions(ranges);
   const lines = [
@@ -171,7 +177,7 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
     now: context.now(),
     isDryRun: flags['dry-run'],
     erase: async (ranges, isLast) =>
-      (await submitErasure({ ...flags, wait: isLast ? flags.wait : 0 }, ranges, context)).json,
+      (await submitErasure({ ...flags, wait: isLast ? flags.wait : 0 }, ranges, context, { client })).json,
   }).finally(close);
   const path = flags.save ?? `erasure-${context.now()}.qed.json`;
   // The erasure is permanent, so its result is printed even if the proof cannot be saved.

@@ -100,6 +100,8 @@ interface Change<Value, Response> {
   readonly confirmed?: readonly string[];
   /** The API key to read with if the change has invalidated the caller's. */
   readonly nextKey?: (response: Response) => string;
+  /** The client of a caller that reads afterwards, whose head must include the change. */
+  readonly client?: Client | undefined;
 }
 
 interface Outcome<Response> {
@@ -118,7 +120,9 @@ export async function submitChange<Value, Response extends { readonly version: n
 ): Promise<Outcome<Response>> {
   const open = (key: string | undefined) => connect({ ...flags, 'api-key': key, tenant: undefined }, context);
   // First, so that invalid trust settings leave the log unchanged.
-  const { client, close } = await open(readCredential(flags['api-key'], undefined).secret);
+  const { client, close } = change.client
+    ? { client: change.client, close: undefined }
+    : await open(readCredential(flags['api-key'], undefined).secret);
   try {
     const nonce = encodeHex(randomBytes(NONCE_BYTES));
     const response = await change.send(`?nonce=${nonce}`, client);
@@ -140,7 +144,7 @@ export async function submitChange<Value, Response extends { readonly version: n
       exitCode: flags.verify ? VERDICT_EXIT_CODES[verdict.status] : 0,
     };
   } finally {
-    await close();
+    await close?.();
   }
 }
 

@@ -29,7 +29,10 @@ export interface EraseLabelOptions {
   readonly label: string;
   readonly now: number;
   readonly isDryRun: boolean;
-  /** Logs one erasure. Only the last one needs to wait for the archive. */
+  /**
+   * Logs one erasure, and confirms it through `client`, so that the final query cannot precede it.
+   * Only the last one needs to wait for the archive.
+   */
   readonly erase: (ranges: Ranges, isLast: boolean) => Promise<Submitted>;
 }
 
