@@ -7,8 +7,10 @@ import { parsePolicy } from '../../src/crypto/policy.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { keyOfSeed, signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { scopeOptions } from './audit-flags.ts';
 import {
   agentOptions,
+  pubUrlsOption,
   qedUrlsOption,
   readKeep,
   readLogKey,
@@ -55,6 +57,7 @@ it('follows successor logs and restarts at the latest one', () =>
       vkey: vkeys[1],
       head,
       closedBy: [vkeys[0]],
+      checks: {},
     });
 
     runs.length = 0;
@@ -86,7 +89,7 @@ it.each(['vkey', 'policy'])(
       );
       const [config, policy] = [join(directory, 'next.json'), join(directory, 'policy')];
       writeFileSync(config, '{}');
-      const followed = { vkey: vkeys[1], head, closedBy: [closing, first] };
+      const followed = { vkey: vkeys[1], head, closedBy: [closing, first], checks: {} };
       writeFileSync(join(directory, 'followed.json'), JSON.stringify(followed));
       async function isFollowed(vkey: string | undefined): Promise<boolean> {
         writeFileSync(policy, `log ${vkey}\nquorum none\n`);
@@ -103,6 +106,59 @@ it.each(['vkey', 'policy'])(
       expect(await isFollowed(current)).toBe(false);
     }),
 );
+
+describe('after a switch', () => {
+  const checking = {
+    ...table,
+    ...scopeOptions,
+    ...pubUrlsOption(''),
+    sample: { type: 'boolean' },
+    policy: { type: 'string' },
+  } as const;
+
+  /** Resolves with true if the agent ran on the old log. */
+  async function watchesOld(state: string, more: object = {}): Promise<boolean> {
+    const config = join(state, 'next.json');
+    writeFileSync(config, '{}');
+    const flags = { state, 'successor-config': config, ...more };
+    let isWatched = false;
+    await runSeries(checking, flags as never, (now, next) => {
+      isWatched ||= now.state === state;
+      return Promise.resolve(next && { vkey: vkeys[1]!, head, closedBy: [] });
+    });
+    return isWatched;
+  }
+
+  it.each([
+    [{ sample: true }, {}],
+    [{ 'public-only': true }, {}],
+    [{ events: false }, {}],
+    [{}, { predecessor: 'archive' }],
+    [{}, { pubUrls: ['http://store'] }],
+  ])('verifies the old log again if %j becomes %j', (before, after) =>
+    withTempDir(async (state) => {
+      await watchesOld(state, before);
+      expect([await watchesOld(state, before), await watchesOld(state, after)]).toEqual([false, true]);
+    }),
+  );
+
+  it('verifies the old log again if the policy file has changed', () =>
+    withTempDir(async (state) => {
+      const policy = join(state, 'policy');
+      writeFileSync(policy, 'quorum none\n');
+      await watchesOld(state, { policy });
+      expect(await watchesOld(state, { policy })).toBe(false);
+      writeFileSync(policy, '# changed\nquorum none\n');
+      expect(await watchesOld(state, { policy })).toBe(true);
+    }));
+
+  it('verifies the old log again after another run on its state', () =>
+    withTempDir(async (state) => {
+      await watchesOld(state);
+      await watchesOld(state, { 'successor-config': undefined });
+      expect([await watchesOld(state), await watchesOld(state)]).toEqual([true, false]);
+    }));
+});
 
 it.each(['', 'null', '{}', JSON.stringify({ vkey: vkeys[1] }), JSON.stringify({ head })])(
   'rejects a damaged record of the switch (%#)',

@@ -1,11 +1,12 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes, type Options } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
 import type { ClosureOptions, Successor } from '../../agents/runtime/log-closure.ts';
-import { writeFileAtomic } from '../../src/base/atomic-file.ts';
+import { syncDirectory, writeFileAtomic } from '../../src/base/atomic-file.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
@@ -159,7 +160,13 @@ export async function runSeries<Table extends Record<string, Options>>(
     const config = now['successor-config'];
     const next = config === undefined ? undefined : await readFollowing(table, now, config);
     const expected = next?.vkey === undefined ? undefined : vkeysOf(readVkey(next.vkey));
-    const successor = (await readFollowed(now)) ?? (await run(now, next));
+    const checks = checksOf(table, now);
+    let successor = await readFollowed(now, checks);
+    if (!successor) {
+      // This run can find tampering, which an earlier switch must not hide.
+      await removeFollowed(now);
+      successor = await run(now, next);
+    }
     if (!successor || !next) return;
     const { vkey, head } = successor;
     if (expected && !expected.includes(vkey))
@@ -167,7 +174,7 @@ export async function runSeries<Table extends Record<string, Options>>(
         hint: 'Confirm the successor with the log operator. After a key rotation, name a file with the output of qed client vkey.',
       });
     if (now.state !== undefined)
-      await writeFileAtomic(join(now.state, FOLLOWED), `${JSON.stringify(successor)}\n`);
+      await writeFileAtomic(join(now.state, FOLLOWED), `${JSON.stringify({ ...successor, checks })}\n`);
     if (stop.signal.aborted) return;
     now = { ...next, vkey: next.vkey ?? vkey, succession: head };
   }
@@ -180,25 +187,47 @@ let stopped: Promise<void> | undefined;
 /** File in the state directory that records the successor after a switch. */
 const FOLLOWED = 'followed.json';
 
-/** A switch does not count once the closing key is retired, because a thief may have signed it. */
-async function readFollowed(flags: AgentFlags): Promise<Successor | undefined> {
+/** The flags that decide what an agent verifies before it switches. */
+const CHECK_FLAGS = ['sample', 'public-only', 'events', 'predecessor', 'pubUrls', 'policy'];
+
+/** Includes unset flags, so that the result differs between roles. */
+function checksOf(table: Record<string, Options>, flags: AgentFlags): Record<string, unknown> {
+  const policy = flags.policy && readText(flags.policy, '--policy');
+  const values = fieldsOf({ ...flags, policy });
+  const names = CHECK_FLAGS.filter((name) => name in table);
+  return Object.fromEntries(names.map((name) => [name, values[name] ?? null]));
+}
+
+async function removeFollowed({ state }: AgentFlags): Promise<void> {
+  if (state === undefined || !existsSync(join(state, FOLLOWED))) return;
+  await rm(join(state, FOLLOWED), { force: true });
+  await syncDirectory(state);
+}
+
+/**
+ * A switch counts only for the checks that preceded it. It does not count once the closing key is
+ * retired, because a thief may have signed it.
+ */
+async function readFollowed(flags: AgentFlags, checks: unknown): Promise<Successor | undefined> {
   const { state, 'successor-config': config } = flags;
   if (state === undefined || config === undefined || !existsSync(join(state, FOLLOWED))) return undefined;
   const followed = await parseFollowed(join(state, FOLLOWED));
+  if (!isDeepStrictEqual(followed.checks, checks)) return undefined;
   const trusted = readLogKey(flags.vkey, readPolicy(flags.policy, '--policy'));
   return !trusted || followed.closedBy.includes(formatVkey(trusted)) ? followed : undefined;
 }
 
-async function parseFollowed(path: string): Promise<Successor> {
+async function parseFollowed(path: string): Promise<Successor & { readonly checks: unknown }> {
   const { formatSignedSnapshot, parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
   const text = await readFile(path, 'utf8');
   try {
-    const { vkey, head, closedBy } = fieldsOf(JSON.parse(text));
+    const { vkey, head, closedBy, checks } = fieldsOf(JSON.parse(text));
     if (!Array.isArray(closedBy)) throw new Error('the keys of the closed log are missing');
     return {
       vkey: formatVkey(parseVkey(String(vkey))),
       head: formatSignedSnapshot(parseSignedSnapshot(head)),
       closedBy: closedBy.map(String),
+      checks,
     };
   } catch (cause) {
     throw new QedError('store-corrupt', `${path} is corrupt: ${reasonOf(cause)}`, {
