@@ -1,6 +1,8 @@
 // Creates the successor of a closed log. Its first event identifies the old log and its final
 // state. An interrupted call can be repeated.
 import { type KeyObject } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify, publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
@@ -11,6 +13,7 @@ import { canSucceed } from '../../crypto/succession.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
 import { type LogEnd } from '../../protocol/proofs/succession.ts';
 import { QedError } from '../../base/errors.ts';
+import { makeDirectory } from '../../base/make-directory.ts';
 import { reserve } from '../../http/listen.ts';
 import { createMetrics } from '../../http/metrics.ts';
 import { type Node } from '../../node/node.ts';
@@ -64,6 +67,11 @@ export async function createSuccessor(options: SuccessorOptions): Promise<void> 
     throw new QedError('node-mismatch', `the successor of ${old.name} is ${formatVkey(successor)}`, {
       hint: `${keyPath} contains a different key.`,
     });
+  // Before the node has data, or an interruption would leave a log without a predecessor.
+  if (!existsSync(join(path, 'db'))) {
+    await makeDirectory(path);
+    await setMarker(path, 'succeeding');
+  }
   const node = await openFirstNode({
     path,
     nodeId,

@@ -53,6 +53,10 @@ it('takes over secret, credentials, policies and rules, and starts only when tha
       ];
 
       expect(await runCommand(addSuccessor, words)).toMatchObject({ exitCode: 2 });
+      // Fails while the node is opened, as if the command were killed then.
+      const unopened = await runCommand(addSuccessor, [...words.slice(0, -1), 'not valid', '-k', 'ada']);
+      expect(unopened.exitCode).not.toBe(0);
+      await expect(cluster.start('next')).rejects.toThrow('incomplete');
       expect(await runCommand(addSuccessor, [...words, '-k', 'ada'])).toMatchObject({ err: '', exitCode: 0 });
       await setMarker(path, 'succeeding');
       await expect(cluster.start('next')).rejects.toThrow('incomplete');
