@@ -77,7 +77,8 @@ it('does not take an API key with two dots for a token', () =>
   withLog(async (api) => {
     const bytes = Buffer.from(JSON.stringify({ token: 'prod.audit.secret', expiresAt: 1 }));
     const { createViewerToken } = clientOf(api, {
-      transport: () => Promise.resolve({ status: 201, headers: { 'content-type': 'application/json' }, bytes }),
+      transport: () =>
+        Promise.resolve({ status: 201, headers: { 'content-type': 'application/json' }, bytes }),
     });
     await expect(createViewerToken()).rejects.toThrow('another tenant or label');
   }));
