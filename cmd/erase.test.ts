@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { QedError } from '../src/base/errors.ts';
 import { fieldOf, fieldsOf } from '../src/base/json.ts';
+import { type Client } from '../src/client/client.ts';
 import { type TransportResponse } from '../src/client/transport.ts';
 import { countVersions, eraseLabel, splitErasures } from '../src/tools/erase-label.ts';
 import { injectTransport } from '../testutils/fakes/inject-transport.ts';
@@ -225,6 +226,35 @@ it('rejects a final query that is older than the erasure that it confirmed', () 
     } finally {
       proxy.close();
     }
+  }));
+
+it('proves the snapshot of its verdict if an event arrives before the query for the proof', () =>
+  withLog(async ({ api, add }) => {
+    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
+    await add('["alice"]', 'acme', []);
+    await add(JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]), 'acme', []);
+    let late: Promise<number> | undefined;
+    const find: Client['find'] = (query, options) => {
+      if (options?.byField === false) late = add('["alice", "late"]', 'acme', []);
+      return reader.find(query, options);
+    };
+    const inject = injectTransport(api.app);
+    const reader = clientOf(api, {
+      apiKey: 'admin',
+      transport: (...request) => Promise.resolve(late).then(() => inject(...request)),
+    });
+    const { complete, proof } = await eraseLabel({
+      client: { ...reader, find },
+      tenant: 'acme',
+      label,
+      now: Date.now(),
+      isDryRun: false,
+      erase: (ranges) =>
+        postAs(api, 'admin', '/erasures', { ranges, reason: 'r', tenant: 'acme' }).then(() => ({
+          archived: null,
+        })),
+    });
+    expect([complete, proof?.to]).toEqual([true, (await late)! - 1]);
   }));
 
 it('splits versions by both limits of an erasure', () => {

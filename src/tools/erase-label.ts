@@ -163,10 +163,10 @@ async function prove(options: EraseLabelOptions, all: Awaited<ReturnType<typeof 
   if (firstLeft === all.matches[0]) return undefined;
   // The proof of a query by field would copy the payloads of unindexed events.
   const isByField = all.found.verdict.unparsed !== undefined;
+  // A later snapshot could contradict the verdict.
+  const until = firstLeft ? firstLeft.version - 1 : all.found.proven?.to;
   const { found, matches } =
-    firstLeft || isByField
-      ? await scan(options, { keepProof: true, byField: false, until: firstLeft && firstLeft.version - 1 })
-      : all;
+    firstLeft || isByField ? await scan(options, { keepProof: true, byField: false, until }) : all;
   if (!found.proven || !matches.every(isGone)) return undefined;
   return { to: found.proven.to, bundle: await found.proof() };
 }
