@@ -15,9 +15,11 @@ export async function readSettingHistory<Value extends WithSalt>(
   type: SystemEvent<Value>,
   tenant: TenantOption | undefined,
 ) {
+  // No read is older than the one before it. An empty chain of the tenant was therefore empty at the
+  // first read too. Otherwise the defaults must cover everything before the tenant's first value.
+  const first = await readChain(client, type, undefined);
   const own = tenant === undefined ? undefined : await readChain(client, type, tenant);
-  // Read second, so that it covers everything before the tenant's first value.
-  const defaults = await readChain(client, type, undefined);
+  const defaults = own?.values.length ? await readChain(client, type, undefined) : first;
   const ownSince = own?.values[0]?.version ?? Infinity;
   const history = [...defaults.values.filter(({ version }) => version < ownSince), ...(own?.values ?? [])];
   const checks: readonly CheckResult[] = [...defaults.checks, ...(own?.checks ?? [])];
