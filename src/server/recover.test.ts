@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { rename, rm } from 'node:fs/promises';
+import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
@@ -130,7 +130,12 @@ describe('quorum loss', () => {
       for (const sources of [{ archive }, mirrorWith(checkpoint), { witnesses }])
         expect(await recoverIn(cluster, 'a.copy', sources)).toMatchObject({
           isRecovered: false,
-          checks: [{ name: 'data' }, { name: 'outbox' }, { status: 'failed', code: 'head-rollback' }],
+          checks: [
+            { name: 'data' },
+            { name: 'checksums' },
+            { name: 'outbox' },
+            { status: 'failed', code: 'head-rollback' },
+          ],
         });
       const next = archive.files.content.get('next')!;
       archive.files.content.set('next', new Uint8Array(0));
@@ -154,12 +159,37 @@ describe('quorum loss', () => {
       await cluster.restore('a');
       expect(await recoverIn(cluster, 'a')).toMatchObject({
         isRecovered: false,
-        checks: [{ name: 'data' }, { name: 'outbox', status: 'failed', code: 'head-rollback' }],
+        checks: [
+          { name: 'data' },
+          { name: 'checksums' },
+          { name: 'outbox', status: 'failed', code: 'head-rollback' },
+        ],
       });
       expect(await recoverIn(cluster, 'a', { skippedChecks: ['outbox'] })).toMatchObject({
         isRecovered: true,
       });
       await append(await cluster.start('a'), 'three');
+    }));
+
+  it('rejects a survivor with a corrupt payload, unless the check is skipped', () =>
+    withTestCluster(async (cluster) => {
+      await appendOnce(cluster, 'the payload', { storeEvents: true });
+      expect(await recoverIn(cluster, 'a', { isDryRun: true })).toMatchObject({ status: 'verified' });
+      const segments = join(cluster.path, 'a/segments');
+      const file = join(
+        segments,
+        (await readdir(segments)).find((name) => name.endsWith('.payloads'))!,
+      );
+      const bytes = await readFile(file);
+      bytes[bytes.length - 1]! ^= 1;
+      await writeFile(file, bytes);
+      expect(await recoverIn(cluster, 'a')).toMatchObject({
+        isRecovered: false,
+        checks: [{ name: 'data' }, { name: 'checksums', code: 'store-corrupt' }, { name: 'outbox' }],
+      });
+      expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums'] })).toMatchObject({
+        isRecovered: true,
+      });
     }));
 
   it('requires an explicit skip of an unreachable or empty source', () =>

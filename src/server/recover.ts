@@ -82,6 +82,8 @@ interface StoppedNode {
 }
 
 const TIMEOUT_MS = 30_000;
+const CHECKSUMS = 'checksums';
+const SCAN_BYTES = 4 * 1024 * 1024;
 
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
@@ -137,15 +139,19 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   const outboxPath = join(path, 'outbox');
   const outbox = outboxCheck(outboxPath);
   const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...external];
-  const unknown = skippedChecks.find((skipped) => !all.some(({ name }) => name === skipped));
+  const unknown = skippedChecks.find(
+    (skipped) => skipped !== CHECKSUMS && !all.some(({ name }) => name === skipped),
+  );
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
   const checks = all.filter(({ name }) => !skippedChecks.includes(name));
+  const local: CheckResult[] = [{ name: 'data', status: 'verified', message: `${path} can be opened` }];
+  // Not beside the other checks, because a long scan would cause their timeouts.
+  if (!skippedChecks.includes(CHECKSUMS)) local.push(await scanSegments(state));
   const outcomes = await Promise.all(checks.map(runCheck));
-  const local: CheckResult = { name: 'data', status: 'verified', message: `${path} is readable` };
   const evaluate = (): Verdict =>
     decideVerdict(
-      [local, ...checks].map(({ name }) => name),
-      [local, ...outcomes.map((outcome) => compare(outcome, state, pending))],
+      [...local, ...checks].map(({ name }) => name),
+      [...local, ...outcomes.map((outcome) => compare(outcome, state, pending))],
     );
 
   if (!isDryRun && evaluate().status === 'verified') {
@@ -176,6 +182,20 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
     skippedChecks,
     hasExternalCheck: external.some((check) => checks.includes(check)),
   };
+}
+
+/** The other nodes will copy all data from this one, and corrupt data would stop it then. */
+async function scanSegments({ balloon, entries, payloads }: StateMachine): Promise<CheckResult> {
+  try {
+    for (let from = 0; from < balloon.size;) {
+      const { next } = await payloads.page(from, balloon.size, SCAN_BYTES);
+      entries.headerBytes(from, next);
+      from = next;
+    }
+    return { name: CHECKSUMS, status: 'verified', message: 'the stored entries and payloads are intact' };
+  } catch (error) {
+    return checkFromError(CHECKSUMS, error);
+  }
 }
 
 async function applyUpTo(index: number, { state, engine }: StoppedNode): Promise<void> {
