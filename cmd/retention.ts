@@ -2,7 +2,7 @@
 import { type Argv } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES, type Verdict } from '../src/base/verdict.ts';
-import { readCredential } from '../src/client/tenants.ts';
+import { readWholeCredential } from '../src/client/tenants.ts';
 import { retentionEvent } from '../src/protocol/system-events/retention.ts';
 import { readPolicies } from '../src/tools/retention-policies.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
@@ -103,7 +103,7 @@ const show: Command<typeof showOptions> = {
   async run(flags, context) {
     context.hideArguments('qed retention show');
     // The client has no tenant, because the policies of the default tenant are needed too.
-    const { secret, tenant } = readCredential(flags['api-key'], flags.tenant);
+    const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
     const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
     const result = await readPolicies(client, tenant, context.now()).finally(close);
     const { policy, minimumAgeInForceMs, history, verdict } = result;

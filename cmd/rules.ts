@@ -4,7 +4,7 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import { postJson } from '../src/client/session.ts';
-import { readCredential } from '../src/client/tenants.ts';
+import { readWholeCredential } from '../src/client/tenants.ts';
 import { PRESET_NAMES, PRESETS } from '../src/features/label-rules/presets.ts';
 import { previewRules } from '../src/features/label-rules/preview.ts';
 import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../src/protocol/label-rules/rule.ts';
@@ -135,7 +135,7 @@ const test: Command<typeof testOptions> = {
 async function fetchRules(flags: InferredOptionTypes<typeof showOptions>, context: ProcessContext) {
   context.hideArguments('qed rules');
   // The client has no tenant, because the rules of the default tenant are needed too.
-  const { secret, tenant } = readCredential(flags['api-key'], flags.tenant);
+  const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
   const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
   const { history, verdict } = await readSettingHistory(client, rulesEvent, tenant).finally(close);
   if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);

@@ -170,6 +170,19 @@ it('confirms an erasure with a bound key only if it has the scope read', () =>
     });
   }));
 
+it.each(['retention', 'rules'])('%s show rejects a bound credential without its suffix', (command) =>
+  withLog(async (api) => {
+    await clientOf(api, { apiKey: 'admin' }).add('b', { tenant: 'acme' });
+    const key = await createBoundKey(api, 'acme', ['read']);
+    const { token } = await clientOf(api, { apiKey: key }).createViewerToken();
+    for (const whole of [key, token]) {
+      expect(await qed(api, `${command} show -k ${whole}`)).toMatchObject({ exitCode: 0 });
+      const { exitCode, err } = await qed(api, `${command} show -k ${whole.split('~')[0]}`);
+      expect([exitCode === 0, err]).toEqual([false, expect.stringContaining('suffix is missing')]);
+    }
+  }),
+);
+
 it('confirms the first key, and the rotation of the key in use', () =>
   withApi({}, async (api) => {
     const url = await api.app.listen({ host: '127.0.0.1', port: 0 });

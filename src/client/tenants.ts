@@ -4,7 +4,7 @@ import { QedError } from '../base/errors.ts';
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
 import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
-import { isIssued, parseBoundCredential } from './bound-credential.ts';
+import { isIssued, parseBoundCredential, tokenClaims } from './bound-credential.ts';
 import { NoTenantsError, queryPages } from './query-pages.ts';
 import { linearizableSession, tenantName, type Session, type TenantOption } from './session.ts';
 import { type Transport } from './transport.ts';
@@ -19,6 +19,16 @@ export function readCredential(apiKey: string | undefined, given: TenantOption |
     'bad-request',
     `cannot use tenant ${JSON.stringify(tenantName(given))}: the credential is bound to ${JSON.stringify(tenant.name)}`,
   );
+}
+
+/** Like `readCredential`, but rejects a bound key or token without its suffix. */
+export function readWholeCredential(apiKey: string | undefined, given: TenantOption | undefined) {
+  const isBound = (key: string) => key.startsWith(BOUND_KEY_PREFIX) || 'tenant' in tokenClaims(key);
+  if (apiKey !== undefined && !apiKey.includes('~') && isIssued(apiKey) && isBound(apiKey))
+    throw new QedError('bad-request', 'the API key is bound to a tenant, but its tenant suffix is missing', {
+      hint: 'Copy the whole key, including both parts after "~".',
+    });
+  return readCredential(apiKey, given);
 }
 
 /**
@@ -36,12 +46,9 @@ export function detectMissingSuffix(transport: Transport, secret = '', tenant?: 
  * which the log would deny forever, blocking a spool.
  */
 export function tenantSelector(apiKey: string | undefined): (name: string | undefined) => string | undefined {
-  const own = tenantName(readCredential(apiKey, undefined).tenant);
-  // Its events would be spooled for the default tenant, where an unbound key could deliver them.
-  if (own === undefined && apiKey?.startsWith(BOUND_KEY_PREFIX) && isIssued(apiKey))
-    throw new QedError('bad-request', 'the API key is bound to a tenant, but its tenant suffix is missing', {
-      hint: 'Copy the whole key, including both parts after "~".',
-    });
+  // Without the suffix, events would be spooled for the default tenant, where an unbound key could
+  // deliver them.
+  const own = tenantName(readWholeCredential(apiKey, undefined).tenant);
   return (name = own) =>
     own === undefined || name === own ? name : tenantName(readCredential(apiKey, name).tenant);
 }
