@@ -101,3 +101,28 @@ it('requires TLS for a remote endpoint, unless HTTP is allowed', async () => {
   await run({ ...remote, AWS_ALLOW_HTTP: 'true' });
   await run({ AWS_ENDPOINT_URL: 'https://store.example' });
 });
+
+it('takes only NoSuchKey for a missing object', async () => {
+  const server = createServer(({ url }, response) => {
+    const code = url!.split('/').at(-1);
+    response.writeHead(404).end(code === 'html' ? '<h1>Not Found</h1>' : `<Code>${code}</Code>`);
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const original = process.env;
+  process.env = { AWS_ENDPOINT_URL: url, AWS_ACCESS_KEY_ID: 'STATIC', AWS_SECRET_ACCESS_KEY: 's' };
+  const bucket = await resolveBucket('s3://bucket/log');
+  const files = openBucket(bucket, { isConditional: true });
+  try {
+    expect(await files.get('NoSuchKey')).toBeUndefined();
+    await files.remove('NoSuchKey');
+    for (const path of ['html', 'NoSuchBucket']) {
+      await expect(files.get(path)).rejects.toThrow('status 404');
+      await expect(files.remove(path)).rejects.toThrow('status 404');
+    }
+  } finally {
+    process.env = original;
+    await files.close();
+    server.close();
+  }
+});

@@ -118,7 +118,7 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
     const response = await sendRequest('GET', pathOf(path));
     if (response.status === 200) return response;
     // Without list permission, a missing object returns 403.
-    if (response.status === 404 && !reasonIn(response).includes('NoSuchBucket')) return undefined;
+    if (isAbsent(response)) return undefined;
     throw requestError(`read ${path}`, response);
   }
 
@@ -132,8 +132,7 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
     };
     const response = await sendRequest('PUT', pathOf(path), headers, bytes);
     if (response.status === 200) return true;
-    const isGone = response.status === 404 && !reasonIn(response).includes('NoSuchBucket');
-    if (response.status === 412 || (typeof condition === 'object' && isGone)) return false;
+    if (response.status === 412 || (typeof condition === 'object' && isAbsent(response))) return false;
     throw requestError(`write ${path}`, response);
   }
 
@@ -176,7 +175,7 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
     async remove(path) {
       checkPath(path);
       const response = await sendRequest('DELETE', pathOf(path));
-      if (response.status >= 300 && response.status !== 404) throw requestError(`remove ${path}`, response);
+      if (response.status >= 300 && !isAbsent(response)) throw requestError(`remove ${path}`, response);
     },
     // Uploads are atomic and leave no temporary files.
     removeTemporary: () => Promise.resolve(0),
@@ -199,6 +198,11 @@ function headersOf(condition: Condition): Record<string, string> {
 function reasonIn({ bytes }: S3Response): string {
   const [, code] = /<Code>([^<]{1,80})<\/Code>/.exec(decodeUtf8(bytes.subarray(0, 4_096)) ?? '') ?? [];
   return code === undefined ? '' : ` (${code})`;
+}
+
+/** A missing bucket and a misrouted request also return 404. */
+function isAbsent(response: S3Response): boolean {
+  return response.status === 404 && reasonIn(response) === ' (NoSuchKey)';
 }
 
 function isS3Response(result: unknown): result is S3Response {
