@@ -1,5 +1,6 @@
 // qed client series: queries a log and its successors as one.
 import { type InferredOptionTypes } from 'yargs';
+import { QedError } from '../../src/base/errors.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { passed, type Check, type ClientVerdict } from '../../src/client/checks.ts';
@@ -158,6 +159,9 @@ async function findLabel(
   // These name the rules of each log, or say that they were not checked.
   const statements: Check[] = [];
   function onVerdict(verdict: ClientVerdict, origin: string): void {
+    // The search follows successors again, and the verdict would omit a new log and its caveats.
+    if (!logs.some((log) => log.origin === origin))
+      throw new QedError('busy', `the series has grown by ${origin} during the query`, { hint: 'Retry.' });
     unparsed += verdict.unparsed ?? 0;
     for (const { name, message } of verdict.checks)
       if (name === 'label') statements.push(passed(name, `${origin}: ${message}`));
