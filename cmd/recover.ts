@@ -71,7 +71,7 @@ function formatReport(report: RecoveryReport): string {
 
 function nextStep({ status, isRecovered, oldMembers }: RecoveryReport): string {
   if (status === 'failed')
-    return 'Not recovered: continuing from this node would fork the log. See docs/guides/recovery.md.';
+    return 'Not recovered: this node is corrupt, or continuing from it would fork the log. See docs/guides/recovery.md.';
   if (status === 'incomplete')
     return 'Not recovered: a check could not be completed. Fix the cause, or name it with --skip-check.';
   if (!isRecovered) return 'Dry run. To recover from this node, use --accept-data-loss instead of --dry-run.';

@@ -187,6 +187,14 @@ export async function readDeclaredSizes(
   return end ? sizes.set(SUCCESSOR, declaredEndSize(decodeJson(end.bytes))) : sizes;
 }
 
+/** After a rollback only a backup shows the signed size, so a corrupt one can hide a loss. */
+export async function corruptBackupIn(files: Files, log: Verifier): Promise<string | undefined> {
+  for (const [path, file] of await readRecords(files))
+    if (path !== NEXT && file && openFile(file, path, log).note === '')
+      return `${path} of ${files.name} is corrupt, so the log may have signed more`;
+  return undefined;
+}
+
 const WAIT_MS = 10_000;
 const POLL_MS = 250;
 

@@ -141,6 +141,9 @@ describe('quorum loss', () => {
       archive.files.content.set('next', new Uint8Array(0));
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
       archive.files.content.set('next', next);
+      archive.files.content.set('backups/cut', next.subarray(0, 20));
+      expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
+      archive.files.content.set('backups/cut', next);
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ isRecovered: true });
     }));
 
@@ -189,6 +192,28 @@ describe('quorum loss', () => {
       });
       expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums'] })).toMatchObject({
         isRecovered: true,
+      });
+    }));
+
+  it('rejects a survivor with the payloads of another log', () =>
+    withTestCluster(async (cluster) => {
+      const paths: string[] = [];
+      for (const name of ['a', 'b']) {
+        const server = await cluster.start(name, { storeEvents: true });
+        await append(server, `payload ${name}`);
+        await cluster.stop(server);
+        const segments = join(cluster.path, name, 'segments');
+        paths.push(
+          join(
+            segments,
+            (await readdir(segments)).find((one) => one.endsWith('.payloads'))!,
+          ),
+        );
+      }
+      await writeFile(paths[0]!, await readFile(paths[1]!));
+      expect((await recoverIn(cluster, 'a')).checks[1]).toMatchObject({
+        code: 'store-corrupt',
+        message: expect.stringContaining('digest') as string,
       });
     }));
 

@@ -24,6 +24,7 @@ import {
   readRestored,
   writeRegistration,
 } from '../node/startup/engine-migration.ts';
+import { payloadMatches } from '../node/read/payload-matches.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
 import { createByteMac } from '../node/startup/join-mac.ts';
@@ -185,14 +186,24 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
 }
 
 /** The other nodes will copy all data from this one, and corrupt data would stop it then. */
-async function scanSegments({ balloon, entries, payloads }: StateMachine): Promise<CheckResult> {
+async function scanSegments(state: StateMachine): Promise<CheckResult> {
+  const { balloon, entries, payloads } = state;
   try {
     for (let from = 0; from < balloon.size;) {
-      const { next } = await payloads.page(from, balloon.size, SCAN_BYTES);
+      const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
       entries.headerBytes(from, next);
+      const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
+      if (wrong)
+        throw new QedError(
+          'store-corrupt',
+          `the payload of version ${wrong.version} does not match its digest`,
+        );
       from = next;
     }
-    return { name: CHECKSUMS, status: 'verified', message: 'the stored entries and payloads are intact' };
+    const [withheld] = await payloads.withheld(0, 1);
+    const lacks =
+      withheld === undefined ? '' : `, but payloads are withheld, the first at version ${withheld}`;
+    return { name: CHECKSUMS, status: 'verified', message: `stored entries and payloads match${lacks}` };
   } catch (error) {
     return checkFromError(CHECKSUMS, error);
   }
