@@ -20,6 +20,9 @@ func readCredential(text string, given Tenant) (string, Tenant, error) {
 	switch {
 	case strings.ContainsFunc(text, unicode.IsControl):
 		return "", Tenant{}, fail("bad-request", "the API key contains a control character, such as a newline")
+	case text != strings.TrimSpace(text):
+		// HTTP would strip it, so the node would accept a key that the client has not recognised.
+		return "", Tenant{}, fail("bad-request", "the API key starts or ends with whitespace")
 	case !isBound && issuedCredential.MatchString(text) && strings.Contains(text, "~"):
 		return "", Tenant{}, fail("bad-request", "the tenant suffix of the credential is malformed")
 	case !isBound:

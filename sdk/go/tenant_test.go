@@ -208,6 +208,14 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	}
 }
 
+func TestWhitespaceAroundTheKey(t *testing.T) {
+	for _, key := range []string{" key", "key "} {
+		if _, _, err := readCredential(key, Tenant{}); CodeOf(err) != "bad-request" {
+			t.Errorf("%q: %v", key, err)
+		}
+	}
+}
+
 func TestViewerTokenRejectsInvalidLabel(t *testing.T) {
 	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1"}, VKey: "ex.org/a+5d54d7a6+AcmvMcjIO9Oi9kMdWZLjzz3NwQP4aZTHzOOGHHhT+nF4",
 		HTTPClient: &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {

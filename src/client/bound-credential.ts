@@ -33,6 +33,8 @@ export function formatBoundCredential(secret: string, tenant: TenantKey | undefi
 
 /** Returns an unbound credential unchanged, without a tenant. */
 export function parseBoundCredential(text: string): BoundCredential {
+  // HTTP would strip it, so the node would accept a key that the client has not recognised.
+  if (text !== text.trim()) throw new QedError('bad-request', 'the API key starts or ends with whitespace');
   const [, secret = '', encoded = '', hex = ''] = /^([^~]+)~([\w-]+)~([^~]+)$/.exec(text) ?? [];
   const [name, key] = [decodeUrlText(encoded), decodeHex(hex, TENANT_KEY_BYTES)];
   if (key && isTenantName(name)) return { secret, tenant: { name, key } };

@@ -209,3 +209,7 @@ it.each([[42], [0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
     expect(() => clientOf({ tenant })).toThrow('a tenant must be');
   },
 );
+
+it.each([' key', 'key ', 'key\n'])('rejects the key %j, whose whitespace HTTP would strip', (apiKey) => {
+  expect(() => clientOf({ apiKey })).toThrow('whitespace');
+});

@@ -15,8 +15,8 @@ export async function readSettingHistory<Value extends WithSalt>(
   type: SystemEvent<Value>,
   tenant: TenantOption | undefined,
 ) {
-  // No read is older than the one before it. An empty chain of the tenant was therefore empty at the
-  // first read too. Otherwise the defaults must cover everything before the tenant's first value.
+  // No read is older than the one before it, so an empty chain of the tenant was empty at the first
+  // read too. Otherwise the defaults must cover everything before the tenant's first value.
   const first = await readChain(client, type, undefined);
   const own = tenant === undefined ? undefined : await readChain(client, type, tenant);
   const defaults = own?.values.length ? await readChain(client, type, undefined) : first;

@@ -31,6 +31,9 @@ def read_credential(
 
 
 def _split(text: str) -> tuple[str, Tenant | None]:
+    if text != text.strip():
+        # HTTP would strip it, so the node would accept a key that the client has not recognised.
+        raise QedError("bad-request", "the API key starts or ends with whitespace")
     if parts := _BOUND.fullmatch(text):
         padded = parts[2] + "=" * (-len(parts[2]) % 4)
         with suppress(ValueError, QedError):

@@ -70,6 +70,10 @@ class TenantsTest(unittest.TestCase):
         keyed = Client(url, vkey=vkey, api_key=secret, tenant=client.tenant("acme"))
         self.assertFalse(keyed.membership("rejected").exists)
 
+    def test_whitespace_around_the_key(self) -> None:
+        for key in " key", "key\t":
+            self.assertRaisesRegex(QedError, "whitespace", read_credential, key, None)
+
     def test_token_for_another_tenant_or_label(self) -> None:
         def read(claims: str, tenant: Tenant | None, label: str | None) -> object:
             body = urlsafe_b64encode(claims.encode()).decode().rstrip("=")
