@@ -104,7 +104,7 @@ const successor: Command<typeof options> = {
         : []),
       ...(isNextCorrupt
         ? [
-            'ATTENTION: the file next in the archive is corrupt, so the old log may have signed more. Repeat any later holds, erasures and revocations.',
+            'ATTENTION: the file next or a backup in the archive is corrupt, so the old log may have signed more. Repeat any later holds, erasures and revocations.',
           ]
         : []),
       `Start it: qed start --path ${flags.path} --private-key ${keyPath}`,

@@ -154,6 +154,22 @@ it.each(['backups/new', 'successor'])('detects a rollback that only %s shows', (
   }),
 );
 
+it('does not ignore a corrupt backup, which may have shown a rollback', () =>
+  withArchives(async ({ at, archive, end, qed }) => {
+    await archive('a', 2);
+    await mkdir(at('a/backups'));
+    await writeFile(at('a/backups/new'), noteOf(BATCHES).slice(0, 100));
+    for (const line of [
+      'archive restore --from ~/a -p ~/restored',
+      'archive backup verify --from ~/a',
+      'archive sync --from ~/a --to ~/copy',
+    ])
+      expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...INCOMPLETE });
+    for (const name of ['a', 'copy']) await expect(end(name)).rejects.toThrow('--accept-data-loss');
+    expect(await qed('archive backup delete new --from ~/a')).toMatchObject(OK);
+    expect(await qed('archive backup verify --from ~/a')).toMatchObject(OK);
+  }));
+
 it('reports to a successor the entries that only a backup shows', () =>
   withArchives(async ({ at, archive, qed }) => {
     await archive('a', 3);

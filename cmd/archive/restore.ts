@@ -124,7 +124,7 @@ export const restoreCommand: Command<typeof options> = {
           name: 'newest',
           status: 'incomplete',
           code: 'note-malformed',
-          message: `The file next in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
+          message: `The file next or a backup in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
         });
       if (restored.excess !== undefined)
         checks.push({ name: 'end', status: 'incomplete', message: `${restored.excess}.` });

@@ -343,7 +343,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const target = await openTarget(note, rotations);
     await claimArchive(files, log);
     const current = await readCurrent();
-    const stored = largestIn(await readRecords(files), log);
+    const stored = largestIn(await readRecords(files, false), log);
     const repaired: string[] = [];
     isRepairing = true;
     const recordTarget = async (): Promise<Tree> => {

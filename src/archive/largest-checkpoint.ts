@@ -20,7 +20,7 @@ export interface Largest {
   readonly note: string;
   /** Set if the current key has signed the note. */
   readonly checkpoint?: Checkpoint;
-  /** `next` is unreadable, so `size` may be too low. */
+  /** `next` or a backup is unreadable, so `size` may be too low. */
   readonly isCorrupt?: boolean;
 }
 
@@ -90,7 +90,7 @@ export function shortfallOf(
   if (size > archived)
     return `${name} shows that the log has signed ${size} entries, but only ${archived} are archived`;
   return isCorrupt
-    ? `${NEXT} of ${name} is corrupt, so the log may have signed more than ${archived} entries`
+    ? `${NEXT} or a backup of ${name} is corrupt, so the log may have signed more than ${archived} entries`
     : undefined;
 }
 
@@ -154,7 +154,7 @@ function openFile(file: File | undefined, path: string, log: Verifier): Largest 
     // An unknown key may be the log's new one, if the rotations are unwritten or were rolled back.
     const counts = error.code === 'key-retired' || (error.code === 'note-unsigned' && path !== CHECKPOINT);
     const size = (counts && declaredSize(note, log.name)) || 0;
-    return size > 0 ? { size, note } : { ...NOTHING, isCorrupt: path === NEXT };
+    return size > 0 ? { size, note } : { ...NOTHING, isCorrupt: path !== CHECKPOINT };
   }
 }
 
@@ -185,14 +185,6 @@ export async function readDeclaredSizes(
     if (file) sizes.set(path, declaredSize(decodeUtf8(file.bytes) ?? '', name));
   const end = await files.get(SUCCESSOR);
   return end ? sizes.set(SUCCESSOR, declaredEndSize(decodeJson(end.bytes))) : sizes;
-}
-
-/** After a rollback only a backup shows the signed size, so a corrupt one can hide a loss. */
-export async function corruptBackupIn(files: Files, log: Verifier): Promise<string | undefined> {
-  for (const [path, file] of await readRecords(files))
-    if (path !== NEXT && file && openFile(file, path, log).note === '')
-      return `${path} of ${files.name} is corrupt, so the log may have signed more`;
-  return undefined;
 }
 
 const WAIT_MS = 10_000;

@@ -80,9 +80,9 @@ export async function checkPendingEntries(
 ): Promise<void> {
   const unfinished = (reason: string): QedError =>
     new QedError('busy', `cannot confirm the latest entries in ${files.name}: ${reason}`, {
-      hint: 'Run qed archive sync --repair from a source that has the whole log, then retry.',
+      hint: 'Run qed archive sync --repair from a source that has the whole log, delete corrupt backups, then retry.',
     });
-  if (isCorrupt) throw unfinished(`the file ${NEXT} is corrupt`);
+  if (isCorrupt) throw unfinished(`the file ${NEXT} or a backup is corrupt`);
   const newestTree = () => openNewestTree({ files, log, hash: source.hash }, source.tree, size - 1);
   try {
     for await (const [newer, event] of eventsAfter({ ...source, newestTree }, size, kinds, from)) {

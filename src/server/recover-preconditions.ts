@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
-import { corruptBackupIn, readPending, readRecords, verifiedIn } from '../archive/largest-checkpoint.ts';
+import { readPending, readRecords, verifiedIn } from '../archive/largest-checkpoint.ts';
 import { readClosure } from '../archive/successor-file.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from '../archive/rotations.ts';
@@ -81,9 +81,10 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
       const archived = openNote(await readNote(files, CHECKPOINT), key);
       const { size, isCorrupt } = await readPending(files, key, archived.size);
       if (isCorrupt)
-        throw new QedError('busy', `its file ${NEXT} is corrupt, so the log may have signed more`);
-      const corrupt = await corruptBackupIn(files, key);
-      if (corrupt !== undefined) throw new QedError('busy', corrupt);
+        throw new QedError(
+          'busy',
+          `its file ${NEXT} or a backup is corrupt, so the log may have signed more`,
+        );
       const records = verifiedIn(await readRecords(files), includingRetired(key));
       return [archived, ...records.map(({ checkpoint }) => checkpoint), { size, root: undefined }];
     },

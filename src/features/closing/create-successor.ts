@@ -31,7 +31,6 @@ import { readFinalConfig, type FinalConfig } from './final-config.ts';
 import { CHECKPOINT, textOf } from '../../archive/signed-notes.ts';
 import {
   checkRecords,
-  corruptBackupIn,
   largestIn,
   readAllRecords,
   readPending,
@@ -165,9 +164,8 @@ export async function checkLoss(
   size: number,
   isAccepted: boolean,
 ): Promise<Largest> {
-  const key = await resolveCurrentKey(files, log);
-  const largest = largestIn(await readAllRecords(files), key);
-  const shortfall = shortfallOf(files, largest, size) ?? (await corruptBackupIn(files, key));
+  const largest = largestIn(await readAllRecords(files), await resolveCurrentKey(files, log));
+  const shortfall = shortfallOf(files, largest, size);
   if (shortfall === undefined || isAccepted) return largest;
   throw lossError(shortfall);
 }

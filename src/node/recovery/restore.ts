@@ -89,7 +89,7 @@ export interface Restored {
   readonly before: number;
   /** The largest size of a checkpoint. Exceeds `size` if the archive is incomplete. */
   readonly signed: number;
-  /** The pending checkpoint is corrupt, so `signed` may be too low. */
+  /** The pending checkpoint or a backup is corrupt, so `signed` may be too low. */
   readonly isNextCorrupt: boolean;
   readonly mode: RestoredMode;
   /** Set if the log ended at the restored size. */
