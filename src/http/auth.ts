@@ -258,7 +258,7 @@ export function checkTenantAccess(credential: Credential): void {
     throw new QedError('unauthorized', 'a named tenant needs an API key', { hint: KEY_HINT });
 }
 
-function presentedKey(headers: IncomingHttpHeaders): string | undefined {
+export function presentedKey(headers: IncomingHttpHeaders): string | undefined {
   const plain = headers['api-key'];
   if (typeof plain === 'string') return plain;
   return /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? basicPassword(headers);

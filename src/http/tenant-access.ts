@@ -5,16 +5,20 @@ import { QedError } from '../base/errors.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { isPublicKind, isTenantKind, KIND } from '../protocol/entry-kinds.ts';
 import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
-import { UNBOUND_HEADER } from '../protocol/tenant.ts';
+import { BOUND_KEY_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { type AppendRequest } from '../state/request.ts';
 import {
   checkAccess,
   checkTenantAccess,
   isBound,
+  presentedKey,
   type Access,
   type Credential,
   type Permission,
 } from './auth.ts';
+
+/** Starts every viewer token. */
+const TOKEN_PREFIX = 'eyJhbGci';
 
 /** The tenant that a request acts on. For a bound credential, it defaults to its own. */
 export function tenantFor(credential: Credential, requested: string | undefined): string | undefined {
@@ -68,4 +72,14 @@ export function checkExpectedBinding({ tenant }: Credential, headers: IncomingHt
   throw new QedError('forbidden', 'the credential is bound to a tenant, but its tenant suffix is missing', {
     hint: 'Copy the whole key or token, including both parts after "~".',
   });
+}
+
+/**
+ * Membership proofs are public, so an unusable credential is normally ignored. If it was meant to
+ * be bound, the client may lack its tenant, and would prove absence in the default tenant.
+ */
+export function checkUnusableBinding({ rejection }: Credential, headers: IncomingHttpHeaders): void {
+  if (!rejection) return;
+  const presented = presentedKey(headers) ?? '';
+  if (presented.includes(BOUND_KEY_PREFIX) || presented.includes(TOKEN_PREFIX)) throw rejection();
 }

@@ -22,7 +22,7 @@ import {
 } from '../http/schemas.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../http/request-body.ts';
 import { type Access } from '../http/auth.ts';
-import { authorizeChains, checkExpectedBinding } from '../http/tenant-access.ts';
+import { authorizeChains, checkExpectedBinding, checkUnusableBinding } from '../http/tenant-access.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
 const selector = {
@@ -158,6 +158,7 @@ export function labelRoutes(app: App, node: Node, access: () => Access, schedule
       },
     },
     async (request, reply) => {
+      checkUnusableBinding(request.credential, request.headers);
       const { eventDigests } = jsonBody(membershipsBody, request, MEMBERSHIPS_LIMITS);
       const response = await schedule(reply, () => {
         const { proof, signed } = node.reader.memberships(

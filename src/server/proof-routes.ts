@@ -20,6 +20,7 @@ import {
   versionOf,
 } from '../http/schemas.ts';
 import { jsonBody } from '../http/request-body.ts';
+import { checkUnusableBinding } from '../http/tenant-access.ts';
 
 const config = { scope: 'read' } as const;
 
@@ -43,6 +44,7 @@ export function proofRoutes(app: App, node: Node): void {
       },
     },
     (request, reply) => {
+      checkUnusableBinding(request.credential, request.headers);
       const query = jsonBody(membershipBody, request);
       const { proof, signed } = node.reader.membership(queriedDigest(query), query.version);
       sendBatched(reply, membershipJson(proof, signed));

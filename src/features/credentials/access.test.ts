@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream';
-import { administrators, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
+import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
@@ -17,6 +17,24 @@ async function status(api: TestApi, key: string, url = '/whoami', body?: object)
   const response = body ? postAs(api, key, url, body) : api.app.inject({ url, headers: { 'api-key': key } });
   return (await response).statusCode;
 }
+
+it('proves no absence for a bound credential that is unusable', () =>
+  withApi(guarded, async (api) => {
+    const [bound, unbound] = [
+      await createKey(api, 'app', ['read'], 'acme'),
+      await createKey(api, 'all', ['read']),
+    ];
+    const { token } = (await postAs(api, bound, '/tokens', {})).json<{ token: string }>();
+    const quoted = `"${bound}"`;
+    await expect(clientOf(api, { apiKey: quoted }).membership('a')).rejects.toThrow('invalid API key');
+    for (const name of ['app', 'all']) await postAs(api, 'root', `/keys/${name}/revoke`, {});
+    for (const apiKey of [bound, token]) {
+      const client = clientOf(api, { apiKey });
+      await expect(client.membership('a')).rejects.toMatchObject({ code: 'unauthorized' });
+      await expect(client.memberships(['a'])).rejects.toMatchObject({ code: 'unauthorized' });
+    }
+    expect(await clientOf(api, { apiKey: unbound }).membership('a')).toMatchObject({ exists: false });
+  }));
 
 it('creates, rotates and revokes a key, and never reuses its name', () =>
   withApi(guarded, async (api) => {
