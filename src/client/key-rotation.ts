@@ -51,8 +51,8 @@ export function createRotationFollower({
     if (newest && newest.id !== next.id) throw notLinked(verifier, newest);
     const isNew = next.id !== verifier.id;
     if (!isNew && next.earlier?.length === verifier.earlier?.length) return;
-    await checkRotationsLogged(session, head, { log: next, policy }, rotations);
-    await head.follow(next, rotations, (start, end) => fetchIncremental(session, start, end, until));
+    const proven = await checkRotationsLogged(session, head, { log: next, policy }, rotations);
+    await head.follow(next, rotations, proven, (start, end) => fetchIncremental(session, start, end, until));
     fetchedAt = -Infinity;
     if (isNew) onRotated?.(formatVkey(next));
   }
@@ -83,13 +83,13 @@ export function createRotationFollower({
   };
 }
 
-/** Throws unless the log proves, under the new key, that the list of rotations is complete. */
+/** Returns the snapshot, signed by the new key, that proves the list of rotations complete. */
 async function checkRotationsLogged(
   session: Session,
   head: VerifiedHead,
   trust: Trust,
   rotations: readonly LoggedRotation[],
-): Promise<void> {
+): Promise<SignedSnapshot> {
   const { primitives, sleep, now } = session;
   const newest = await head.signedSnapshot();
   const candidate: Session = {
@@ -114,6 +114,7 @@ async function checkRotationsLogged(
     if (!isSame) throw rotationsMismatch();
   }
   if (left > 0) throw rotationsMismatch();
+  return parseSignedSnapshot(await candidate.head!.signedSnapshot());
 }
 
 /** Refetches a snapshot for the current key's signature, preserving its cosignatures. */

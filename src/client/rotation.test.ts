@@ -5,14 +5,15 @@ import { keyOfSeed, NATIVE, witness } from '../../testutils/fixtures/signed-log.
 import { openTestApi, testDisks, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { verifyEvidence } from '../protocol/evidence/verify.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
-import { rotationsJson } from '../protocol/system-events/rotation.ts';
+import { openRotations, rotationsJson } from '../protocol/system-events/rotation.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { createLogKey } from '../crypto/log-key.ts';
 import { addSignatures, formatNote, parseNote } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { createLogSigner, signRotation } from '../crypto/signer.ts';
 import { formatSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type HeadStore, type SavedHead } from './verified-head.ts';
+import { createVerifiedHead, type HeadStore, type SavedHead } from './verified-head.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 
@@ -184,7 +185,39 @@ it('produces evidence against a log that forks during a rotation', async () => {
   expect(codeOf(() => verifyEvidence(evidence, { log: signerOf(3).verifier }, NATIVE))).toBe('note-unsigned');
 });
 
+it('stores the rotation and the snapshot that proved it, even if the call then fails', async () => {
+  const log = await openLog();
+  await clientOf(log).add('an event');
+  await log.rotate(2);
+  const headStore = memoryStore();
+  const client = clientOf(log, { headStore }, (path, json) =>
+    path === '/snapshots/latest'
+      ? { ...json, checkpoint: String(json['checkpoint']).replace('\n2\n', '\n3\n') }
+      : undefined,
+  );
+  await expect(client.snapshot()).rejects.toThrow();
+  expect(headStore.saved).toMatchObject({ snapshot: { version: 1 }, rotations: [{ version: 1 }] });
+  expect(await client.head()).toMatchObject({ snapshot: { version: 1 } });
+});
+
 describe('an attacker with a retired key', () => {
+  it('cannot queue a snapshot behind the switch to the new key', async () => {
+    const [log, fork] = [await openLog(), await openLog()];
+    await clientOf(log).add('an event');
+    await log.rotate(2);
+    for (const event of ['one', 'two', 'three']) await clientOf(fork).add(event);
+    const key = createLogKey(signerOf(1).verifier);
+    const head = createVerifiedHead({ key, primitives: NATIVE, store: undefined, onEvidence: undefined });
+    await head.version();
+    const fetchProof = () => Promise.reject(new Error('the signature must be checked first'));
+    const rotations = openRotations(rotationsJson(log.api.node.reader.rotations()), NATIVE.verify);
+    const [proven, forged] = [log, fork].map(({ api }) => api.node.reader.latest().signedSnapshot);
+    // `accept` checks the signature before `follow` has switched the key.
+    const accepted = head.accept(forged!, -1, fetchProof);
+    await head.follow(signerOf(2).verifier, rotations, proven!, fetchProof);
+    expect(await codeOfPromise(accepted)).toBe('key-retired');
+  });
+
   it.each([
     [Infinity, 'key-retired'],
     [1, 'retired-key-misused'],

@@ -163,7 +163,16 @@ export async function acceptSnapshot(
       : fetchIncremental(session, start, end, until);
   const checkAgainstHead = (one: SignedSnapshot, from: number, proven?: Prefix): Promise<unknown> =>
     head.accept(one, from, proofOf, proven);
-  await checkAgainstHead(signed, since, prefix);
+  const keyId = trust.log.id;
+  try {
+    await checkAgainstHead(signed, since, prefix);
+  } catch (error) {
+    if (trust.log.id === keyId) throw error;
+    // A concurrent call has followed a rotation, so the snapshot needs the new key's signature.
+    return acceptSnapshot(session, received, since, until, { prefix, incremental });
+  }
+  // Before the wait for the quorum, during which the key can change.
+  const checks = [signatureCheck(trust.log, signed.snapshot.version + 1)];
   const quorum = await quorumTracker?.waitForQuorum(signed, {
     async published(version) {
       const path = `/snapshots?from=${version}&limit=${PUBLISHED_MAX}`;
@@ -179,7 +188,6 @@ export async function acceptSnapshot(
     accept: (one) => checkAgainstHead(one, -1),
     waitMs: until - now() - QUORUM_MARGIN_MS,
   });
-  const checks = [signatureCheck(trust.log, signed.snapshot.version + 1)];
   if (quorum) checks.push(QUORUM_CHECK);
   if (since >= 0) checks.push(...checkAge(session, signed, quorum ?? null));
   return { signedSnapshot: signed, cosigned: quorum?.cosigned, earlier: quorum?.earlier, checks };

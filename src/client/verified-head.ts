@@ -114,10 +114,14 @@ export interface VerifiedHead {
     fetchProof: FetchIncremental,
     prefix: Prefix | undefined,
   ) => Promise<void>;
-  /** Switches to the key that results from these rotations, which must already be verified. */
+  /**
+   * Switches to the key that results from these rotations, and advances to the snapshot that has
+   * proven them. Both must already be verified.
+   */
   readonly follow: (
     next: Verifier,
     rotations: readonly LoggedRotation[],
+    proven: SignedSnapshot,
     fetchProof: FetchIncremental,
   ) => Promise<void>;
 }
@@ -194,6 +198,12 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     checked = new WeakMap();
   }
 
+  function checkSignature(signed: SignedSnapshot): VerifiedSnapshot {
+    const verified = checked.get(signed) ?? checkSignedSnapshot(signed, { log }, primitives);
+    checked.set(signed, verified);
+    return verified;
+  }
+
   /** Throws unless the snapshots are consistent, after reporting any evidence. */
   async function compare(
     known: SignedSnapshot,
@@ -245,21 +255,27 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     },
     async accept(signed, since, fetchProof, prefix) {
       await open();
-      const verified = checked.get(signed) ?? checkSignedSnapshot(signed, { log }, primitives);
-      checked.set(signed, verified);
-      await mutex.run(() => checkAndAdvance(signed, since, fetchProof, prefix));
-      return verified;
+      checkSignature(signed);
+      return mutex.run(async () => {
+        // The key may have been retired while this call waited.
+        const verified = checkSignature(signed);
+        await checkAndAdvance(signed, since, fetchProof, prefix);
+        return verified;
+      });
     },
     async acceptFinal(signed, signer, fetchProof, prefix) {
       await open();
       await mutex.run(() => checkAndAdvance(signed, -1, fetchProof, prefix, signer));
     },
-    follow: (next, chain, fetchProof) =>
+    follow: (next, chain, proven, fetchProof) =>
       mutex.run(async () => {
         const longest = longerChain(rotations, chain);
-        const saved = head && (await save(head, longest, fetchProof));
-        head = saved?.signed;
-        switchKey(next, saved?.followed ?? longest);
+        // The head may have advanced since the rotations were proven.
+        if (head) await compare(head, proven, fetchProof, next);
+        const newest = head && head.snapshot.version > proven.snapshot.version ? head : proven;
+        const saved = await save(newest, longest, fetchProof);
+        head = saved.signed;
+        switchKey(next, saved.followed);
       }),
   };
 }
