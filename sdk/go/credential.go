@@ -25,6 +25,9 @@ func readCredential(text string, given Tenant) (string, Tenant, error) {
 		return "", Tenant{}, fail("bad-request", "the API key starts or ends with whitespace")
 	case !isBound && issuedCredential.MatchString(text) && strings.Contains(text, "~"):
 		return "", Tenant{}, fail("bad-request", "the tenant suffix of the credential is malformed")
+	case !isBound && expectsUnbound(text, given) && (strings.HasPrefix(text, "qed_bound-") || tokenClaims(text).Tenant != ""):
+		// The node would reject it too, but only if no proxy removes the request header.
+		return "", Tenant{}, fail("bad-request", "the API key is bound to a tenant, but its tenant suffix is missing")
 	case !isBound:
 		return text, given, nil
 	case given.or(bound).Name != bound.Name:

@@ -96,15 +96,8 @@ func TestMissingSuffix(t *testing.T) {
 	must(t, err)
 	for _, text := range []string{created.Token, log[2]} {
 		config.APIKey, _, _ = strings.Cut(text, "~")
-		bare := connect(t, config)
-		_, single := bare.Membership(ctx, event)
-		_, bulk := bare.Memberships(ctx, [][]byte{event})
-		_, query := bare.Query(ctx, nil, FindOptions{})
-		_, add := bare.Add(ctx, []byte("rejected"))
-		for i, err := range []error{single, bulk, query, add} {
-			if CodeOf(err) != "forbidden" {
-				t.Errorf("call %d: %v", i, err)
-			}
+		if _, _, err := readCredential(config.APIKey, Tenant{}); CodeOf(err) != "bad-request" {
+			t.Errorf("without the suffix: %v", err)
 		}
 	}
 	config.Tenant = client.tenant

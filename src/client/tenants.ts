@@ -21,13 +21,19 @@ export function readCredential(apiKey: string | undefined, given: TenantOption |
   );
 }
 
+function isBound(secret: string): boolean {
+  return isIssued(secret) && (secret.startsWith(BOUND_KEY_PREFIX) || 'tenant' in tokenClaims(secret));
+}
+
+function missingSuffix(code: 'bad-request' | 'forbidden'): QedError {
+  return new QedError(code, 'the API key is bound to a tenant, but its tenant suffix is missing', {
+    hint: 'Copy the whole key, including both parts after "~".',
+  });
+}
+
 /** Like `readCredential`, but rejects a bound key or token without its suffix. */
 export function readWholeCredential(apiKey: string | undefined, given: TenantOption | undefined) {
-  const isBound = (key: string) => key.startsWith(BOUND_KEY_PREFIX) || 'tenant' in tokenClaims(key);
-  if (apiKey !== undefined && !apiKey.includes('~') && isIssued(apiKey) && isBound(apiKey))
-    throw new QedError('bad-request', 'the API key is bound to a tenant, but its tenant suffix is missing', {
-      hint: 'Copy the whole key, including both parts after "~".',
-    });
+  if (apiKey !== undefined && !apiKey.includes('~') && isBound(apiKey)) throw missingSuffix('bad-request');
   return readCredential(apiKey, given);
 }
 
@@ -37,8 +43,11 @@ export function readWholeCredential(apiKey: string | undefined, given: TenantOpt
  */
 export function detectMissingSuffix(transport: Transport, secret = '', tenant?: TenantOption): Transport {
   if (typeof tenant === 'object' || !isIssued(secret)) return transport;
+  // A membership proof names no tenant, so it would verify if a proxy removed the header.
   return (method, url, headers, ...rest) =>
-    transport(method, url, { ...headers, [UNBOUND_HEADER]: 'true' }, ...rest);
+    url.includes('/proofs/membership') && isBound(secret)
+      ? Promise.reject(missingSuffix('forbidden'))
+      : transport(method, url, { ...headers, [UNBOUND_HEADER]: 'true' }, ...rest);
 }
 
 /**

@@ -21,6 +21,11 @@ def read_credential(
     """Returns the secret to send and the tenant of the client."""
     secret, bound = _split(text or "")
     if bound is None:
+        is_bound = secret.startswith("qed_bound-") or "tenant" in token_claims(secret)
+        if is_bound and expects_unbound(secret, given):
+            # The node would reject it too, but only if no proxy removes the request header.
+            message = "the API key is bound to a tenant, but its tenant suffix is missing"
+            raise QedError("bad-request", message)
         return text, given
     if given in (None, bound.name):
         return secret, bound

@@ -61,14 +61,10 @@ class TenantsTest(unittest.TestCase):
         client, secret = Client(url, vkey=vkey, api_key=key), key.split("~")[0]
         client.add("present")
         for text in secret, client.create_viewer_token().token.split("~")[0]:
-            bare = Client(url, vkey=vkey, api_key=text)
-            self.assertRaisesRegex(QedError, "suffix is missing", bare.membership, "present")
-            self.assertRaisesRegex(QedError, "suffix is missing", bare.memberships, ["present"])
-            self.assertRaisesRegex(QedError, "suffix is missing", bare.find)
-        bare = Client(url, vkey=vkey, api_key=secret)
-        self.assertRaisesRegex(QedError, "suffix is missing", bare.add, "rejected")
+            with self.assertRaisesRegex(QedError, "suffix is missing"):
+                Client(url, vkey=vkey, api_key=text)
         keyed = Client(url, vkey=vkey, api_key=secret, tenant=client.tenant("acme"))
-        self.assertFalse(keyed.membership("rejected").exists)
+        self.assertTrue(keyed.membership("present").exists)
 
     def test_whitespace_around_the_key(self) -> None:
         for key in " key", "key\t":

@@ -29,9 +29,13 @@ it('proves no absence for a bound credential that is unusable', () =>
     await expect(clientOf(api, { apiKey: quoted }).membership('a')).rejects.toThrow('invalid API key');
     for (const name of ['app', 'all']) await postAs(api, 'root', `/keys/${name}/revoke`, {});
     for (const apiKey of [bound, token]) {
+      const eventDigest = '0'.repeat(64);
+      expect(await status(api, apiKey, '/proofs/membership', { eventDigest })).toBe(401);
+      expect(await status(api, apiKey, '/proofs/membership/bulk', { eventDigests: [eventDigest] })).toBe(401);
+      // The client does not depend on the node, or on a proxy that forwards its headers.
       const client = clientOf(api, { apiKey });
-      await expect(client.membership('a')).rejects.toMatchObject({ code: 'unauthorized' });
-      await expect(client.memberships(['a'])).rejects.toMatchObject({ code: 'unauthorized' });
+      await expect(client.membership('a')).rejects.toThrow('suffix is missing');
+      await expect(client.memberships(['a'])).rejects.toThrow('suffix is missing');
     }
     expect(await clientOf(api, { apiKey: unbound }).membership('a')).toMatchObject({ exists: false });
   }));
