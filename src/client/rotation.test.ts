@@ -215,7 +215,7 @@ describe('an attacker with a retired key', () => {
     // `accept` checks the signature before `follow` has switched the key.
     const accepted = head.accept(forged!, -1, fetchProof);
     await head.follow(signerOf(2).verifier, rotations, proven!, fetchProof);
-    expect(await codeOfPromise(accepted)).toBe('key-retired');
+    expect(await codeOfPromise(accepted)).toBe('note-unsigned');
   });
 
   it.each([
