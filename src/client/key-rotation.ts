@@ -95,6 +95,8 @@ async function checkRotationsLogged(
   const candidate: Session = {
     ...session,
     trust,
+    // Otherwise the old key of an idle log would stay trusted.
+    maxAgeMs: undefined,
     // The log signed by the new key must extend the verified head.
     head: createVerifiedHead({
       key: { verifier: trust.log, update: () => undefined },

@@ -185,6 +185,16 @@ it('produces evidence against a log that forks during a rotation', async () => {
   expect(codeOf(() => verifyEvidence(evidence, { log: signerOf(3).verifier }, NATIVE))).toBe('note-unsigned');
 });
 
+it('follows the rotation of a log that exceeds the maximum age', async () => {
+  const log = await openLog();
+  await clientOf(log).add('an event');
+  await log.rotate(2);
+  const now = () => Date.now() + 1e12;
+  const client = clientOf(log, { maxAgeMs: 1, now, deadlineMs: 30_000 });
+  expect(await codeOfPromise(client.snapshot())).toBe('head-stale');
+  expect(client.trust?.log.id).toBe(signerOf(2).verifier.id);
+});
+
 it('stores the rotation and the snapshot that proved it, even if the call then fails', async () => {
   const log = await openLog();
   await clientOf(log).add('an event');

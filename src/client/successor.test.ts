@@ -20,7 +20,7 @@ import { parsePolicy, thresholdPolicy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type HeadStore } from './verified-head.ts';
+import { type HeadStore, type SavedHead } from './verified-head.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 import { closeLog } from '../features/closing/service.ts';
@@ -29,6 +29,7 @@ let series: TestSeries;
 let log: SeriesMember;
 /** Client state from before and after the rotation. */
 const [old, followed] = [memoryStore(), memoryStore()];
+let beforeRotation: SavedHead;
 const outsider = createLogSigner('example.org/outsider', keyOfSeed(9)).verifier;
 const toClose: (() => Promise<unknown>)[] = [];
 
@@ -37,6 +38,7 @@ beforeAll(async () => {
   log = series.logs[0]!;
   await log.add('one');
   await clientOf({ headStore: old }).snapshot();
+  beforeRotation = (await old.load()) as SavedHead;
   await rotateKey(log.node, { until: 0 });
   await rotateKey(log.node, { until: 0 });
   await log.add('two');
@@ -115,8 +117,13 @@ it('requires the final state to extend the verified head', async () => {
 
 it('rejects a fork after it has verified the final state, also by a retired key', async () => {
   const fork = await attackerLog('a', 'b', 'c');
+  // Like an archive, it serves no snapshots, so the client cannot follow the rotations.
   const transport: Transport = (method, url, ...rest) =>
-    (url.includes('/proofs/') ? fork.transport : injectTransport(log.app))(method, url, ...rest);
+    (url.includes('/proofs/') ? fork.transport : injectTransport(log.app))(
+      method,
+      url.replace('/snapshots/', '/absent/'),
+      ...rest,
+    );
   const client = clientOf({ transport });
   await client.end();
   expect(await codeOfPromise(client.membership('a'))).toBe('consistency-mismatch');
@@ -186,4 +193,34 @@ it('stores the final state as its head', async () => {
   const [{ transport }, headStore] = [await attackerLog('one'), memoryStore()];
   await clientOf({ transport, headStore }).end();
   expect(await headStore.load()).toMatchObject({ snapshot: { version: 1 } });
+});
+
+it('stores the rotations with the final state, so that a retired key cannot fork it', async () => {
+  const headStore = memoryStore();
+  await clientOf({ headStore }).end();
+  const { transport } = await attackerLog('a', 'b', 'c', 'd', 'e', 'f');
+  expect(await codeOfPromise(clientOf({ transport, headStore }).membership('a'))).toBe('key-retired');
+});
+
+it('rejects a successor note if its key is retired during the call', async () => {
+  const { snapshot } = await clientOf().snapshot(1);
+  const headStore = memoryStore();
+  await headStore.save(beforeRotation);
+  const last = { origin: 'example.org/1', size: 2, root: snapshot.historyDigest };
+  const note = signSuccession(keyOfSeed(101), { successor: outsider, last });
+  let isHidden = true;
+  const inject = injectTransport(log.app);
+  const transport: Transport = async (method, url, ...rest) => {
+    const response = await inject(method, url, ...rest);
+    const replace = (json: object) => ({ ...response, bytes: Buffer.from(JSON.stringify(json)) });
+    if (!isHidden) return response;
+    if (url.includes('/successor')) return replace({ note });
+    if (url.includes('/rotations')) return replace({ rotations: [] });
+    // The consistency proof is delayed until another call has followed the rotations.
+    isHidden = false;
+    await client.snapshot();
+    return response;
+  };
+  const client = clientOf({ transport, headStore, deadlineMs: 30_000 });
+  expect(await codeOfPromise(client.end())).toBe('key-retired');
 });

@@ -21,7 +21,7 @@ import { QedError } from '../base/errors.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
 import { needsQuorum } from './checks.ts';
 import { latest } from './proof-requests.ts';
-import { createVerifiedHead, isSameState, type Prefix } from './verified-head.ts';
+import { checkNotRetired, createVerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { fetchIncremental, deadline, linearizableSession, get, type Session } from './session.ts';
 
 export interface EndOptions {
@@ -56,7 +56,8 @@ export async function fetchLogEnd(
     json = await fetchJson(linearizableSession(session), '/successor', until);
     if (json === undefined) throw successorMissing(trust.log.name);
   }
-  const log = await currentKey(session, trust.log, until);
+  // A copy, because the trusted key changes when a concurrent call follows a rotation.
+  const log = { ...(await currentKey(session, trust.log, until)) };
   const end = openEnd(json, log, primitives);
   const last = end.closedAt === null ? undefined : parseList(json).signedSnapshot;
   if (known && last) await checkExtendsHead(session, log, known, last, until);
@@ -72,10 +73,21 @@ export async function fetchLogEnd(
   }
   // Otherwise a holder of the key could serve later queries from a fork.
   if (last) {
+    if (log.id !== trust.log.id) await followRotations(session);
     const prefix = known && parseSignedSnapshot(known).snapshot;
     await head.acceptFinal(last, log, (start, to) => fetchIncremental(session, start, to, until), prefix);
   }
+  checkNotRetired(log, trust.log);
   return end;
+}
+
+/** The head is stored only with proven rotations, and an archive cannot prove them. */
+async function followRotations(session: Session): Promise<void> {
+  try {
+    await latest(session);
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind === 'verification') throw error;
+  }
 }
 
 /** A 404 response is unsigned. Only a signed snapshot shows that a log is not closed. */

@@ -265,7 +265,10 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     },
     async acceptFinal(signed, signer, fetchProof, prefix) {
       await open();
-      await mutex.run(() => checkAndAdvance(signed, -1, fetchProof, prefix, signer));
+      await mutex.run(() => {
+        checkNotRetired(signer, log);
+        return checkAndAdvance(signed, -1, fetchProof, prefix, signer);
+      });
     },
     follow: (next, chain, proven, fetchProof) =>
       mutex.run(async () => {
@@ -278,6 +281,13 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
         switchKey(next, saved.followed);
       }),
   };
+}
+
+/** Throws unless `signer` is the trusted key or succeeds it. A concurrent call can change that. */
+export function checkNotRetired(signer: Verifier, trusted: Verifier): void {
+  const keys = [signer, ...(signer.earlier ?? []).map(({ verifier }) => verifier)];
+  if (!keys.some((one) => isSameKey(one, trusted)))
+    throw new QedError('key-retired', `the key that signed the end of ${signer.name} is not current`);
 }
 
 /** Throws unless one chain extends the other. Returns `own` if they are equal. */
