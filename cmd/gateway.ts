@@ -90,7 +90,7 @@ const options = {
   'forget-rotations': {
     type: 'boolean',
     default: false,
-    describe: 'Once, after a restore has lost a key rotation: trust the retired key again',
+    describe: 'Once, after a restore has lost a key rotation or the closing: trust the earlier state again',
   },
   'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
   ...logOption,

@@ -23,6 +23,7 @@ import { formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
 import { acceptReceipt, archiveReader, hasCode, nodeReader, upToSize } from './log-reader.ts';
+import { isClosedHead } from './head-store.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
@@ -77,13 +78,14 @@ export function createLogClient(options: LogClientOptions): LogClient {
   let timeoutFactor = 1;
   /** After an error, other endpoints may serve the log. */
   let isStale = false;
-  /** After a rollback the verified head is discarded, but never the newest verified key. */
+  /** After a rollback the verified head is discarded, but never a closing or the newest key. */
   let rolledBack: { readonly vkey: string; readonly trust: Trust } | undefined;
 
   function verification(trust: Trust): { readonly trust: Trust; readonly headStore: HeadStore } {
     const { headStore } = options;
     if (rolledBack?.vkey !== formatVkey(trust.log)) return { trust, headStore };
-    return { trust: rolledBack.trust, headStore: { ...headStore, load: () => Promise.resolve(undefined) } };
+    const load = () => headStore.load().then((saved) => (isClosedHead(saved) ? saved : undefined));
+    return { trust: rolledBack.trust, headStore: { ...headStore, load } };
   }
 
   /** Any error makes the delivery compare the log with the spool again. */

@@ -98,3 +98,40 @@ it('does not deliver to a key that the successor retired before the switch', () 
       await Promise.all([real.close(), series.close()]);
     }
   }));
+
+it('does not follow the closing of a fork after it has verified the real one', () =>
+  withTempDir(async (spool) => {
+    const [real, fork] = [await openTestSeries(), await openTestSeries()];
+    await fork.logs[0]!.add('another history');
+    await Promise.all([real.rollOver(), fork.rollOver()]);
+    real.hosts.delete('log2.example.org');
+    try {
+      for (const series of [real, fork]) {
+        let reads = 0;
+        let hasTriedNext = false;
+        const gateway = await createGateway({
+          to: series.logs.map(({ url }) => url),
+          trust: real.logs[0]!.vkey,
+          spool,
+          follow: true,
+          transport(method, url, ...rest) {
+            if (url.includes('/successor')) reads += 1;
+            hasTriedNext ||= url.includes('log2.example.org/proofs');
+            return series.transport(method, url, ...rest);
+          },
+        });
+        try {
+          if (series === real) await gateway.add('paid');
+          // The successor of the real log is down, so its event stays in the spool.
+          const isSettled = () =>
+            series === real ? hasTriedNext : reads > 1 || gateway.status().waiting === 0;
+          await until('a retry or a delivery', isSettled, 20_000);
+          expect(gateway.status().waiting).toBe(1);
+        } finally {
+          await gateway.close();
+        }
+      }
+    } finally {
+      await Promise.all([real.close(), fork.close()]);
+    }
+  }));

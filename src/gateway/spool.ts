@@ -100,7 +100,7 @@ const stateSchema = z.strictObject({
   vkey: z.string().optional(),
   /** The vkeys of the logs that the gateway has left for their successors, oldest first. */
   predecessors: z.array(z.string()).optional(),
-  /** The head that was verified when the log's key was rotated last, as JSON. */
+  /** The head that was verified when the log's key was rotated last, or at its closing, as JSON. */
   followed: z.string().optional(),
   /** Events before this cursor are proven to be in the log. A restore can move it back. */
   proven: cursorSchema,
