@@ -11,9 +11,10 @@
 // in the next one.
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
-import { writeSync } from 'node:fs';
+import { existsSync, readFileSync, writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
+import { writeFileAtomic } from '../base/atomic-file.ts';
 import { fieldOf, itemsOf } from '../base/json.ts';
 import { waitAtMost } from '../base/clock.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
@@ -23,6 +24,7 @@ import { checkGivenLabels, LABELS_MAX } from '../protocol/labels.ts';
 import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { createClient, type ClientOptions } from '../client/index-node.ts';
+import { rotationOnlyStore } from '../client/verified-head.ts';
 import { isRejection } from '../client/classify-response.ts';
 import { nativeDigest } from '../crypto/hash-openssl.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
@@ -77,10 +79,10 @@ export default function transport(options: PinoTransportOptions): Writable {
   for (const [name, value] of Object.entries({ limitBytes, closeMs }))
     if (typeof value !== 'number' || !(value >= 0))
       throw new QedError('bad-request', `qed/pino: "${name}" must be a non-negative number`);
-  const append = createAppend(options);
   // The application may change its working directory.
   const root = resolve(options.directory ?? DIRECTORY);
   const directory = join(root, subdirectoryOf(options));
+  const append = createAppend(options, directory);
   const spool = openSpool({
     directory,
     bytesMax: limitBytes,
@@ -243,9 +245,15 @@ function checkTenantOption(tenant: unknown): void {
 /** Resolves when the batch may be deleted. */
 type Append = (batch: Batch) => Promise<void>;
 
-function createAppend(settings: PinoTransportOptions): Append {
+function createAppend(settings: PinoTransportOptions, directory: string): Append {
   const { endpoints, trust, apiKey, tenant, transport } = settings;
-  const log = createClient({ endpoints, trust, apiKey, transport, deadlineMs: DEADLINE_MS });
+  // Otherwise the next process would trust a retired key again.
+  const path = join(directory, 'rotations.json');
+  const headStore = rotationOnlyStore(
+    () => (existsSync(path) ? readFileSync(path, 'utf8') : undefined),
+    (text) => writeFileAtomic(path, text),
+  );
+  const log = createClient({ endpoints, trust, apiKey, transport, headStore, deadlineMs: DEADLINE_MS });
   const select = tenantSelector(apiKey);
   let reported: readonly unknown[] = [];
   let hasWarned = false;

@@ -1,10 +1,14 @@
 // The pino transport deletes a line only after a receipt has proven it.
 import { mkdirSync, readdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { addRotate } from '../../cmd/rotate.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
 import { httpTransport } from '../client/http-transport-node.ts';
 import { createClient, type Transport } from '../client/index.ts';
+import { formatPrivateKey } from '../crypto/keys.ts';
 import { createLogSigner } from '../crypto/signer.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import transport, { type PinoTransportOptions } from './index.ts';
@@ -109,6 +113,30 @@ it('does not resend a batch whose receipt is signed by another key', () =>
     expect(requests).toBe(1);
     expect(readdirSync(join(log.directory, subdirectoryOf({ ...optionsOf(log), trust })))).toHaveLength(1);
   }, stored));
+
+it('keeps a line whose receipt is signed by a key that an earlier process saw retired', () =>
+  withTestServer(
+    (log) =>
+      withTestServer(async (thief) => {
+        await run(log, 'a\n');
+        const key = formatPrivateKey(keyOfSeed(2));
+        writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), key, { mode: 0o600 });
+        await runCommand(addRotate, ['rotate', '--stolen', '--mgmt-endpoint', log.url, '-k', API_KEY]);
+        await run(log, 'b\n');
+        const spooled = () => readdirSync(spoolOf(log)).filter((name) => name.endsWith('.ndjson'));
+        expect(spooled()).toEqual([]);
+        let requests = 0;
+        intercept((body) => (++requests > 1 ? 401 : body));
+        const { directory } = log;
+        const options = { ...optionsOf(log), endpoints: [thief.url], directory, closeMs: 0 };
+        const stream = transport({ ...options, transport: proxy });
+        stream.write('c\n');
+        await until('the line is retried or deleted', () => requests > 1 || spooled().length === 0);
+        await new Promise((resolve) => stream.end(resolve));
+        expect(spooled()).toHaveLength(1);
+      }, stored),
+    stored,
+  ));
 
 it('recovers a lost receipt with the persisted key, and logs an identical line again', () =>
   withTestServer(async (log) => {
