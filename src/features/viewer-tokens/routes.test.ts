@@ -4,7 +4,8 @@ import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
-import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
+import { testDisks, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { createClient } from '../../client/client.ts';
 import { type LabelQuery } from '../../client/query.ts';
 import { parseViewerLink } from '../../client/viewer-token.ts';
@@ -13,7 +14,7 @@ import { macKey } from './token.ts';
 
 const access = administrators('root', 'other');
 const withLog = (work: (api: TestApi) => Promise<void>) =>
-  withApi({ api: { access } }, async (api) => {
+  withApi({ api: { access }, disks: testDisks('node0', [keyOfSeed(1)]) }, async (api) => {
     await clientOf(api, { apiKey: 'root' }).addBulk(['a1', 'a2', 'g', 'd'], {
       tenants: ['acme', 'acme', 'globex', undefined],
       labels: [['alice'], ['bob'], ['alice'], ['alice']],
@@ -82,6 +83,16 @@ it('does not take an API key with two dots for a token', () =>
     });
     await expect(createViewerToken()).rejects.toThrow('another tenant or label');
   }));
+
+it("rejects a tenant's token in a copy of the log that has another tenant secret", () =>
+  withLog((api) =>
+    withLog(async (restored) => {
+      const { createViewerToken } = clientOf(api, { apiKey: 'root' });
+      const [named, unnamed] = [await createViewerToken({ tenant: 'acme' }), await createViewerToken()];
+      expect(await statusOf(restored, unnamed.token, {})).toBe(200);
+      expect(await statusOf(restored, named.token, {})).toBe(401);
+    }),
+  ));
 
 it('validates the lifetime, tenant and label', () =>
   withLog(async (api) => {

@@ -50,11 +50,14 @@ export function tokenRoute(app: App, node: Node): void {
     },
     async (request, reply) => {
       const { credential } = request;
-      const key = macKey(node, parentHash(credential));
+      const parent = parentHash(credential);
       const { tenant: requested, label, ttlSeconds } = jsonBody(tokenBody, request);
       const tenant = tenantFor(credential, requested);
       if (tenant !== undefined) checkTenantName(tenant);
       if (label !== undefined) checkLabelText(label);
+      // This node may lag behind the one from which the client has the secret.
+      if (tenant !== undefined && !node.reader.view.tenantSecret) await node.reader.linearize();
+      const key = macKey(node, parent, tenant);
       const exp = Math.floor(Date.now() / 1000) + ttlSeconds;
       const token = await signToken(key, { sub: credential.name, tenant, label, exp });
       return sendJson(reply.code(201), JSON.stringify({ token, expiresAt: exp * 1000 }));

@@ -1,5 +1,6 @@
 // Viewer tokens are stateless JWTs. Their MAC key depends on the log key, the origin and the hash
-// of the parent key, so every node accepts them, and rotating either key invalidates them.
+// of the parent key, so every node accepts them, and rotating either key invalidates them. For a
+// named tenant it also depends on the tenant secret, which a restore can lose.
 import { createHmac, type KeyObject } from 'node:crypto';
 import { JOSEError } from 'jose/errors';
 import { decodeJwt } from 'jose/jwt/decode';
@@ -28,14 +29,16 @@ const claimsSchema = z.strictObject({
 /** Exporting a key is too slow to repeat for every request. */
 const exportedKeys = new WeakMap<KeyObject, Uint8Array>();
 
-export function macKey({ identity }: Node, parentHash: Uint8Array): Uint8Array {
+export function macKey({ identity, reader }: Node, parentHash: Uint8Array, tenant?: string): Uint8Array {
   const logKey = identity.signer.currentKey();
   const secret = exportedKeys.get(logKey) ?? logKey.export({ format: 'der', type: 'pkcs8' });
   exportedKeys.set(logKey, secret);
-  return createHmac('sha256', secret)
+  const mac = createHmac('sha256', secret)
     .update(`qed viewer token v1\n${identity.origin}\n`)
-    .update(parentHash)
-    .digest();
+    .update(parentHash);
+  // The token's suffix would have a stale tenant key, which proves any event absent.
+  const { tenantSecret } = reader.view;
+  return (tenant !== undefined && tenantSecret ? mac.update(tenantSecret) : mac).digest();
 }
 
 export function signToken(key: Uint8Array, claims: z.output<typeof claimsSchema>): Promise<string> {
@@ -49,7 +52,7 @@ export function tokenResolver(node: Node): TokenResolver {
       if (!claims || claims.exp > Date.now() / 1000 + TOKEN_SECONDS_MAX + SKEW_SECONDS) return undefined;
       const parent = keyNamed(claims.sub);
       // An unknown parent takes the same work, so that latency does not reveal key names.
-      await jwtVerify(token, macKey(node, parent?.digest ?? NO_PARENT), {
+      await jwtVerify(token, macKey(node, parent?.digest ?? NO_PARENT, claims.tenant), {
         algorithms: [ALGORITHM],
         typ: TYPE,
         currentDate: new Date(Date.now()),
