@@ -226,9 +226,10 @@ export async function connect(
           if (!(error instanceof QedError) || error.code !== 'note-unsigned') throw error;
         });
     }
+    // Before the check, so that the store notices any key that is added after it.
+    const heads = pins?.headStore(known);
     checkLinked(known, unlinkedKeys(flags, pins, known));
     const trust = trustOf(flags, known, policy, pins);
-    const heads = pins?.headStore(known);
     const client = createClient({
       ...options,
       trust,

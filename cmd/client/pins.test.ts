@@ -48,6 +48,18 @@ it.each([false, true])('rejects a fork of a head stored meanwhile; rotated: %s',
   ),
 );
 
+it('rejects a head if one of another key of the log was stored meanwhile', () =>
+  withTestServer((log) =>
+    withTestServer(async (thief) => {
+      await Promise.all([(await open(log)).add('real'), (await open(thief)).add('forged')]);
+      await rotate(log, 2);
+      const { vkey } = await (await open(log)).info();
+      const running = await open(thief, log.directory);
+      await (await open({ ...log, vkey }, log.directory)).snapshot();
+      expect(await codeOfPromise(running.snapshot())).toBe('vkey-unknown');
+    }),
+  ));
+
 it('lets clients of an honest log take turns, across a rotation and a stale lock', () =>
   withTestServer(async (log) => {
     const lock = join(log.directory, 'pins.json.00000000.new');

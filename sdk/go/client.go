@@ -120,8 +120,10 @@ func New(config Config) (*Client, error) {
 		}
 		client.caller.nodes = append(client.caller.nodes, strings.TrimSuffix(endpoint, "/"))
 	}
-	client.head, err = openHead(log, config)
-	return client, err
+	if client.head, err = openHead(log, config); err != nil {
+		return nil, err
+	}
+	return client, nil
 }
 
 // Head returns the latest verified snapshot, or nil. It can be stored as JSON.

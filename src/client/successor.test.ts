@@ -224,3 +224,16 @@ it('rejects a successor note if its key is retired during the call', async () =>
   const client = clientOf({ transport, headStore, deadlineMs: 30_000 });
   expect(await codeOfPromise(client.end())).toBe('key-retired');
 });
+
+it('rejects a successor note whose key another client of the store knows to be retired', async () => {
+  const last = { origin: 'example.org/1', size: 9, root: new Uint8Array(32) };
+  const note = signSuccession(keyOfSeed(101), { successor: outsider, last });
+  const headStore = memoryStore();
+  const transport: Transport = async (method, url, ...rest) => {
+    const response = await injectTransport(log.app)(method, url, ...rest);
+    await clientOf({ headStore }).snapshot();
+    const json = url.includes('/successor') ? { note } : { rotations: [] };
+    return { ...response, bytes: Buffer.from(JSON.stringify(json)) };
+  };
+  expect(await codeOfPromise(clientOf({ transport, headStore }).end())).toBe('key-retired');
+});

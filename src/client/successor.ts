@@ -21,7 +21,13 @@ import { QedError } from '../base/errors.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
 import { needsQuorum } from './checks.ts';
 import { latest } from './proof-requests.ts';
-import { checkNotRetired, createVerifiedHead, isSameState, type Prefix } from './verified-head.ts';
+import {
+  checkNotRetired,
+  createVerifiedHead,
+  isSameState,
+  type Prefix,
+  type VerifiedHead,
+} from './verified-head.ts';
 import { fetchIncremental, deadline, linearizableSession, get, type Session } from './session.ts';
 
 export interface EndOptions {
@@ -76,9 +82,25 @@ export async function fetchLogEnd(
     if (log.id !== trust.log.id) await followRotations(session);
     const prefix = known && parseSignedSnapshot(known).snapshot;
     await head.acceptFinal(last, log, (start, to) => fetchIncremental(session, start, to, until), prefix);
-  }
+  } else await recheckNote(session, head, log, known, end);
   checkNotRetired(log, trust.log);
   return end;
+}
+
+/** A note is not stored, so it must be compared with the heads that others verified meanwhile. */
+async function recheckNote(
+  session: Session,
+  head: VerifiedHead,
+  signer: Verifier,
+  known: SignedSnapshotJson | undefined,
+  end: LogEnd,
+): Promise<void> {
+  const [own, shared] = [await head.signedSnapshot(), await head.reread()];
+  checkNotRetired(signer, keyAfter(session.trust!.log, shared?.followed ?? []));
+  const checked = known && parseSignedSnapshot(known).snapshot;
+  for (const signed of [own && parseSignedSnapshot(own), shared?.signed])
+    if (signed && !(checked && isSameState(signed.snapshot, checked)))
+      await checkNote(session, signed.snapshot, end, deadline(session));
 }
 
 /** The head is stored only with proven rotations, and an archive cannot prove them. */

@@ -94,6 +94,8 @@ export interface VerifiedHead {
   /** The last version of the head, or -1 if there is none yet. */
   readonly version: () => Promise<number>;
   readonly signedSnapshot: () => Promise<SignedSnapshotJson | undefined>;
+  /** The current content of the store, which another client may have changed. */
+  readonly reread: () => Promise<ReturnType<typeof readSaved> | undefined>;
   /**
    * Verifies a snapshot and its consistency with the head. Throws if it ends before version
    * `since`, which is -1 for historical queries.
@@ -252,6 +254,10 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     async signedSnapshot() {
       await open();
       return head && formatSignedSnapshot(head);
+    },
+    async reread() {
+      const saved = await options.store?.load();
+      return saved === undefined ? undefined : readSaved(saved, primitives);
     },
     async accept(signed, since, fetchProof, prefix) {
       await open();

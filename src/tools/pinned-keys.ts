@@ -73,6 +73,8 @@ export function openPins(path: string): Pins {
       // A head replaces those of all keys of the log, so the client must first compare each one.
       let conflict: unknown;
       let compared: readonly string[] = [];
+      // The caller has checked these. Another command can add a key of this log at any time.
+      const seen = new Set(readPins(path).heads.keys());
       return {
         load: () => Promise.resolve(conflict ?? readPins(path).heads.get(vkey)),
         save(head, previous) {
@@ -85,6 +87,11 @@ export function openPins(path: string): Pins {
               .map((one) => heads.get(one))
               .find((one) => one !== undefined && !compared.includes(JSON.stringify(one)));
             checkUnchanged(conflict, previous);
+            const added = [...heads.keys()].filter((one) => !seen.has(one) && !all.includes(one));
+            checkLinked(
+              vkey,
+              added.filter((one) => originOf(one) === originOf(vkey)),
+            );
             return { vkeys, heads: new Map([...heads, ...all.map((one) => [one, head] as const)]) };
           });
           return Promise.resolve();

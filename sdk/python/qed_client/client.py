@@ -475,7 +475,9 @@ class Client:
                 return None
             response = self._pool.call(get(f"/events/{state.version}"), deadline)
         if isinstance(response, dict) and "note" in response:
-            return self._accept_note(check_successor_note(response, self._head.log), deadline)
+            # Another thread must change neither the key nor the head during the checks.
+            with self._head.lock:
+                return self._accept_note(check_successor_note(response, self._head.log), deadline)
         page, signed = read_response(response, LIST)
         self._session.accept(signed, deadline, since)
         return check_closing(page, signed.snapshot, self._head.log, self._session.context(deadline))

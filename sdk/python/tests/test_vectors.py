@@ -7,6 +7,7 @@ import re
 import unittest
 from base64 import b64decode
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -288,6 +289,20 @@ class VectorsTest(unittest.TestCase):
             patch("qed_client.client.NodePool.call", return_value={"note": ""}),
             patch("qed_client.client.check_successor_note", return_value=note),
             self.assertRaisesRegex(VerificationError, "successor note"),
+        ):
+            client.end()
+
+    def test_a_note_is_checked_under_the_lock_of_the_head(self) -> None:
+        client = Client("http://a.example", vkey=load("ends")["vkey"])
+
+        def check(*_: object) -> End:
+            with ThreadPoolExecutor() as other:
+                self.assertFalse(other.submit(client._head.lock.acquire, False).result())
+            return End(1, bytes(32), "successor", False)
+
+        with (
+            patch("qed_client.client.NodePool.call", return_value={"note": ""}),
+            patch("qed_client.client.check_successor_note", check),
         ):
             client.end()
 
