@@ -107,7 +107,6 @@ it('does not follow the closing of a fork after it has verified the real one', (
     real.hosts.delete('log2.example.org');
     try {
       for (const series of [real, fork]) {
-        let reads = 0;
         let hasTriedNext = false;
         const gateway = await createGateway({
           to: series.logs.map(({ url }) => url),
@@ -115,7 +114,6 @@ it('does not follow the closing of a fork after it has verified the real one', (
           spool,
           follow: true,
           transport(method, url, ...rest) {
-            if (url.includes('/successor')) reads += 1;
             hasTriedNext ||= url.includes('log2.example.org/proofs');
             return series.transport(method, url, ...rest);
           },
@@ -123,9 +121,10 @@ it('does not follow the closing of a fork after it has verified the real one', (
         try {
           if (series === real) await gateway.add('paid');
           // The successor of the real log is down, so its event stays in the spool.
+          const isRejected = () => gateway.status().trouble?.includes('after it was closed') === true;
           const isSettled = () =>
-            series === real ? hasTriedNext : reads > 1 || gateway.status().waiting === 0;
-          await until('a retry or a delivery', isSettled, 20_000);
+            series === real ? hasTriedNext : isRejected() || gateway.status().waiting === 0;
+          await until('a failure or a delivery', isSettled, 20_000);
           expect(gateway.status().waiting).toBe(1);
         } finally {
           await gateway.close();
