@@ -28,6 +28,9 @@ export function gatewayHeadStore(
   };
 }
 
-export function isHeadOfOtherLog(text: string | undefined, origin: string): boolean {
-  return text !== undefined && !(JSON.parse(text) as SavedHead).checkpoint.startsWith(`${origin}\n`);
+/** A head with rotations is never discarded, or a mistaken vkey would revive a retired key. */
+export function isDiscardable(text: string | undefined, origin: string): boolean {
+  if (text === undefined) return false;
+  const { checkpoint, rotations } = JSON.parse(text) as SavedHead;
+  return rotations === undefined && !checkpoint.startsWith(`${origin}\n`);
 }
