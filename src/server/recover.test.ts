@@ -133,6 +133,7 @@ describe('quorum loss', () => {
           checks: [
             { name: 'data' },
             { name: 'checksums' },
+            { name: 'payloads' },
             { name: 'outbox' },
             { status: 'failed', code: 'head-rollback' },
           ],
@@ -165,6 +166,7 @@ describe('quorum loss', () => {
         checks: [
           { name: 'data' },
           { name: 'checksums' },
+          { name: 'payloads' },
           { name: 'outbox', status: 'failed', code: 'head-rollback' },
         ],
       });
@@ -188,7 +190,12 @@ describe('quorum loss', () => {
       await writeFile(file, bytes);
       expect(await recoverIn(cluster, 'a')).toMatchObject({
         isRecovered: false,
-        checks: [{ name: 'data' }, { name: 'checksums', code: 'store-corrupt' }, { name: 'outbox' }],
+        checks: [
+          { name: 'data' },
+          { name: 'checksums', code: 'store-corrupt' },
+          { name: 'payloads' },
+          { name: 'outbox' },
+        ],
       });
       expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums'] })).toMatchObject({
         isRecovered: true,
@@ -234,9 +241,9 @@ describe('quorum loss', () => {
 });
 
 describe('total loss', () => {
-  async function archived(cluster: TestCluster) {
+  async function archived(cluster: TestCluster, more?: Partial<ServerOptions>) {
     const archive = { files: memoryFiles(), everyMs: 50 };
-    const a = await cluster.start('a', { archive });
+    const a = await cluster.start('a', { archive, ...more });
     await append(a, 'one');
     await cluster.stop(a);
     const log = a.node.identity.signer.verifier;
@@ -264,6 +271,20 @@ describe('total loss', () => {
       await cluster.stop(server);
       await recoverIn(cluster, 'new');
       await append(await cluster.start('new'), 'two');
+    }));
+
+  it('rejects a node that lacks payloads, unless the check is skipped', () =>
+    withTestCluster(async (cluster) => {
+      await restore({ ...(await archived(cluster, { storeEvents: true })).options, skipsPayloads: true });
+      expect(await recoverIn(cluster, 'new')).toMatchObject({
+        status: 'incomplete',
+        checks: expect.arrayContaining([
+          expect.objectContaining({ name: 'payloads', code: 'payload-withheld' }),
+        ]) as unknown,
+      });
+      expect(await recoverIn(cluster, 'new', { skippedChecks: ['payloads'] })).toMatchObject({
+        isRecovered: true,
+      });
     }));
 
   it('never makes a superseded backup writable', () =>

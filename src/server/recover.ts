@@ -25,6 +25,8 @@ import {
   writeRegistration,
 } from '../node/startup/engine-migration.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
+import { isOwed } from '../node/read/withheld-payloads.ts';
+import { SKEW_MS } from '../protocol/limits.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
 import { createByteMac } from '../node/startup/join-mac.ts';
@@ -83,8 +85,14 @@ interface StoppedNode {
 }
 
 const TIMEOUT_MS = 30_000;
-const CHECKSUMS = 'checksums';
 const SCAN_BYTES = 4 * 1024 * 1024;
+const SCAN_VERSIONS = 4_096;
+
+/** The other nodes will copy all data from this one, so it must be intact and complete. */
+const LOCAL_CHECKS = [
+  { name: 'checksums', success: 'stored entries and payloads match', run: scanSegments },
+  { name: 'payloads', success: 'no payload is withheld', run: checkNoneWithheld },
+];
 
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
@@ -141,13 +149,21 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   const outbox = outboxCheck(outboxPath);
   const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...external];
   const unknown = skippedChecks.find(
-    (skipped) => skipped !== CHECKSUMS && !all.some(({ name }) => name === skipped),
+    (skipped) => ![...LOCAL_CHECKS, ...all].some(({ name }) => name === skipped),
   );
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
   const checks = all.filter(({ name }) => !skippedChecks.includes(name));
   const local: CheckResult[] = [{ name: 'data', status: 'verified', message: `${path} can be opened` }];
   // Not beside the other checks, because a long scan would cause their timeouts.
-  if (!skippedChecks.includes(CHECKSUMS)) local.push(await scanSegments(state));
+  for (const { name, success, run } of LOCAL_CHECKS) {
+    if (skippedChecks.includes(name)) continue;
+    local.push(
+      await run(state).then(
+        (): CheckResult => ({ name, status: 'verified', message: success }),
+        (error: unknown) => checkFromError(name, error),
+      ),
+    );
+  }
   const outcomes = await Promise.all(checks.map(runCheck));
   const evaluate = (): Verdict =>
     decideVerdict(
@@ -185,27 +201,30 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   };
 }
 
-/** The other nodes will copy all data from this one, and corrupt data would stop it then. */
-async function scanSegments(state: StateMachine): Promise<CheckResult> {
+async function scanSegments(state: StateMachine): Promise<void> {
   const { balloon, entries, payloads } = state;
-  try {
-    for (let from = 0; from < balloon.size;) {
-      const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
-      entries.headerBytes(from, next);
-      const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
-      if (wrong)
-        throw new QedError(
-          'store-corrupt',
-          `the payload of version ${wrong.version} does not match its digest`,
-        );
-      from = next;
-    }
-    const [withheld] = await payloads.withheld(0, 1);
-    const lacks =
-      withheld === undefined ? '' : `, but payloads are withheld, the first at version ${withheld}`;
-    return { name: CHECKSUMS, status: 'verified', message: `stored entries and payloads match${lacks}` };
-  } catch (error) {
-    return checkFromError(CHECKSUMS, error);
+  for (let from = 0; from < balloon.size;) {
+    const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
+    entries.headerBytes(from, next);
+    const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
+    if (wrong)
+      throw new QedError(
+        'store-corrupt',
+        `the payload of version ${wrong.version} does not match its digest`,
+      );
+    from = next;
+  }
+}
+
+async function checkNoneWithheld(state: StateMachine): Promise<void> {
+  const time = Date.now() - SKEW_MS;
+  for (let from = 0; ;) {
+    const versions = await state.payloads.withheld(from, SCAN_VERSIONS);
+    if (versions.length === 0) return;
+    const first = versions.find((version) => isOwed(state, version, time));
+    if (first !== undefined)
+      throw new QedError('payload-withheld', `this node lacks payloads, the first at version ${first}`);
+    from = versions.at(-1)! + 1;
   }
 }
 
