@@ -10,7 +10,7 @@ import { RANGE_MAX } from '../protocol/writer-identity.ts';
 import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
-import { gatewayHeadStore, isDiscardable } from './head-store.ts';
+import { checkSameLog, gatewayHeadStore } from './head-store.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport.ts';
 import { nodeTransport } from '../client/transport-node.ts';
@@ -217,11 +217,11 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   try {
     const trust = trustOf(options, spool.state);
     rejectPredecessor(trust, spool.state);
+    if (trust && !options.forgetRotations) checkSameLog(spool.state.followed, trust.log.name);
     // Otherwise a later start without a vkey would trust any log on first use.
     if (trust && spool.state.vkey === undefined) await spool.save({ vkey: formatVkey(trust.log) });
     await chooseRange(spool, range);
-    if (options.forgetRotations || (trust && isDiscardable(spool.state.followed, trust.log.name)))
-      await spool.save({ followed: undefined });
+    if (options.forgetRotations) await spool.save({ followed: undefined });
   } catch (error) {
     await spool.close();
     throw error;

@@ -1,6 +1,7 @@
 // What a gateway remembers of its log across restarts and rollbacks: the rotations of its key, and
 // its closing. Other heads are not stored, because the log may be restored from an archive.
 import { rotationOnlyStore, type HeadStore, type SavedHead } from '../client/verified-head.ts';
+import { QedError } from '../base/errors.ts';
 import { isClosed } from '../protocol/system-events/closing.ts';
 import { parseSignedSnapshot } from '../protocol/proofs/proof.ts';
 
@@ -28,9 +29,14 @@ export function gatewayHeadStore(
   };
 }
 
-/** A head with rotations is never discarded, or a mistaken vkey would revive a retired key. */
-export function isDiscardable(text: string | undefined, origin: string): boolean {
-  if (text === undefined) return false;
-  const { checkpoint, rotations } = JSON.parse(text) as SavedHead;
-  return rotations === undefined && !checkpoint.startsWith(`${origin}\n`);
+/** Discarding the head instead would let one mistaken start revive a retired key or a closed log. */
+export function checkSameLog(text: string | undefined, origin: string): void {
+  if (text === undefined) return;
+  const [stored] = (JSON.parse(text) as SavedHead).checkpoint.split('\n');
+  if (stored !== origin)
+    throw new QedError(
+      'node-mismatch',
+      `cannot start the gateway for ${origin}: its spool has a verified rotation or closing of ${stored}`,
+      { hint: 'Pass the vkey of that log, with --follow-successor if it is closed.' },
+    );
 }

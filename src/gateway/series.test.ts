@@ -129,6 +129,8 @@ it('does not follow the closing of a fork after it has verified the real one', (
         } finally {
           await gateway.close();
         }
+        const mistaken = { to: [real.logs[1]!.url], trust: real.logs[1]!.vkey, spool };
+        await expect(createGateway(mistaken)).rejects.toMatchObject({ code: 'node-mismatch' });
       }
     } finally {
       await Promise.all([real.close(), fork.close()]);
