@@ -101,7 +101,10 @@ it('prints one JSON document and exits with 2 if the proof cannot be written', (
     await add('a');
     mkdirSync(file);
     const { exitCode, out, err } = await erase(`--label ${label} --json`);
-    expect([exitCode, JSON.parse(out)]).toMatchObject([2, { complete: true, proof: null }]);
+    expect([exitCode, JSON.parse(out)]).toMatchObject([
+      2,
+      { complete: false, proof: null, verdict: { status: 'incomplete' } },
+    ]);
     expect(err).toContain('the proof could not be saved');
   }));
 

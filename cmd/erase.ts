@@ -7,7 +7,7 @@ import { apiRequest, apiOptions, parseResponse, withExitCodes } from './cli/admi
 import { readSeconds, splitList, usage } from './cli/flags.ts';
 import { EXIT_INCOMPLETE } from './cli/exit-codes.ts';
 import { reasonOf } from '../src/base/errors.ts';
-import { VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
+import { decideVerdict, VERDICT_EXIT_CODES } from '../src/base/verdict.ts';
 import { decodeDecimal } from '../src/crypto/encoding.ts';
 import { type Client } from '../src/client/client.ts';
 import { tenantName, type TenantOption } from '../src/client/session.ts';
@@ -193,14 +193,18 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
   const lacksProof = !saved && !flags['dry-run'] && (proof !== undefined || flags.save !== undefined);
   const lines = describeResult(result, flags);
   if (saved) lines.push(`The proof covers the label up to version ${saved.to}.`);
+  const checks = [...result.verdict.checks];
   if (lacksProof) {
     const cause = proof
       ? 'the write failed'
       : 'it needs an erased, indexed event before any remaining payload';
     lines.push(`No proof was saved to ${path}: ${cause}.`);
+    checks.push({ name: 'proof', status: 'incomplete', message: `no proof was saved: ${cause}` });
   }
-  print(context, flags.json, { ...result, dryRun: flags['dry-run'], proof: saved }, lines.join('\n'));
-  context.exit(VERDICT_EXIT_CODES[result.verdict.status] || (lacksProof ? EXIT_INCOMPLETE : 0));
+  const verdict = { ...result.verdict, ...decideVerdict(['erasure'], checks) };
+  const json = { ...result, complete: verdict.status === 'verified', verdict };
+  print(context, flags.json, { ...json, dryRun: flags['dry-run'], proof: saved }, lines.join('\n'));
+  context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
 function describeResult(
