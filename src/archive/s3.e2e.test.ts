@@ -102,10 +102,12 @@ it('requires TLS for a remote endpoint, unless HTTP is allowed', async () => {
   await run({ AWS_ENDPOINT_URL: 'https://store.example' });
 });
 
-it('takes only NoSuchKey for a missing object', async () => {
-  const server = createServer(({ url }, response) => {
+it('takes only NoSuchKey for a missing object, and no 412 for a conflict with one', async () => {
+  const server = createServer(({ method, url }, response) => {
     const code = url!.split('/').at(-1);
-    response.writeHead(404).end(code === 'html' ? '<h1>Not Found</h1>' : `<Code>${code}</Code>`);
+    response
+      .writeHead(method === 'PUT' ? 412 : 404)
+      .end(code === 'html' ? '<h1>Not Found</h1>' : `<Code>${code}</Code>`);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -116,6 +118,7 @@ it('takes only NoSuchKey for a missing object', async () => {
   try {
     expect(await files.get('NoSuchKey')).toBeUndefined();
     await files.remove('NoSuchKey');
+    await expect(files.put('NoSuchKey', new Uint8Array(1), 'new')).rejects.toThrow('status 412');
     for (const path of ['html', 'NoSuchBucket']) {
       await expect(files.get(path)).rejects.toThrow('status 404');
       await expect(files.remove(path)).rejects.toThrow('status 404');

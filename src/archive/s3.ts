@@ -132,7 +132,9 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
     };
     const response = await sendRequest('PUT', pathOf(path), headers, bytes);
     if (response.status === 200) return true;
-    if (response.status === 412 || (typeof condition === 'object' && isAbsent(response))) return false;
+    const isRejected = response.status === 412 || (typeof condition === 'object' && isAbsent(response));
+    // Callers retry after a conflict, and would do so forever if the store rejected every write.
+    if (isRejected && !(await holds(path, condition))) return false;
     throw requestError(`write ${path}`, response);
   }
 
