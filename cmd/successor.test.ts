@@ -14,8 +14,8 @@ import { withTempDir } from '../testutils/fixtures/temp.ts';
 import { addSuccessor } from './successor.ts';
 
 it.each([
-  { state: 'corrupt', text: 'is corrupt', json: { missing: 0, isNextCorrupt: true } },
-  { state: 'incomplete', text: 'has signed 2 more', json: { missing: 2, isNextCorrupt: false } },
+  { state: 'corrupt', text: 'is corrupt', json: { missing: 0, hasCorruptCheckpoint: true } },
+  { state: 'incomplete', text: 'has signed 2 more', json: { missing: 2, hasCorruptCheckpoint: false } },
 ])('requires --accept-data-loss if next is $state', ({ state, text, json }) =>
   withTempDir(async (path) => {
     const at = (name: string): string => join(path, name);

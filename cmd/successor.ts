@@ -78,7 +78,7 @@ const successor: Command<typeof options> = {
     const end = await (flags['lost-key'] === undefined
       ? findEnd(flags, old, context)
       : designateAfterLoss(flags, old));
-    const { config, missing, isNextCorrupt } = await readOldLog(flags, old, end, context);
+    const { config, missing, hasCorruptCheckpoint } = await readOldLog(flags, old, end, context);
     const keyPath = flags['private-key'];
     const path = resolve(flags.path);
     await createSuccessor({
@@ -102,14 +102,19 @@ const successor: Command<typeof options> = {
             `ATTENTION: the old log has signed ${missing} more, which the successor does not cover. Repeat any holds, erasures and revocations among them.`,
           ]
         : []),
-      ...(isNextCorrupt
+      ...(hasCorruptCheckpoint
         ? [
             'ATTENTION: the file next or a backup in the archive is corrupt, so the old log may have signed more. Repeat any later holds, erasures and revocations.',
           ]
         : []),
       `Start it: qed start --path ${flags.path} --private-key ${keyPath}`,
     ];
-    print(context, flags.json, { vkey, path, oldSize: end.size, missing, isNextCorrupt }, lines.join('\n'));
+    print(
+      context,
+      flags.json,
+      { vkey, path, oldSize: end.size, missing, hasCorruptCheckpoint },
+      lines.join('\n'),
+    );
   },
 };
 
@@ -133,7 +138,7 @@ interface OldLog {
   readonly config: FinalConfig;
   /** Entries after the end that the old log is known to have signed. */
   readonly missing: number;
-  readonly isNextCorrupt: boolean;
+  readonly hasCorruptCheckpoint: boolean;
 }
 
 /**
@@ -154,14 +159,14 @@ async function readOldLog(
   const { openTree } = await import('../src/replay/tile-reader.ts');
   let failure: unknown;
   let config: FinalConfig | undefined;
-  let [missing, isNextCorrupt] = [0, false];
+  let [missing, hasCorruptCheckpoint] = [0, false];
   for (const target of splitList(flags.from)) {
     const files = await openFiles(target, '--from', flags, network);
     try {
       if (end.closedAt === null) {
         const pending = await checkLoss(files, old, end.size, flags['accept-data-loss']);
         missing = Math.max(missing, pending.size - end.size);
-        isNextCorrupt ||= pending.isCorrupt === true;
+        hasCorruptCheckpoint ||= pending.isCorrupt === true;
       }
       config ??= await openTree({ files, hash, checkpoint: end })
         .then(async (tree) => {
@@ -174,7 +179,7 @@ async function readOldLog(
     }
   }
   if (!config) throw failure;
-  return { config, missing, isNextCorrupt };
+  return { config, missing, hasCorruptCheckpoint };
 }
 
 async function designateAfterLoss(flags: Flags, old: Verifier): Promise<LogEnd> {

@@ -119,7 +119,7 @@ export const restoreCommand: Command<typeof options> = {
           `Appended ${appended} events that repeat erasures, retention policies, label rules and revocations, or suspend logged keys.`,
         );
       if (missing > 0) checks.push({ name: 'newest', status: 'incomplete', code: 'head-rollback', message });
-      if (restored.isNextCorrupt)
+      if (restored.hasCorruptCheckpoint)
         checks.push({
           name: 'newest',
           status: 'incomplete',

@@ -79,8 +79,8 @@ export function reportError(
 function hintFor(code: ErrorCode, hasForget: boolean): string | undefined {
   const sentences: Partial<Record<ErrorCode, readonly [string, string, string]>> = {
     'note-unsigned': [
-      'The vkey does not match this log.',
-      'If the log was recreated, clear its pins with --forget.',
+      'The vkey does not match this log. Contact the log operator.',
+      'If the log was recreated on purpose, clear its pins with --forget.',
       'If its key was rotated, get the current one with qed client vkey.',
     ],
     'head-rollback': [

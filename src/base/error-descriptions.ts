@@ -81,7 +81,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'receipt-keyless': 'The request had no idempotency key, so the receipt could belong to an earlier request.',
   'erasure-time': 'An erasure is dated more than five minutes in the future. Check both clocks.',
   'vkey-unknown':
-    'No vkey is configured, so responses cannot be verified. Pass --vkey, or `trust` in the SDK.',
+    'No vkey is configured, or it cannot be linked to the stored head, policy or archive. Pass the current one with --vkey, or `trust` in the SDK.',
   unreachable: 'No endpoint responded in time. Check the endpoints and the network.',
   'server-failed':
     'The server reported a failure or sent an invalid response. Check its logs and any proxies.',
@@ -104,7 +104,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'backup-exists': 'A backup with that name already exists. Choose another name, or delete it first.',
   'payloads-unavailable':
     'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-events`.',
-  busy: 'The server is overloaded, or the request was cancelled. Nothing was proposed; retry later.',
+  busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
   'outcome-unknown':
     'The record was proposed and may or may not be committed. Check the log before retrying.',
   'key-unconfirmed':

@@ -252,7 +252,7 @@ it('reports a corrupt pending checkpoint, but not a stale one', () =>
     const next = files.content.get('next')!;
     const isCorrupt = async (bytes: Uint8Array): Promise<boolean> => {
       files.content.set('next', bytes);
-      return (await restore({ ...options, files })).isNextCorrupt;
+      return (await restore({ ...options, files })).hasCorruptCheckpoint;
     };
     expect(await isCorrupt(next)).toBe(false);
     expect(await isCorrupt(encodeUtf8(before.signedSnapshot(1).checkpoint))).toBe(false);

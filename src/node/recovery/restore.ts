@@ -90,7 +90,7 @@ export interface Restored {
   /** The largest size of a checkpoint. Exceeds `size` if the archive is incomplete. */
   readonly signed: number;
   /** The pending checkpoint or a backup is corrupt, so `signed` may be too low. */
-  readonly isNextCorrupt: boolean;
+  readonly hasCorruptCheckpoint: boolean;
   readonly mode: RestoredMode;
   /** Set if the log ended at the restored size. */
   readonly end: LogEnd | undefined;
@@ -194,7 +194,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
       note,
       before,
       signed: isBackup ? size : signed,
-      isNextCorrupt: pending.isCorrupt === true && mode !== 'closed',
+      hasCorruptCheckpoint: pending.isCorrupt === true && mode !== 'closed',
       end,
       excess: excessOf(files, last, Math.max(size, target.laterSize)),
       mode,
