@@ -107,7 +107,7 @@ func (r *reader) tenant(value any) keyedTenant {
 
 // TenantKey derives a named tenant's key from the log's proven tenant secret.
 func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
-	tenant, err := c.resolveTenant(ctx, Tenant{Name: name})
+	tenant, err := c.refetchTenant(ctx, Tenant{Name: name})
 	if err != nil || name == "" {
 		return nil, err
 	}
@@ -115,13 +115,23 @@ func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
 }
 
 func (c *Client) resolveTenant(ctx context.Context, tenant Tenant) (keyedTenant, error) {
+	return c.tenantWithKey(ctx, tenant, false)
+}
+
+// refetchTenant is for a key that is passed on. A restore can replace the secret. This client would
+// notice the conflict with its head, but another would prove false absences.
+func (c *Client) refetchTenant(ctx context.Context, tenant Tenant) (keyedTenant, error) {
+	return c.tenantWithKey(ctx, tenant, true)
+}
+
+func (c *Client) tenantWithKey(ctx context.Context, tenant Tenant, refetch bool) (keyedTenant, error) {
 	if tenant.Name == c.tenant.Name && len(tenant.Key) == 0 {
 		tenant = c.tenant
 	}
 	if keyed, err := tenant.withKey(); CodeOf(err) != "tenant-key-missing" {
 		return keyed, err
 	}
-	if c.secret.Load() == nil {
+	if refetch || c.secret.Load() == nil {
 		if err := c.fetchSecret(ctx); err != nil {
 			return keyedTenant{}, err
 		}

@@ -157,6 +157,31 @@ func TestViewerToken(t *testing.T) {
 	}
 }
 
+func TestKeysThatArePassedOnAreProvenAgain(t *testing.T) {
+	log := strings.Fields(os.Getenv("QED_TENANTS"))
+	if len(log) == 0 {
+		t.Skip("QED_TENANTS is not set")
+	}
+	ctx, tenant, queries := context.Background(), Tenant{Name: "go-issuer"}, 0
+	counting := through(func(req *http.Request) (*http.Response, error) {
+		if req.URL.Path == "/proofs/label" {
+			queries++
+		}
+		return http.DefaultTransport.RoundTrip(req)
+	})
+	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], HTTPClient: counting})
+	_, err := client.Add(ctx, []byte("issued"), WithTenant(tenant))
+	must(t, err)
+	queries = 0
+	_, err = client.TenantKey(ctx, tenant.Name)
+	must(t, err)
+	_, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant})
+	must(t, err)
+	if queries != 2 {
+		t.Errorf("%d queries for the secret", queries)
+	}
+}
+
 func TestMembershipChecksTheTenant(t *testing.T) {
 	log := strings.Fields(os.Getenv("QED_TENANTS"))
 	if len(log) == 0 {

@@ -243,7 +243,7 @@ export function createClient(options: ClientOptions): Client {
         known('event', given, NAMES.EVENT),
       ),
     end: async (given) => fetchLogEnd(session, known('end', given, NAMES.END)),
-    tenantKey: async (name) => ({ name, key: (await session.resolveTenant(name))!.key }),
+    tenantKey: async (name) => ({ name, key: (await session.resolveTenant(name, { refetch: true }))!.key }),
     tenant: tenantName(session.tenant),
     suggestLabels: async (text, given) =>
       suggestLabels(session, text, known('suggestLabels', given, NAMES.SUGGEST_LABELS)),

@@ -47,8 +47,15 @@ export interface Session {
   readonly isLabelBound: boolean;
   /** The tenant of calls that name none. */
   readonly tenant: TenantOption | undefined;
-  /** Returns the tenant with its key: the caller's, or one derived from the proven secret. */
-  readonly resolveTenant: (tenant?: TenantOption) => Promise<Tenant | undefined>;
+  /**
+   * Returns the tenant with its key: the caller's, or one derived from the proven secret. A restore
+   * can replace that secret. This client would notice the conflict with its head, but another would
+   * prove false absences, so a key that is passed on needs `refetch`.
+   */
+  readonly resolveTenant: (
+    tenant?: TenantOption,
+    options?: { readonly refetch: boolean },
+  ) => Promise<Tenant | undefined>;
 }
 
 /** A name requires an unbound credential, which can fetch the tenant secret. */

@@ -1,6 +1,7 @@
 // Reads of one tenant against an in-memory node.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
+import { disksOf } from '../../testutils/fixtures/series.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { sleep } from '../base/sleep.ts';
@@ -17,13 +18,14 @@ import {
 import { checkFromError } from '../base/verdict.ts';
 import { issueKey } from '../features/credentials/service.ts';
 
+const settings = {
+  storeEvents: true,
+  now: Date.now,
+  api: { access: () => ({ keys: [singleKey('key')], readsNeedKey: true }) },
+};
 let api: TestApi;
 beforeEach(async () => {
-  api = await openTestApi({
-    storeEvents: true,
-    now: Date.now,
-    api: { access: () => ({ keys: [singleKey('key')], readsNeedKey: true }) },
-  });
+  api = await openTestApi(settings);
 });
 afterEach(() => api.close());
 
@@ -212,4 +214,19 @@ it.each([[42], [0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
 
 it.each([' key', 'key ', 'key\n'])('rejects the key %j, whose whitespace HTTP would strip', (apiKey) => {
   expect(() => clientOf({ apiKey })).toThrow('whitespace');
+});
+
+it('passes on no tenant key that a restore has replaced', async () => {
+  async function restoreEmpty(): Promise<void> {
+    await api.close();
+    api = await openTestApi({ ...settings, disks: disksOf('example.org/1', 101) });
+  }
+  await restoreEmpty();
+  const client = clientOf({ transport: (...request) => injectTransport(api.app)(...request) });
+  await client.add('lost', { tenant: 'acme' });
+  await client.createViewerToken({ tenant: 'acme' });
+  await restoreEmpty();
+  for (const event of ['after the', 'restore']) await clientOf().add(event, { tenant: 'acme' });
+  expect(await codeOfPromise(client.createViewerToken({ tenant: 'acme' }))).toBe('consistency-mismatch');
+  expect(await codeOfPromise(client.tenantKey('acme'))).toBe('consistency-mismatch');
 });

@@ -64,7 +64,7 @@ export function tenantSelector(apiKey: string | undefined): (name: string | unde
 
 export function createTenantResolver(sessionOf: () => Session): Session['resolveTenant'] {
   let cache: Promise<TenantOf> | undefined;
-  return async (tenant = sessionOf().tenant) => {
+  return async (tenant = sessionOf().tenant, options) => {
     const session = sessionOf();
     const { hash } = session.primitives;
     if (tenantName(tenant) === undefined) return undefined;
@@ -74,6 +74,7 @@ export function createTenantResolver(sessionOf: () => Session): Session['resolve
     checkTenantName(tenant);
     // A request that is already in flight may predate the secret, so its failure is not shared.
     await cache?.catch(() => undefined);
+    if (options?.refetch) cache = undefined;
     cache ??= fetchSecret(session).then(
       (secret) => createTenantCache(hash, () => secret),
       (error: unknown) => {

@@ -50,7 +50,7 @@ export async function createViewerToken(
   const claims = tokenClaims(jwt);
   if (!claims['sub'] || claims['tenant'] !== tenant?.name || claims['label'] !== label)
     throw new QedError('server-failed', 'the token is for another tenant or label than requested');
-  const token = formatBoundCredential(jwt, tenant);
+  const token = formatBoundCredential(jwt, await session.resolveTenant(options.tenant, { refetch: true }));
   const fields = new URLSearchParams({ vkey: formatVkey(session.trust.log) });
   if (label !== undefined) fields.set('label', label);
   return { token, link: `${consoleUrl.replace(/\/+$/, '')}/#token=${token}&${fields.toString()}`, expiresAt };

@@ -5,6 +5,7 @@ import os
 import unittest
 from base64 import urlsafe_b64encode
 from pathlib import Path
+from unittest.mock import patch
 from urllib.parse import parse_qsl
 
 from qed_client import Client, QedError, Tenant, pseudonym, salted
@@ -65,6 +66,18 @@ class TenantsTest(unittest.TestCase):
                 Client(url, vkey=vkey, api_key=text)
         keyed = Client(url, vkey=vkey, api_key=secret, tenant=client.tenant("acme"))
         self.assertTrue(keyed.membership("present").exists)
+
+    def test_a_key_that_is_passed_on_is_proven_again(self) -> None:
+        vkey = json.loads((ROOT / "testutils/vectors/ends.json").read_bytes())["vkey"]
+        client = Client("http://a.example", vkey=vkey)
+        client._secret = bytes(32)
+        conflict = QedError("consistency-mismatch", "the log was restored")
+        with (
+            patch("qed_client.client.NodePool.call"),
+            patch("qed_client.client.Session.find", side_effect=conflict),
+        ):
+            self.assertRaisesRegex(QedError, "restored", client.tenant, "acme")
+            self.assertRaisesRegex(QedError, "restored", client.create_viewer_token, tenant="acme")
 
     def test_whitespace_around_the_key(self) -> None:
         for key in " key", "key\t":
