@@ -12,7 +12,16 @@ import type { GatewayEvent } from '../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { createLogger, hardenProcess, logOption, waitForShutdown } from './cli/daemon.ts';
 import { EXIT_FAILED, EXIT_INCOMPLETE } from './cli/exit-codes.ts';
-import { readPolicy, readText, readUrls, readVkey, splitList, usage } from './cli/flags.ts';
+import {
+  readPolicy,
+  readText,
+  readUrls,
+  acceptLossOption,
+  readSuccessorKeys,
+  readVkey,
+  splitList,
+  usage,
+} from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { formatTable } from './cli/table.ts';
 import { type ProcessContext } from './cli/process-context.ts';
@@ -81,12 +90,7 @@ const options = {
     default: false,
     describe: 'Switch to the successor when the log is closed; include its nodes in --to',
   },
-  'accept-loss': {
-    type: 'boolean',
-    default: false,
-    describe:
-      'With --follow-successor: also follow a log that lost its newest events; name its archive with --to',
-  },
+  ...acceptLossOption,
   'forget-rotations': {
     type: 'boolean',
     default: false,
@@ -296,7 +300,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
     trust: log && { log, policy: policyFor(policies, log) },
     policies,
     follow: flags['follow-successor'],
-    acceptLoss: flags['accept-loss'],
+    acceptLoss: readSuccessorKeys(flags['accept-loss']),
     forgetRotations: flags['forget-rotations'],
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     bytesMax: flags['spool-max'] * MEGABYTE,

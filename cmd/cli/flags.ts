@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { parseLogKey } from '../../src/protocol/system-events/rotation.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
+import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
@@ -55,14 +56,27 @@ const VKEY_HINT =
   'Pass the vkey published by the log operator, such as example.org/audit+1a2b3c4d+AbCd…, or a file containing it.';
 
 /** Parses --vkey: a literal vkey, or a key file as printed by `qed client vkey`. */
-export function readVkey(given: string): Verifier {
+export function readVkey(given: string, flag = '--vkey'): Verifier {
   // File names may contain plus signs too; the vkey interpretation takes precedence.
-  const text = /^[^+\s]+\+[0-9a-f]{8}\+/.test(given) ? given : readText(given, '--vkey', VKEY_HINT);
+  const text = /^[^+\s]+\+[0-9a-f]{8}\+/.test(given) ? given : readText(given, flag, VKEY_HINT);
   try {
     return parseLogKey(text, nativeVerify);
   } catch (cause) {
-    throw usage(`--vkey: ${reasonOf(cause)}`, { cause });
+    throw usage(`${flag}: ${reasonOf(cause)}`, { cause });
   }
+}
+
+export const acceptLossOption = {
+  'accept-loss': {
+    ...listOption,
+    describe:
+      'Vkey or key file of a successor that replaces a log with lost events; get it from the operator',
+  },
+} as const;
+
+/** A successor note names the first key of the successor, which may be retired by now. */
+export function readSuccessorKeys(given: readonly string[] = []): readonly string[] {
+  return given.flatMap((one) => vkeysOf(readVkey(one, '--accept-loss')));
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {

@@ -7,7 +7,7 @@ import { passed, type Check, type ClientVerdict } from '../../src/client/checks.
 import { openSeries, seriesVerdict, type SeriesLog, type Series } from '../../src/client/series.ts';
 import { checkLinked } from '../../src/tools/pinned-keys.ts';
 import { print, type Command } from '../cli/command.ts';
-import { readPolicy, readVkey, usage } from '../cli/flags.ts';
+import { acceptLossOption, readPolicy, readSuccessorKeys, readVkey, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connectionOptions, readConnection, tenantOptions, payloadOptions, unlinkedKeys } from './connect.ts';
 import { counted, eventJson, eventLine } from './print-events.ts';
@@ -21,11 +21,7 @@ const options = {
   ...queryOptions,
   label: { type: 'string', describe: 'List the events with this label in all logs' },
   limit: { type: 'number', describe: 'With --label: maximum number of events, newest first' },
-  'accept-loss': {
-    type: 'boolean',
-    default: false,
-    describe: 'Also follow a log that lost its latest events; confirm with its operator first',
-  },
+  ...acceptLossOption,
   ...tenantOptions,
   ...payloadOptions,
   ...connection,
@@ -67,7 +63,7 @@ export const series: Command<typeof options> = {
         ...shared,
         trust,
         policies: (flags.policy ?? []).map((path) => readPolicy(path, '--policy')!),
-        acceptLoss: flags['accept-loss'],
+        acceptLoss: readSuccessorKeys(flags['accept-loss']),
         findByName: true,
         headStoreOf: (vkey) => pins?.headStore(vkey, unlinkedKeys(flags, pins, vkey)),
       });

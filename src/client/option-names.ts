@@ -55,7 +55,7 @@ export const FOLLOW: OptionNames<FollowOptions> = {
   signal: true,
   onError: true,
 };
-export const END: OptionNames<EndOptions> = { acceptLoss: SWITCH };
+export const END: OptionNames<EndOptions> = { acceptNote: SWITCH };
 export const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
 export const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };
 export const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {

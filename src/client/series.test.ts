@@ -15,6 +15,7 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { formatBoundCredential } from './bound-credential.ts';
+import { formatVkey } from '../crypto/vkey.ts';
 import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
@@ -323,7 +324,11 @@ describe('a malicious server', () => {
     await own.logs[0]!.add('real');
     const { verifier: successor } = (await own.rollOver()).node.identity.signer;
     for (const event of ['other', 'forged']) await fork.logs[0]!.add(event, alice);
-    const options = { endpoints: own.logs.map(({ url }) => url), transport: own.transport, acceptLoss: true };
+    const options = {
+      endpoints: own.logs.map(({ url }) => url),
+      transport: own.transport,
+      acceptLoss: [formatVkey(successor)],
+    };
     const last = { ...(await open(options).logs())[0]!.end!, origin: 'example.org/1' };
     const note = signSuccession(keyOfSeed(101), { successor, last });
     const truth = own.hosts.get('log1.example.org')!;
@@ -378,10 +383,11 @@ describe('a malicious server', () => {
         endpoints,
         trust: vkey,
         transport,
-        acceptLoss: true,
+        acceptLoss: [formatVkey(createLogSigner('example.org/next', keyOfSeed(7)).verifier)],
         onEvidence: (one) => evidence.push(one),
       }).logs();
     await expect(logs('http://a:7', 'http://b:7')).rejects.toThrow('no endpoint serves example.org/next');
+    await expect(logs('http://c:8')).rejects.toThrow('unconfirmed successor');
     expect(evidence).toEqual([]);
     await expect(logs('http://a:7', 'http://b:7', 'http://c:8')).rejects.toMatchObject({
       code: 'consistency-mismatch',

@@ -14,6 +14,7 @@ import { twoSuccessors } from '../protocol/evidence/evidence.ts';
 import { parseSignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts';
 import { isSameEnd, type LogEnd } from '../protocol/proofs/succession.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
+import { isSameKey } from '../crypto/log-key.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
@@ -52,10 +53,10 @@ export interface SeriesOptions extends Omit<ClientOptions, 'trust' | 'headStore'
    */
   readonly policies?: readonly Policy[] | undefined;
   /**
-   * Also follows a log that lost its latest events. The successor is then authenticated only by
-   * that log's key, which could be stolen. Default: false.
+   * The first vkeys of successors that replace a log that lost its latest events. Get them from the
+   * operator: anyone with a current or retired key of that log can sign a note that names another.
    */
-  readonly acceptLoss?: boolean | undefined;
+  readonly acceptLoss?: readonly string[] | undefined;
   /**
    * Falls back to `https://<origin>`, without the API key, if no endpoint serves a log. Unsafe on
    * servers: an attacker with an old log's key controls the address. Default: false.
@@ -115,11 +116,11 @@ export interface Series {
 /** Stops an attacker from serving an endless chain of successors. */
 const LOGS_MAX = 100;
 /** `confirm` applies `acceptLoss`, after it has compared the notes of all endpoints. */
-const ANY_END = { acceptLoss: true };
+const ANY_END = { acceptNote: true };
 const OPTIONS: OptionNames<SeriesOptions> = {
   ...SHARED_OPTIONS,
   policies: true,
-  acceptLoss: SWITCH,
+  acceptLoss: true,
   findByName: SWITCH,
   headStoreOf: true,
 };
@@ -139,6 +140,13 @@ export async function successorOf(options: SeriesOptions): Promise<SeriesLog | u
   return (await openPrefix(options, 2).logs())[1];
 }
 
+export function readAcceptLoss(vkeys: readonly string[] = []): readonly Verifier[] {
+  // JavaScript callers are not type-checked.
+  const isList: boolean = Array.isArray(vkeys) && vkeys.every((one) => typeof one === 'string');
+  if (!isList) throw new QedError('bad-request', 'acceptLoss must be an array of vkeys');
+  return vkeys.map((one) => parseVkey(one));
+}
+
 /** The first `length` logs of a series. */
 function openPrefix(options: SeriesOptions, length: number): Series {
   const {
@@ -146,11 +154,12 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     trust,
     policies = [],
     headStoreOf,
-    acceptLoss = false,
+    acceptLoss,
     findByName = false,
     ...shared
   } = rejectUnknownOptions('openSeries', options, OPTIONS);
   const transport = options.transport ?? fetchTransport();
+  const accepted = readAcceptLoss(acceptLoss);
   /** Applies to every log, also to one that does not get the bound credential. */
   const { tenant } = readCredential(shared.apiKey, shared.tenant);
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
@@ -218,12 +227,12 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     );
     const ends = responses.flatMap((one) => (one.status === 'fulfilled' && one.value ? [one.value] : []));
     for (const other of ends) checkSameSuccessor(log, end, other);
-    if (end.closedAt === null && !acceptLoss)
+    if (end.closedAt === null && !accepted.some((one) => isSameKey(one, end.successor!)))
       throw new QedError(
         'query-mismatch',
-        `${origin} has lost its newest events, and its key names another log`,
+        `a note claims that ${origin} has lost its newest events, and names the unconfirmed successor ${end.successor!.name}`,
         {
-          hint: 'Confirm this with the log operator, then set acceptLoss (--accept-loss).',
+          hint: "Get the successor's vkey from the log operator, and pass it as acceptLoss (--accept-loss).",
         },
       );
     if (others.length === 0) return;

@@ -20,7 +20,7 @@ import { parsePolicy, thresholdPolicy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type HeadStore, type SavedHead } from './verified-head.ts';
+import { checkUnchanged, type HeadStore, type SavedHead } from './verified-head.ts';
 import { type Transport } from './transport.ts';
 import { rotateKey } from '../features/rotation/service.ts';
 import { closeLog } from '../features/closing/service.ts';
@@ -54,7 +54,11 @@ function memoryStore(): HeadStore {
   let saved: unknown;
   return {
     load: () => Promise.resolve(saved),
-    save: (head) => Promise.resolve(void (saved = JSON.parse(JSON.stringify(head)))),
+    save(head, previous) {
+      checkUnchanged(saved, previous);
+      saved = JSON.parse(JSON.stringify(head));
+      return Promise.resolve();
+    },
   };
 }
 
@@ -100,6 +104,29 @@ it('verifies the final state from an archive, with or without a saved head', asy
   const transport = injectTransport(mirror);
   for (const headStore of [undefined, old, followed])
     expect(await clientOf({ transport, headStore }).end()).toMatchObject({ size });
+  expect(await old.load()).toMatchObject({ snapshot: { version: size - 1 }, rotations: [{}] });
+  await old.save(beforeRotation, await old.load());
+
+  const shifted: Transport = async (method, url, ...rest) => {
+    const response = await transport(method, url, ...rest);
+    const text = Buffer.from(response.bytes).toString().replace('"version":1,', '"version":0,');
+    return url.includes('/rotations') ? { ...response, bytes: Buffer.from(text) } : response;
+  };
+  expect(await codeOfPromise(clientOf({ transport: shifted }).end())).toBe('query-mismatch');
+});
+
+it('compares a closing after a forged rotation with the rotations in a shared store', async () => {
+  const fork = await openTestApi({ disks: disksOf('example.org/1', 101) });
+  toClose.push(() => fork.close());
+  await fork.node.writer.add({ key: undefined, eventDigests: hash.digest(Buffer.from('forged')) });
+  await rotateKey(fork.node, { until: 0 });
+  await closeLog(fork.node, outsider);
+  const headStore = memoryStore();
+  const transport: Transport = async (method, url, ...rest) => {
+    await clientOf({ headStore }).snapshot();
+    return injectTransport(fork.app)(method, url.replace(/\/(snapshots|proofs)/, '/absent'), ...rest);
+  };
+  expect(await codeOfPromise(clientOf({ transport, headStore }).end())).toBe('consistency-mismatch');
 });
 
 it('rejects a final state signed by a retired key after following the rotation', async () => {
@@ -117,16 +144,16 @@ it('requires the final state to extend the verified head', async () => {
 
 it('rejects a fork after it has verified the final state, also by a retired key', async () => {
   const fork = await attackerLog('a', 'b', 'c');
-  // Like an archive, it serves no snapshots, so the client cannot follow the rotations.
+  // Like an archive, it does not serve the latest snapshot.
   const transport: Transport = (method, url, ...rest) =>
     (url.includes('/proofs/') ? fork.transport : injectTransport(log.app))(
       method,
-      url.replace('/snapshots/', '/absent/'),
+      url.replace('/snapshots/latest', '/absent'),
       ...rest,
     );
   const client = clientOf({ transport });
   await client.end();
-  expect(await codeOfPromise(client.membership('a'))).toBe('consistency-mismatch');
+  expect(await codeOfPromise(client.membership('a'))).toBe('note-unsigned');
 });
 
 it.each([
@@ -185,7 +212,7 @@ describe('a successor note for a genuine state', () => {
   it('does not satisfy a policy, unless the caller accepts a loss', async () => {
     const client = await withNote(1, true);
     expect(await codeOfPromise(client.end())).toBe('cosignatures-missing');
-    expect(await client.end({ acceptLoss: true })).toMatchObject({ size: 2, closedAt: null });
+    expect(await client.end({ acceptNote: true })).toMatchObject({ size: 2, closedAt: null });
   });
 });
 

@@ -14,10 +14,13 @@ import { openEnd, type LogEnd } from '../protocol/proofs/succession.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { decodeJson, equalBytes } from '../crypto/encoding.ts';
-import { keyAfter } from '../crypto/log-key.ts';
+import { isSameKey, keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
 import { checkPolicy } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
+import { decodeEntry } from '../trees/history/entry.ts';
+import { TILE_WIDTH } from '../trees/history/position.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
 import { needsQuorum } from './checks.ts';
 import { latest } from './proof-requests.ts';
@@ -32,20 +35,20 @@ import { fetchIncremental, deadline, linearizableSession, get, type Session } fr
 
 export interface EndOptions {
   /**
-   * With a witness policy, also returns a successor that the log named after it lost events. Only
-   * the log key authenticates it, so any node could forge it. Default: false.
+   * With a witness policy, also returns a successor note, which a log signs after it lost events.
+   * Only the log key authenticates it, so any node could forge it. Default: false.
    */
-  readonly acceptLoss?: boolean | undefined;
+  readonly acceptNote?: boolean | undefined;
 }
 
 /**
  * Works with nodes and archives. Returns undefined while the log is open. The final snapshot must
  * be consistent with the verified head and, with a policy, cosigned by the quorum. It then becomes
- * the head.
+ * the head. A successor note has no snapshot, and changes neither the head nor the trusted key.
  */
 export async function fetchLogEnd(
   session: Session,
-  { acceptLoss = false }: EndOptions = {},
+  { acceptNote = false }: EndOptions = {},
 ): Promise<LogEnd | undefined> {
   const { trust, head, primitives, caller } = session;
   if (!trust || !head)
@@ -62,26 +65,34 @@ export async function fetchLogEnd(
     json = await fetchJson(linearizableSession(session), '/successor', until);
     if (json === undefined) throw successorMissing(trust.log.name);
   }
+  const listed = await fetchJson(session, '/rotations', until);
+  const rotations = listed === undefined ? [] : openRotations(listed, primitives.verify);
   // A copy, because the trusted key changes when a concurrent call follows a rotation.
-  const log = { ...(await currentKey(session, trust.log, until)) };
+  const log = { ...keyAfter(trust.log, rotations) };
   const end = openEnd(json, log, primitives);
   const last = end.closedAt === null ? undefined : parseList(json).signedSnapshot;
   if (known && last) await checkExtendsHead(session, log, known, last, until);
   else if (known) await checkNote(session, parseSignedSnapshot(known).snapshot, end, until);
-  if (!last && needsQuorum(trust.policy) && !acceptLoss)
+  if (!last && needsQuorum(trust.policy) && !acceptNote)
     throw new QedError('cosignatures-missing', `the successor note of ${log.name} has no cosignatures`, {
-      hint: 'Confirm with the log operator that it has lost events, then set acceptLoss.',
+      hint: 'Confirm with the log operator that it has lost events, then set acceptNote.',
     });
   if (trust.policy) {
     // The last published checkpoint, with all cosignatures collected so far.
     const { bytes } = await caller.call(get('/checkpoint'), until);
     checkCosigned(bytes, { ...trust, log }, end, primitives.verify);
   }
-  // Otherwise a holder of the key could serve later queries from a fork.
   if (last) {
-    if (log.id !== trust.log.id) await followRotations(session);
-    const prefix = known && parseSignedSnapshot(known).snapshot;
-    await head.acceptFinal(last, log, (start, to) => fetchIncremental(session, start, to, until), prefix);
+    // Otherwise a holder of the key could serve later queries from a fork.
+    const proofOf = (start: number, to: number) => fetchProof(session, start, to, last.snapshot, until);
+    if (!isSameKey(log, trust.log)) await followRotations(session);
+    checkNotRetired(log, trust.log);
+    if (isSameKey(log, trust.log))
+      await head.accept(last, -1, proofOf, known && parseSignedSnapshot(known).snapshot);
+    else {
+      await checkLogged(session, rotations, last.snapshot, until);
+      await head.follow(log, rotations, last, proofOf);
+    }
   } else await recheckNote(session, head, log, known, end);
   checkNotRetired(log, trust.log);
   return end;
@@ -103,7 +114,7 @@ async function recheckNote(
       await checkNote(session, signed.snapshot, end, deadline(session));
 }
 
-/** The head is stored only with proven rotations, and an archive cannot prove them. */
+/** Proves the rotations with a query, if the source is a node. */
 async function followRotations(session: Session): Promise<void> {
   try {
     await latest(session);
@@ -123,10 +134,23 @@ export function successorMissing(origin: string): QedError {
   });
 }
 
-/** Resolves the current key from /rotations, which both nodes and archives serve. */
-async function currentKey(session: Session, log: Verifier, until: number): Promise<Verifier> {
-  const json = await fetchJson(session, '/rotations', until);
-  return json === undefined ? log : keyAfter(log, openRotations(json, session.primitives.verify));
+/** Archives serve no queries, so the rotations are compared with the entries. */
+async function checkLogged(
+  session: Session,
+  rotations: readonly LoggedRotation[],
+  last: Prefix,
+  until: number,
+): Promise<void> {
+  const tree = await openTiles(session, last, until);
+  for (const { version, event } of rotations) {
+    const bundle = version < tree.size ? await tree.bundle(Math.floor(version / TILE_WIDTH)) : undefined;
+    const entry = bundle && decodeEntry(bundle.entries[version % TILE_WIDTH]!);
+    if (
+      entry?.kind !== KIND.rotation ||
+      !equalBytes(entry.eventDigest, session.primitives.hash.digest(event))
+    )
+      throw new QedError('query-mismatch', `the log has no such key rotation at version ${version}`);
+  }
 }
 
 /** Undefined if there is no such file. */
@@ -179,24 +203,20 @@ async function checkNote(session: Session, known: Snapshot, { size, root }: LogE
   throw new QedError('consistency-mismatch', `the successor note contradicts version ${known.version}`);
 }
 
+/** Archives serve no proofs, so the client computes this one from tiles. */
 async function fetchProof(session: Session, start: number, end: number, last: Prefix, until: number) {
   try {
     return await fetchIncremental(session, start, end, until);
   } catch (error) {
-    if (!(error instanceof QedError) || error.code !== 'not-found') throw error;
-    return incrementalFromFiles(session, start, last, until);
+    if (!(error instanceof QedError) || error.code !== 'not-found' || end !== last.version) throw error;
+    const hashes = await (await openTiles(session, last, until)).consistency(start + 1);
+    return formatIncremental({ start, end, hashes });
   }
 }
 
-/** Archives serve no proofs, so the client computes this one from tiles. */
-async function incrementalFromFiles(
-  session: Session,
-  start: number,
-  snapshot: Prefix,
-  until: number,
-): Promise<unknown> {
+async function openTiles(session: Session, last: Prefix, until: number) {
   const { openTree } = await import('../replay/tile-reader.ts');
-  const tree = await openTree({
+  return openTree({
     files: {
       name: 'the archive',
       async get(path) {
@@ -206,10 +226,8 @@ async function incrementalFromFiles(
       close: () => Promise.resolve(),
     },
     hash: session.primitives.hash,
-    checkpoint: { size: snapshot.version + 1, root: snapshot.historyDigest },
+    checkpoint: { size: last.version + 1, root: last.historyDigest },
   });
-  const hashes = await tree.consistency(start + 1);
-  return formatIncremental({ start, end: snapshot.version, hashes });
 }
 
 function checkCosigned(

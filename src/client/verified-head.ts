@@ -107,16 +107,6 @@ export interface VerifiedHead {
     prefix?: Prefix,
   ) => Promise<VerifiedSnapshot>;
   /**
-   * Like `accept`, for a closed snapshot that the caller has verified with `signer`. If that is a
-   * later key, the store gets the snapshot only once the client follows the rotation.
-   */
-  readonly acceptFinal: (
-    signed: SignedSnapshot,
-    signer: Verifier,
-    fetchProof: FetchIncremental,
-    prefix: Prefix | undefined,
-  ) => Promise<void>;
-  /**
    * Switches to the key that results from these rotations, and advances to the snapshot that has
    * proven them. Both must already be verified.
    */
@@ -231,17 +221,16 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     since: number,
     fetchProof: FetchIncremental,
     prefix?: Prefix,
-    signer = log,
   ): Promise<void> {
     const { version } = signed.snapshot;
     if (version < since) throw rolledBack(`version ${version} as its latest`, since);
     const known = accepted.get(version) ?? head;
     if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix) && !isClosed(known.snapshot)))
-      await compare(known, signed, fetchProof, signer);
+      await compare(known, signed, fetchProof, log);
     if (head === undefined || head.snapshot.version < version) {
-      const saved = isSameKey(signer, log) ? await save(signed, rotations, fetchProof) : undefined;
-      head = saved?.signed ?? signed;
-      if (saved && saved.followed !== rotations) switchKey(log, saved.followed);
+      const saved = await save(signed, rotations, fetchProof);
+      head = saved.signed;
+      if (saved.followed !== rotations) switchKey(log, saved.followed);
     }
     accepted.set(version, signed);
   }
@@ -269,17 +258,11 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
         return verified;
       });
     },
-    async acceptFinal(signed, signer, fetchProof, prefix) {
-      await open();
-      await mutex.run(() => {
-        checkNotRetired(signer, log);
-        return checkAndAdvance(signed, -1, fetchProof, prefix, signer);
-      });
-    },
     follow: (next, chain, proven, fetchProof) =>
       mutex.run(async () => {
         const longest = longerChain(rotations, chain);
-        // The head may have advanced since the rotations were proven.
+        // The key may have been retired, and the head advanced, since the rotations were proven.
+        checkSignedSnapshot(proven, { log: keyAfter(next, longest) }, primitives);
         if (head) await compare(head, proven, fetchProof, next);
         const newest = head && head.snapshot.version > proven.snapshot.version ? head : proven;
         const saved = await save(newest, longest, fetchProof);

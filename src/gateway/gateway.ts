@@ -10,6 +10,7 @@ import { RANGE_MAX } from '../protocol/writer-identity.ts';
 import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
+import { readAcceptLoss } from '../client/series.ts';
 import { checkSameLog, gatewayHeadStore } from './head-store.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport.ts';
@@ -57,10 +58,10 @@ export interface GatewayOptions {
    */
   readonly follow?: boolean | undefined;
   /**
-   * With `follow`: also follows a log that has lost its newest events. See `openSeries`. Only
-   * events of `tenant`, or without it of the default tenant, are then delivered.
+   * With `follow`: the vkeys of successors after a loss of events. See `openSeries`. Only events of
+   * `tenant`, or without it of the default tenant, are then delivered.
    */
-  readonly acceptLoss?: boolean | undefined;
+  readonly acceptLoss?: readonly string[] | undefined;
   /** Discards the key rotations that the spool has recorded, after a restore has lost them. */
   readonly forgetRotations?: boolean | undefined;
   /** Witness policies for successor logs. See `openSeries`. */
@@ -83,7 +84,7 @@ const OPTIONS: OptionNames<GatewayOptions> = {
   abandonRange: SWITCH,
   trust: true,
   follow: SWITCH,
-  acceptLoss: SWITCH,
+  acceptLoss: true,
   forgetRotations: SWITCH,
   policies: true,
   bytesMax: true,
@@ -194,6 +195,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     failure = storeError(directory, error);
     onEvent({ kind: 'failed', error: failure });
   }
+  const acceptsLoss = readAcceptLoss(options.acceptLoss).length > 0;
   await makeDirectory(directory);
   await rejectLinks(directory);
   const reserve = await openDiskReserve(directory);
@@ -246,12 +248,10 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       jitter: Math.random,
       signal: closing.signal,
       trust: () => trustOf(options, spool.state),
-      follow: options.follow
-        ? { policies: policiesOf(options), acceptLoss: options.acceptLoss ?? false }
-        : undefined,
+      follow: options.follow ? { policies: policiesOf(options), acceptLoss: options.acceptLoss } : undefined,
       // After a loss, the operator delivers a tenant's spool with an unbound key. The tenant may
       // have written anything to it, so the spool cannot name its own tenant.
-      onlyTenant: options.acceptLoss ? { name: defaultTenant } : undefined,
+      onlyTenant: acceptsLoss ? { name: defaultTenant } : undefined,
       onRollback: (error) => onEvent({ kind: 'rollback', error }),
       pin: (vkey) => spool.save({ vkey }),
       headStore: gatewayHeadStore(

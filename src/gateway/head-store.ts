@@ -29,7 +29,7 @@ export function gatewayHeadStore(
   };
 }
 
-/** Discarding the head instead would let one mistaken start revive a retired key or a closed log. */
+/** Discarding the head would let one mistaken start revive a retired key or a closed log. */
 export function checkSameLog(text: string | undefined, origin: string): void {
   if (text === undefined) return;
   const [stored] = (JSON.parse(text) as SavedHead).checkpoint.split('\n');

@@ -12,13 +12,12 @@ import { isRejection } from '../client/classify-response.ts';
 import { createClient, openSession } from '../client/client.ts';
 import { resolveEndpoints } from '../client/endpoint-resolver.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
-import { openSeries } from '../client/series.ts';
+import { openSeries, type SeriesOptions } from '../client/series.ts';
 import { rotationOnlyStore, type HeadStore } from '../client/verified-head.ts';
 import { get, linearizableSession, postJson, type Session } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeHex, decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
@@ -32,7 +31,7 @@ export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'disc
   /** Persists the vkey trusted on first use. */
   readonly pin: (vkey: string) => Promise<void>;
   /** If set, switches to the successor of a closed log. The endpoints must cover both logs. */
-  readonly follow: { readonly policies: readonly Policy[]; readonly acceptLoss: boolean } | undefined;
+  readonly follow: Pick<SeriesOptions, 'policies' | 'acceptLoss'> | undefined;
   /** If set, events of any other tenant block delivery. No name means the default tenant. */
   readonly onlyTenant?: { readonly name: string | undefined } | undefined;
   /** The log contradicts a state that it signed earlier, as it does after a restore. */

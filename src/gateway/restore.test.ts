@@ -1,5 +1,6 @@
 // A running gateway whose log loses its disk while the archive lags.
-import { existsSync } from 'node:fs';
+import { generateKeyPairSync } from 'node:crypto';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { addRotate } from '../../cmd/rotate.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -16,9 +17,9 @@ import { createClient } from '../client/client.ts';
 import { fetchTransport, type Transport } from '../client/transport.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { keyFilesAt } from '../node/signing-keys.ts';
-import { createKeyFiles, readPrivateKey } from '../crypto/keys.ts';
+import { createKeyFiles } from '../crypto/keys.ts';
 import { createLogSigner } from '../crypto/signer.ts';
-import { LOG_KEY, type Verifier } from '../crypto/vkey.ts';
+import { formatVkey, LOG_KEY, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type Server } from '../server/server.ts';
 import { createGateway, type Gateway, type GatewayOptions } from './gateway.ts';
@@ -206,13 +207,20 @@ it('redelivers to a restored log once a lost rotation is repeated', () =>
     expect(await payments(server)).toEqual(['archived', 'lost']);
   }));
 
-const following = { to: ['http://log', 'http://archive'], follow: true, acceptLoss: true, apiKey: 'key' };
+const nextKey = generateKeyPairSync('ed25519').privateKey;
+const successor = createLogSigner('next', nextKey).verifier;
+const following = {
+  to: ['http://log', 'http://archive'],
+  follow: true,
+  acceptLoss: [formatVkey(successor)],
+  apiKey: 'key',
+};
 
 /** Ends the old log at its archive, and serves that archive and the successor. */
 async function startSuccessor({ cluster, log: old, files, hosts }: Loss): Promise<Server> {
   const keyPath = join(cluster.path, 'next.pem');
-  createKeyFiles(keyPath, { name: 'next', type: LOG_KEY });
-  const successor = createLogSigner('next', readPrivateKey(keyPath)).verifier;
+  writeFileSync(keyPath, nextKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  writeFileSync(`${keyPath}.pub`, `${formatVkey(successor)}\n`);
   const oldKeys = keyFilesAt(join(cluster.path, 'log_key.pem'), undefined).read().keys;
   const end = await recordSuccessorAfterLoss({ files, old, oldKeys, successor });
   await createSuccessor({

@@ -107,7 +107,7 @@ it.each([
     });
     await offline.add('forged', { tenant }).finally(offline.close);
     const recovery = { ...options, apiKey: 'admin', follow: true, transport: injectTransport(api.app) };
-    const gateway = await createGateway({ ...recovery, acceptLoss: true, tenant: owner });
+    const gateway = await createGateway({ ...recovery, acceptLoss: [options.trust], tenant: owner });
     await until(
       'delivery ends',
       () => gateway.status().waiting === 0 || gateway.status().trouble !== null,

@@ -73,8 +73,14 @@ it.each<[string, () => unknown]>([
   await expect(Promise.resolve().then(call)).rejects.toThrow('unknown option "policie"');
 });
 
+it.each([true, 'false', [true]])('rejects acceptLoss: %j, which names no successor', async (acceptLoss) => {
+  const accept: object = { acceptLoss };
+  expect(() => qed.openSeries({ ...options, ...accept })).toThrow('array of vkeys');
+  await expect(createGateway({ to: endpoints, spool: path, ...accept })).rejects.toThrow('array of vkeys');
+});
+
 describe.each(['false', '', 0, null])('the switch value %j', (value) => {
-  const [send, accept]: readonly object[] = [{ sendEvents: value }, { acceptLoss: value }];
+  const [send, accept]: readonly object[] = [{ sendEvents: value }, { findByName: value }];
   it.each<[string, () => unknown]>([
     ['createClient', () => qed.createClient({ ...options, ...send })],
     ['openSeries', () => qed.openSeries({ ...options, ...accept })],

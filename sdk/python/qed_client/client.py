@@ -47,6 +47,7 @@ from .receipts import (
     read_append,
 )
 from .results import Found, Incremental, Membership, membership_of, require_payloads
+from .rotations import Rotation, key_after, open_rotations
 from .session import Accepted, Session
 from .times import now_ms, to_ms
 from .transport import NodePool, Request, get, post
@@ -127,7 +128,7 @@ class Client:
 
     def tenant(self, name: str) -> Tenant:
         """Derives a tenant's key from the log's proven tenant secret."""
-        return self._derive(name, self._deadline())
+        return self._derive(name, self._deadline(), refetch=True)
 
     def create_viewer_token(
         self,
@@ -146,17 +147,24 @@ class Client:
         fields = {"tenant": resolved and resolved.name, "label": label, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
+        resolved = self._resolve(tenant, deadline, refetch=True)
         url = console_url or self._console_url
         return read_viewer_token(response, resolved, label, self.vkey, url)
 
-    def _resolve(self, tenant: str | Tenant | None, deadline: float) -> Tenant | None:
+    def _resolve(
+        self, tenant: str | Tenant | None, deadline: float, refetch: bool = False
+    ) -> Tenant | None:
         tenant = self._tenant if tenant is None else tenant
-        return self._derive(tenant, deadline) if isinstance(tenant, str) else tenant
+        return self._derive(tenant, deadline, refetch) if isinstance(tenant, str) else tenant
 
-    def _derive(self, name: str, deadline: float) -> Tenant:
+    def _derive(self, name: str, deadline: float, refetch: bool) -> Tenant:
+        """A key that is passed on needs `refetch`, because a restore can replace the secret.
+
+        This client would notice the conflict with its head, but another would prove false absences.
+        """
         if isinstance(self._tenant, Tenant) and self._tenant.name == name:
             return self._tenant
-        if self._secret is None:
+        if refetch or self._secret is None:
             # The secret never changes, so the maximum age does not apply.
             session = Session(self._pool, self._head, self._session.policy)
             query = Query([["qed:tenant-secret"]], limit=1)
@@ -475,12 +483,23 @@ class Client:
                 return None
             response = self._pool.call(get(f"/events/{state.version}"), deadline)
         if isinstance(response, dict) and "note" in response:
+            rotations = self._rotations(deadline)
             # Another thread must change neither the key nor the head during the checks.
             with self._head.lock:
-                return self._accept_note(check_successor_note(response, self._head.log), deadline)
+                log = key_after(self._head.log, rotations) or self._head.log
+                return self._accept_note(check_successor_note(response, log), deadline)
         page, signed = read_response(response, LIST)
         self._session.accept(signed, deadline, since)
         return check_closing(page, signed.snapshot, self._head.log, self._session.context(deadline))
+
+    def _rotations(self, deadline: float) -> Sequence[Rotation]:
+        try:
+            response = self._pool.call(get("/rotations"), deadline)
+        except QedError as error:
+            if error.code != "not-found":
+                raise
+            return []
+        return open_rotations(read_object(response, "rotations")["rotations"])
 
     def _accept_note(self, end: End, deadline: float) -> End:
         if self.head is not None:

@@ -286,7 +286,7 @@ class VectorsTest(unittest.TestCase):
         client = Client("http://a.example", vkey=vectors["vkey"], head=head)
         note = End(closing["size"], unhex(closing["root"]), "another successor", False)
         with (
-            patch("qed_client.client.NodePool.call", return_value={"note": ""}),
+            patch("qed_client.client.NodePool.call", side_effect=[{"note": ""}, {"rotations": []}]),
             patch("qed_client.client.check_successor_note", return_value=note),
             self.assertRaisesRegex(VerificationError, "successor note"),
         ):
@@ -301,10 +301,22 @@ class VectorsTest(unittest.TestCase):
             return End(1, bytes(32), "successor", False)
 
         with (
-            patch("qed_client.client.NodePool.call", return_value={"note": ""}),
+            patch("qed_client.client.NodePool.call", side_effect=[{"note": ""}, {"rotations": []}]),
             patch("qed_client.client.check_successor_note", check),
         ):
             client.end()
+
+    def test_a_note_needs_the_current_key(self) -> None:
+        listed = load("rotations")["checkpoints"][0]["proof"]
+        rotations = open_rotations(listed["rotations"])
+        client = Client("http://a.example", vkey=rotations[0].old.vkey)
+        responses = [{"note": ""}, {"rotations": listed["rotations"]}]
+        with (
+            patch("qed_client.client.NodePool.call", side_effect=responses),
+            patch("qed_client.client.check_successor_note") as check,
+        ):
+            client.end()
+        self.assertEqual(check.call_args.args[1], rotations[-1].next)
 
     def test_rotations(self) -> None:
         vectors = load("rotations")
