@@ -11,10 +11,9 @@
 // in the next one.
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
-import { existsSync, readFileSync, writeSync } from 'node:fs';
+import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
-import { writeFileAtomic } from '../base/atomic-file.ts';
 import { fieldOf, itemsOf } from '../base/json.ts';
 import { waitAtMost } from '../base/clock.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
@@ -24,11 +23,11 @@ import { checkGivenLabels, LABELS_MAX } from '../protocol/labels.ts';
 import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { createClient, type ClientOptions } from '../client/index-node.ts';
-import { rotationOnlyStore } from '../client/verified-head.ts';
 import { isRejection } from '../client/classify-response.ts';
 import { nativeDigest } from '../crypto/hash-openssl.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { valuesOf } from './field-values.ts';
+import { rotationStore } from './rotation-store.ts';
 import { openSpool, type Batch, type Spool } from './spool.ts';
 import { abandonedSpools, subdirectoryOf } from './subdirectory.ts';
 
@@ -247,12 +246,7 @@ type Append = (batch: Batch) => Promise<void>;
 
 function createAppend(settings: PinoTransportOptions, directory: string): Append {
   const { endpoints, trust, apiKey, tenant, transport } = settings;
-  // Otherwise the next process would trust a retired key again.
-  const path = join(directory, 'rotations.json');
-  const headStore = rotationOnlyStore(
-    () => (existsSync(path) ? readFileSync(path, 'utf8') : undefined),
-    (text) => writeFileAtomic(path, text),
-  );
+  const headStore = rotationStore(join(directory, 'rotations.json'));
   const log = createClient({ endpoints, trust, apiKey, transport, headStore, deadlineMs: DEADLINE_MS });
   const select = tenantSelector(apiKey);
   let reported: readonly unknown[] = [];

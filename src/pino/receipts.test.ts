@@ -11,6 +11,7 @@ import { createClient, type Transport } from '../client/index.ts';
 import { formatPrivateKey } from '../crypto/keys.ts';
 import { createLogSigner } from '../crypto/signer.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
+import { rotationStore } from './rotation-store.ts';
 import transport, { type PinoTransportOptions } from './index.ts';
 import { subdirectoryOf } from './subdirectory.ts';
 
@@ -134,6 +135,23 @@ it('keeps a line whose receipt is signed by a key that an earlier process saw re
         await until('the line is retried or deleted', () => requests > 1 || spooled().length === 0);
         await new Promise((resolve) => stream.end(resolve));
         expect(spooled()).toHaveLength(1);
+      }, stored),
+    stored,
+  ));
+
+it('rejects a key that a concurrent process saw retired', () =>
+  withTestServer(
+    (log) =>
+      withTestServer(async (thief) => {
+        const headStore = () => rotationStore(join(spoolOf(log), 'rotations.json'));
+        const running = createClient({ ...optionsOf(thief), headStore: headStore() });
+        await running.add('before the rotation');
+        const key = formatPrivateKey(keyOfSeed(2));
+        writeFileSync(join(dirname(log.logKeyPath), 'key-2.pem'), key, { mode: 0o600 });
+        await run(log, 'a\n');
+        await runCommand(addRotate, ['rotate', '--stolen', '--mgmt-endpoint', log.url, '-k', API_KEY]);
+        await run(log, 'b\n');
+        await expect(running.add('after it')).rejects.toThrow('cannot verify');
       }, stored),
     stored,
   ));
