@@ -83,7 +83,7 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
     await add('old');
     const held = await erase();
     expect(held.out).toContain('not erased: legal hold');
-    expect(held.out).toContain('No proof was saved');
+    expect(held.out).toContain('no proof was saved');
     expect([held.exitCode, existsSync(file)]).toEqual([2, false]);
     await postAs(api, 'admin', '/retention', { hold: false });
     // By the log's clock, the event is still too young.
@@ -121,7 +121,7 @@ it('reports the unindexed events that it erases', () =>
     expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
     expect(out).toContain('Verified: the log serves no payload');
     // The event is not in the label's chain, so there is no proof for --save.
-    expect([exitCode, out]).toEqual([2, expect.stringContaining('No proof was saved')]);
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('no proof was saved')]);
     const labelled = await add('labelled');
     expect(JSON.parse((await erase(`--label ${label} --json`)).out)).toMatchObject({
       complete: true,

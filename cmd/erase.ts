@@ -198,7 +198,7 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
     const cause = proof
       ? 'the write failed'
       : 'it needs an erased, indexed event before any remaining payload';
-    lines.push(`No proof was saved to ${path}: ${cause}.`);
+    lines.push(`Incomplete: no proof was saved to ${path}: ${cause}.`);
     checks.push({ name: 'proof', status: 'incomplete', message: `no proof was saved: ${cause}` });
   }
   const verdict = { ...result.verdict, ...decideVerdict(['erasure'], checks) };

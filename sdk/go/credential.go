@@ -60,7 +60,7 @@ func isLabelBound(secret string) bool {
 	return tokenClaims(secret).Label != ""
 }
 
-type viewerClaims struct{ Sub, Tenant, Label string }
+type viewerClaims struct{ Sub, Tenant, TenantID, Label string }
 
 // tokenClaims returns the unverified claims of a viewer token. They are empty for other secrets.
 func tokenClaims(secret string) viewerClaims {

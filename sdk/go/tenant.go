@@ -107,7 +107,8 @@ func (r *reader) tenant(value any) keyedTenant {
 
 // TenantKey derives a named tenant's key from the log's proven tenant secret.
 func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
-	tenant, err := c.refetchTenant(ctx, Tenant{Name: name})
+	// A restore can replace the secret, and the recipient of a stale key would prove false absences.
+	tenant, err := c.tenantWithKey(ctx, Tenant{Name: name}, true)
 	if err != nil || name == "" {
 		return nil, err
 	}
@@ -116,12 +117,6 @@ func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
 
 func (c *Client) resolveTenant(ctx context.Context, tenant Tenant) (keyedTenant, error) {
 	return c.tenantWithKey(ctx, tenant, false)
-}
-
-// refetchTenant is for a key that is passed on. A restore can replace the secret. This client would
-// notice the conflict with its head, but another would prove false absences.
-func (c *Client) refetchTenant(ctx context.Context, tenant Tenant) (keyedTenant, error) {
-	return c.tenantWithKey(ctx, tenant, true)
 }
 
 func (c *Client) tenantWithKey(ctx context.Context, tenant Tenant, refetch bool) (keyedTenant, error) {

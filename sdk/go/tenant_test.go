@@ -157,7 +157,7 @@ func TestViewerToken(t *testing.T) {
 	}
 }
 
-func TestKeysThatArePassedOnAreProvenAgain(t *testing.T) {
+func TestStaleTenantKeysAreNotPassedOn(t *testing.T) {
 	log := strings.Fields(os.Getenv("QED_TENANTS"))
 	if len(log) == 0 {
 		t.Skip("QED_TENANTS is not set")
@@ -175,10 +175,14 @@ func TestKeysThatArePassedOnAreProvenAgain(t *testing.T) {
 	queries = 0
 	_, err = client.TenantKey(ctx, tenant.Name)
 	must(t, err)
+	if queries != 1 {
+		t.Errorf("%d queries for the secret", queries)
+	}
 	_, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant})
 	must(t, err)
-	if queries != 2 {
-		t.Errorf("%d queries for the secret", queries)
+	tenant.Key = make([]byte, 16)
+	if _, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant}); CodeOf(err) != "server-failed" {
+		t.Errorf("token with a stale key: %v", err)
 	}
 }
 

@@ -44,9 +44,10 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if err != nil {
 		return nil, err
 	}
-	body, fields := map[string]any{}, url.Values{}
+	body, fields, suffix := map[string]any{}, url.Values{"vkey": {c.VKey()}}, ""
 	if tenant.name != "" {
 		body["tenant"] = tenant.name
+		suffix = fmt.Sprintf("~%s~%x", base64.RawURLEncoding.EncodeToString([]byte(tenant.name)), tenant.key[:])
 	}
 	if options.Label != "" {
 		// JSON encoding would replace invalid UTF-8, so the token would read another label.
@@ -77,14 +78,10 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if claims := tokenClaims(jwt); claims.Sub == "" || claims.Tenant != tenant.name || claims.Label != options.Label {
 		return nil, fail("server-failed", "the token is for another tenant or label than requested")
 	}
-	if tenant, err = c.refetchTenant(ctx, options.Tenant.or(c.tenant)); err != nil {
-		return nil, err
+	// A restore can replace the tenant secret, and a stale key proves every event absent.
+	if tenant.name != "" && tokenClaims(jwt).TenantID != fmt.Sprintf("%x", tenant.id[:]) {
+		return nil, fail("server-failed", "the tenant key does not match the log that issued the token")
 	}
-	suffix := ""
-	if tenant.name != "" {
-		suffix = fmt.Sprintf("~%s~%x", base64.RawURLEncoding.EncodeToString([]byte(tenant.name)), tenant.key[:])
-	}
-	fields.Set("vkey", c.VKey())
 	console := strings.TrimRight(cmp.Or(options.ConsoleURL, c.caller.nodes[0]), "/")
 	link := console + "/#token=" + jwt + suffix + "&" + fields.Encode()
 	return &ViewerToken{jwt + suffix, link, time.UnixMilli(expiresAt)}, nil

@@ -227,6 +227,6 @@ it('passes on no tenant key that a restore has replaced', async () => {
   await client.createViewerToken({ tenant: 'acme' });
   await restoreEmpty();
   for (const event of ['after the', 'restore']) await clientOf().add(event, { tenant: 'acme' });
-  expect(await codeOfPromise(client.createViewerToken({ tenant: 'acme' }))).toBe('consistency-mismatch');
+  await expect(client.createViewerToken({ tenant: 'acme' })).rejects.toThrow('tenant key does not match');
   expect(await codeOfPromise(client.tenantKey('acme'))).toBe('consistency-mismatch');
 });

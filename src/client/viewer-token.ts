@@ -2,6 +2,7 @@
 // the server, and are in the URL fragment, which reaches no access log.
 import { QedError } from '../base/errors.ts';
 import { fieldsOf } from '../base/json.ts';
+import { encodeHex } from '../crypto/encoding.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
 import { deadline, postJson, type Session, type TenantOption } from './session.ts';
@@ -50,7 +51,10 @@ export async function createViewerToken(
   const claims = tokenClaims(jwt);
   if (!claims['sub'] || claims['tenant'] !== tenant?.name || claims['label'] !== label)
     throw new QedError('server-failed', 'the token is for another tenant or label than requested');
-  const token = formatBoundCredential(jwt, await session.resolveTenant(options.tenant, { refetch: true }));
+  // A restore can replace the tenant secret, and a stale key proves every event absent.
+  if (claims['tenantId'] !== (tenant && encodeHex(tenant.id)))
+    throw new QedError('server-failed', 'the tenant key does not match the log that issued the token');
+  const token = formatBoundCredential(jwt, tenant);
   const fields = new URLSearchParams({ vkey: formatVkey(session.trust.log) });
   if (label !== undefined) fields.set('label', label);
   return { token, link: `${consoleUrl.replace(/\/+$/, '')}/#token=${token}&${fields.toString()}`, expiresAt };

@@ -147,17 +147,14 @@ class Client:
         fields = {"tenant": resolved and resolved.name, "label": label, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
-        resolved = self._resolve(tenant, deadline, refetch=True)
         url = console_url or self._console_url
         return read_viewer_token(response, resolved, label, self.vkey, url)
 
-    def _resolve(
-        self, tenant: str | Tenant | None, deadline: float, refetch: bool = False
-    ) -> Tenant | None:
+    def _resolve(self, tenant: str | Tenant | None, deadline: float) -> Tenant | None:
         tenant = self._tenant if tenant is None else tenant
-        return self._derive(tenant, deadline, refetch) if isinstance(tenant, str) else tenant
+        return self._derive(tenant, deadline) if isinstance(tenant, str) else tenant
 
-    def _derive(self, name: str, deadline: float, refetch: bool) -> Tenant:
+    def _derive(self, name: str, deadline: float, refetch: bool = False) -> Tenant:
         """A key that is passed on needs `refetch`, because a restore can replace the secret.
 
         This client would notice the conflict with its head, but another would prove false absences.
@@ -165,8 +162,10 @@ class Client:
         if isinstance(self._tenant, Tenant) and self._tenant.name == name:
             return self._tenant
         if refetch or self._secret is None:
-            # The secret never changes, so the maximum age does not apply.
-            session = Session(self._pool, self._head, self._session.policy)
+            # For its own requests, this client applies the maximum age to their results.
+            session = self._session
+            if not refetch:
+                session = Session(self._pool, self._head, session.policy)
             query = Query([["qed:tenant-secret"]], limit=1)
             found = session.find(query, deadline)
             if found.count == 0:

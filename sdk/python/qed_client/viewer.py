@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from .credentials import token_claims
 from .errors import QedError
-from .headers import Tenant
+from .headers import Tenant, tenant_id
 from .proofs import read_number, read_object, read_text
 
 # The pattern also prevents the server from attaching a tenant key or link parameters.
@@ -42,6 +42,10 @@ def read_viewer_token(
     if not claims.get("sub") or granted != (tenant and tenant.name, label):
         raise QedError("server-failed", "the token is for another tenant or label than requested")
     if tenant is not None:
+        # A restore can replace the tenant secret, and a stale key proves every event absent.
+        if claims.get("tenantId") != tenant_id(tenant).hex():
+            message = "the tenant key does not match the log that issued the token"
+            raise QedError("server-failed", message)
         name = urlsafe_b64encode(tenant.name.encode()).decode().rstrip("=")
         token += f"~{name}~{tenant.key.hex()}"
     fields = urlencode({"vkey": vkey} if label is None else {"vkey": vkey, "label": label})

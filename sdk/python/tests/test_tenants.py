@@ -10,6 +10,7 @@ from urllib.parse import parse_qsl
 
 from qed_client import Client, QedError, Tenant, pseudonym, salted
 from qed_client.credentials import read_credential
+from qed_client.headers import tenant_id
 from qed_client.viewer import read_viewer_token
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -72,12 +73,8 @@ class TenantsTest(unittest.TestCase):
         client = Client("http://a.example", vkey=vkey)
         client._secret = bytes(32)
         conflict = QedError("consistency-mismatch", "the log was restored")
-        with (
-            patch("qed_client.client.NodePool.call"),
-            patch("qed_client.client.Session.find", side_effect=conflict),
-        ):
+        with patch.object(client._session, "find", side_effect=conflict):
             self.assertRaisesRegex(QedError, "restored", client.tenant, "acme")
-            self.assertRaisesRegex(QedError, "restored", client.create_viewer_token, tenant="acme")
 
     def test_whitespace_around_the_key(self) -> None:
         for key in " key", "key\t":
@@ -89,8 +86,11 @@ class TenantsTest(unittest.TestCase):
             response = {"token": f"eyJa.{body}.c", "expiresAt": 1}
             return read_viewer_token(response, tenant, label, "vkey", "url")
 
-        acme, claims = Tenant("acme", bytes(16)), '{"sub":"k","tenant":"acme","label":"a"}'
+        acme, stale = Tenant("acme", bytes(16)), Tenant("acme", b"1" * 16)
+        fields = {"sub": "k", "tenant": "acme", "tenantId": tenant_id(acme).hex(), "label": "a"}
+        claims = json.dumps(fields)
         read(claims, acme, "a")
+        self.assertRaisesRegex(QedError, "tenant key does not match", read, claims, stale, "a")
         for requested in (Tenant("globex", bytes(16)), "a"), (None, "a"), (acme, "b"):
             self.assertRaisesRegex(QedError, "another tenant or label", read, claims, *requested)
         self.assertRaisesRegex(QedError, "another tenant or label", read, '{"sub":"k"}', None, "a")

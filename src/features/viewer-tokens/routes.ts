@@ -1,6 +1,8 @@
 // The route that issues viewer tokens. It changes no state, so it also works on a closed log.
 import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
 import { hasScopeFor, type Credential } from '../../http/auth.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
@@ -10,7 +12,7 @@ import { type Node } from '../../node/node.ts';
 import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 import { checkLabelText } from '../../protocol/labels.ts';
 import { TOKEN_SECONDS_MAX } from '../../protocol/limits.ts';
-import { checkTenantName } from '../../protocol/tenant.ts';
+import { checkTenantName, tenantFromSecret } from '../../protocol/tenant.ts';
 import { macKey, signToken } from './token.ts';
 
 /** Keeps a token within the size limit of request headers. */
@@ -59,7 +61,12 @@ export function tokenRoute(app: App, node: Node): void {
       if (tenant !== undefined && !node.reader.view.tenantSecret) await node.reader.linearize();
       const key = macKey(node, parent, tenant);
       const exp = Math.floor(Date.now() / 1000) + ttlSeconds;
-      const token = await signToken(key, { sub: credential.name, tenant, label, exp });
+      const { tenantSecret } = node.reader.view;
+      const tenantId =
+        tenant === undefined || !tenantSecret
+          ? undefined
+          : encodeHex(tenantFromSecret(nativeHash, tenantSecret, tenant).id);
+      const token = await signToken(key, { sub: credential.name, tenant, tenantId, label, exp });
       return sendJson(reply.code(201), JSON.stringify({ token, expiresAt: exp * 1000 }));
     },
   );

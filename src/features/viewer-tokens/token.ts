@@ -22,6 +22,8 @@ const claimsSchema = z.strictObject({
   /** The name of the parent key. */
   sub: z.string(),
   tenant: z.string().optional(),
+  /** Lets the issuing client check the tenant key that it attaches. */
+  tenantId: z.string().optional(),
   label: z.string().optional(),
   exp: z.int(),
 });
