@@ -198,6 +198,9 @@ describe('quorum loss', () => {
         ],
       });
       expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums'] })).toMatchObject({
+        isRecovered: false,
+      });
+      expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums', 'payloads'] })).toMatchObject({
         isRecovered: true,
       });
     }));

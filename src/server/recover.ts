@@ -26,6 +26,8 @@ import {
 } from '../node/startup/engine-migration.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
 import { isOwed } from '../node/read/withheld-payloads.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
+import { decodeHeader } from '../protocol/header.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
@@ -86,13 +88,7 @@ interface StoppedNode {
 
 const TIMEOUT_MS = 30_000;
 const SCAN_BYTES = 4 * 1024 * 1024;
-const SCAN_VERSIONS = 4_096;
-
-/** The other nodes will copy all data from this one, so it must be intact and complete. */
-const LOCAL_CHECKS = [
-  { name: 'checksums', success: 'stored entries and payloads match', run: scanSegments },
-  { name: 'payloads', success: 'no payload is withheld', run: checkNoneWithheld },
-];
+const SCAN_CHECKS = ['checksums', 'payloads'];
 
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
@@ -149,21 +145,14 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   const outbox = outboxCheck(outboxPath);
   const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...external];
   const unknown = skippedChecks.find(
-    (skipped) => ![...LOCAL_CHECKS, ...all].some(({ name }) => name === skipped),
+    (skipped) => !SCAN_CHECKS.includes(skipped) && !all.some(({ name }) => name === skipped),
   );
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
   const checks = all.filter(({ name }) => !skippedChecks.includes(name));
   const local: CheckResult[] = [{ name: 'data', status: 'verified', message: `${path} can be opened` }];
   // Not beside the other checks, because a long scan would cause their timeouts.
-  for (const { name, success, run } of LOCAL_CHECKS) {
-    if (skippedChecks.includes(name)) continue;
-    local.push(
-      await run(state).then(
-        (): CheckResult => ({ name, status: 'verified', message: success }),
-        (error: unknown) => checkFromError(name, error),
-      ),
-    );
-  }
+  const scans = SCAN_CHECKS.filter((name) => !skippedChecks.includes(name));
+  if (scans.length > 0) local.push(...(await scanSegments(state)).filter(({ name }) => scans.includes(name)));
   const outcomes = await Promise.all(checks.map(runCheck));
   const evaluate = (): Verdict =>
     decideVerdict(
@@ -201,31 +190,41 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   };
 }
 
-async function scanSegments(state: StateMachine): Promise<void> {
+/** The other nodes will copy all data from this one, so it must be intact and complete. */
+async function scanSegments(state: StateMachine): Promise<readonly CheckResult[]> {
   const { balloon, entries, payloads } = state;
-  for (let from = 0; from < balloon.size;) {
-    const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
-    entries.headerBytes(from, next);
-    const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
-    if (wrong)
-      throw new QedError(
-        'store-corrupt',
-        `the payload of version ${wrong.version} does not match its digest`,
-      );
-    from = next;
-  }
-}
-
-async function checkNoneWithheld(state: StateMachine): Promise<void> {
   const time = Date.now() - SKEW_MS;
-  for (let from = 0; ;) {
-    const versions = await state.payloads.withheld(from, SCAN_VERSIONS);
-    if (versions.length === 0) return;
-    const first = versions.find((version) => isOwed(state, version, time));
-    if (first !== undefined)
-      throw new QedError('payload-withheld', `this node lacks payloads, the first at version ${first}`);
-    from = versions.at(-1)! + 1;
+  // The list of withheld payloads would miss those that were deleted while the clock was ahead.
+  const isRequired = (version: number): boolean =>
+    entries.kind(version) === KIND.client &&
+    decodeHeader(entries.header(version))!.stored &&
+    payloads.erasedBy(version) === undefined &&
+    isOwed(state, version, time);
+  let missing: number | undefined;
+  try {
+    for (let from = 0; from < balloon.size;) {
+      const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
+      entries.headerBytes(from, next);
+      const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
+      if (wrong)
+        throw new QedError(
+          'store-corrupt',
+          `the payload of version ${wrong.version} does not match its digest`,
+        );
+      const present = new Set(rows.map(({ version }) => version));
+      for (; from < next; from++)
+        if (missing === undefined && !present.has(from) && isRequired(from)) missing = from;
+    }
+  } catch (error) {
+    return SCAN_CHECKS.map((name) => checkFromError(name, error));
   }
+  const lack = `this node lacks payloads, the first at version ${missing}`;
+  return [
+    { name: 'checksums', status: 'verified', message: 'stored entries and payloads match' },
+    missing === undefined
+      ? { name: 'payloads', status: 'verified', message: 'every payload is stored, erased or expired' }
+      : checkFromError('payloads', new QedError('payload-withheld', lack)),
+  ];
 }
 
 async function applyUpTo(index: number, { state, engine }: StoppedNode): Promise<void> {
