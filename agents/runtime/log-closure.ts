@@ -9,7 +9,7 @@ import {
   type SignedSnapshot,
   type SignedSnapshotJson,
 } from '../../src/protocol/proofs/proof.ts';
-import { successorOf } from '../../src/client/series.ts';
+import { logAndSuccessor } from '../../src/client/series.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
@@ -127,7 +127,7 @@ async function findSuccessor(
   // The closing snapshot must match the one this agent verified, regardless of its source.
   const verified = { load: () => Promise.resolve(formatSignedSnapshot(last)), save: () => Promise.resolve() };
   try {
-    const following = await successorOf({
+    const [, following] = await logAndSuccessor({
       endpoints,
       trust,
       transport,

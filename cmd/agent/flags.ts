@@ -18,7 +18,7 @@ import { createParser } from '../cli/parser.ts';
 import { readSettings } from '../cli/settings.ts';
 import { software } from '../version.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
-import { type Policy } from '../../src/crypto/policy.ts';
+import { coversLog, type Policy } from '../../src/crypto/policy.ts';
 
 const list = { type: 'string', array: true, nargs: 1 } as const;
 
@@ -100,7 +100,7 @@ export function readLogKey(vkey: string | undefined, policy: Policy | undefined)
     throw usage('--policy lists several logs: select one with --vkey');
   if (vkey === undefined) return logs[0];
   const log = readVkey(vkey);
-  if (logs.length === 0 || logs.some((one) => vkeysOf(log).includes(formatVkey(one)))) return log;
+  if (!policy || coversLog(policy, log)) return log;
   throw usage(`--policy: the policy does not cover the log ${formatVkey(log)}`, {
     hint: 'If the policy names another key of the log, pass the file from qed client vkey as --vkey.',
   });

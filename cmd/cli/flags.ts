@@ -2,9 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { parseLogKey } from '../../src/protocol/system-events/rotation.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
 export { usage };
@@ -70,13 +69,12 @@ export const acceptLossOption = {
   'accept-loss': {
     ...listOption,
     describe:
-      'Vkey or key file of a successor that replaces a log with lost events; get it from the operator',
+      'Current vkey or key file of a successor that replaces a log with lost events; get it from the operator',
   },
 } as const;
 
-/** A successor note names the first key of the successor, which may be retired by now. */
 export function readSuccessorKeys(given: readonly string[] = []): readonly string[] {
-  return given.flatMap((one) => vkeysOf(readVkey(one, '--accept-loss')));
+  return given.map((one) => formatVkey(readVkey(one, '--accept-loss')));
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {

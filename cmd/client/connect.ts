@@ -13,7 +13,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
-import { type Policy } from '../../src/crypto/policy.ts';
+import { coversLog, type Policy } from '../../src/crypto/policy.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
 import { createClient, type Client, type ClientOptions } from '../../src/client/client.ts';
 import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
@@ -223,7 +223,8 @@ export async function connect(
       await createClient({ ...options, trust: { log, policy }, headStore })
         .snapshot()
         .catch((error: unknown) => {
-          if (!(error instanceof QedError) || error.code !== 'note-unsigned') throw error;
+          const code = error instanceof QedError && error.code;
+          if (code !== 'note-unsigned' && code !== 'vkey-unknown') throw error;
         });
     }
     // Before the check, so that the store notices any key that is added after it.
@@ -318,9 +319,7 @@ function trustOf(flags: TrustFlags, vkey: string, policy: Policy | undefined, pi
   // A key file also carries the rotations.
   const given = flags.vkey === undefined ? parseVkey(vkey) : readVkey(flags.vkey);
   const log = pins?.currentKey(given) ?? given;
-  const own = vkeysOf(log);
-  const logs = policy?.logs.map(({ verifier }) => formatVkey(verifier)) ?? [];
-  if (logs.length > 0 && !logs.some((one) => own.includes(one)))
+  if (policy && !coversLog(policy, log))
     throw usage(`--policy: the policy does not cover the log ${vkey}`, {
       hint: 'If the policy names an earlier key of the log, pass the file from qed client vkey as --vkey.',
     });

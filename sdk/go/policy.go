@@ -55,6 +55,11 @@ func parseTrust(vkey string, policyText []byte) (*verifierKey, *policy, error) {
 		return log, &policy{}, nil
 	}
 	parsed, err := parsePolicy(string(policyText))
+	// The policy may name a later key because this one was stolen.
+	isLog := func(one *verifierKey) bool { return one.String() == log.String() }
+	if err == nil && len(parsed.logs) > 0 && !slices.ContainsFunc(parsed.logs, isLog) {
+		return nil, nil, fail("vkey-unknown", "the policy does not cover the log %s: use the vkey in its log line", log)
+	}
 	return log, parsed, err
 }
 

@@ -25,3 +25,13 @@ func TestRetiredKeyAfterRotation(t *testing.T) {
 		wantCode(t, client.checkAgainstHead(context.Background(), &signed, -1, nil), code)
 	}
 }
+
+func TestPolicyMustCoverTheLog(t *testing.T) {
+	const vkey = "example.org/1+69c592e2+AdYvAWoe/R5P33k+tCzYRHHhup8M8E0Sh7XMcfYWKHy4"
+	const other = "example.org/1+c4871062+AcrWusP/F2Wy0+I1kRlECGs6A2XL85WkfJ1X3Lv8lt7t"
+	policy := []byte("log " + vkey + "\nquorum none\n")
+	_, _, err := parseTrust(vkey, policy)
+	must(t, err)
+	_, _, err = parseTrust(other, policy)
+	wantCode(t, err, "vkey-unknown")
+}

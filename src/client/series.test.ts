@@ -343,6 +343,33 @@ describe('a malicious server', () => {
     await Promise.all([own.close(), fork.close()]);
   });
 
+  it("cannot serve a fork with a successor's retired key if the caller names the current one", async () => {
+    const [real, fork] = [await openTestSeries(), await openTestSeries()];
+    const second = await real.rollOver();
+    await rotate(second, 0);
+    await (await fork.rollOver()).add('forged');
+    const current = second.node.identity.signer.vkey;
+    const policies = [real.logs[0]!.vkey, current].map((vkey) => parsePolicy(`log ${vkey}\nquorum none\n`));
+    const endpoints = real.logs.map(({ url }) => url);
+    for (const [named, code] of [
+      [{ acceptLoss: [current] }, 'note-unsigned'],
+      [{ policies }, 'unreachable'],
+    ] as const) {
+      const query = ({ transport }: TestSeries) =>
+        open({ endpoints, transport, ...named }).membership({ event: 'forged' });
+      expect(await query(real)).toMatchObject({ exists: false });
+      await expect(query(fork)).rejects.toMatchObject({ code });
+    }
+    await Promise.all([real.close(), fork.close()]);
+  });
+
+  it('cannot end the series before a successor that the caller names', async () => {
+    const acceptLoss = [formatVkey(createLogSigner('example.org/hidden', keyOfSeed(9)).verifier)];
+    await expect(open({ acceptLoss }).membership({ event: 'never' })).rejects.toThrow(
+      'before example.org/hidden',
+    );
+  });
+
   it('cannot hide the successor with a 404 response', async () => {
     const transport = tampering('log2.example.org', (path) => (path === '/successor' ? notFound : undefined));
     const error = { code: 'busy' };
@@ -387,7 +414,8 @@ describe('a malicious server', () => {
         onEvidence: (one) => evidence.push(one),
       }).logs();
     await expect(logs('http://a:7', 'http://b:7')).rejects.toThrow('no endpoint serves example.org/next');
-    await expect(logs('http://c:8')).rejects.toThrow('unconfirmed successor');
+    const unconfirmed = open({ endpoints: ['http://a:7'], trust: vkey, transport });
+    await expect(unconfirmed.logs()).rejects.toThrow('unconfirmed successor');
     expect(evidence).toEqual([]);
     await expect(logs('http://a:7', 'http://b:7', 'http://c:8')).rejects.toMatchObject({
       code: 'consistency-mismatch',

@@ -14,7 +14,7 @@ import { twoSuccessors } from '../protocol/evidence/evidence.ts';
 import { parseSignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts';
 import { isSameEnd, type LogEnd } from '../protocol/proofs/succession.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
-import { isSameKey } from '../crypto/log-key.ts';
+import { isOrSucceeds } from '../crypto/log-key.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
@@ -53,8 +53,9 @@ export interface SeriesOptions extends Omit<ClientOptions, 'trust' | 'headStore'
    */
   readonly policies?: readonly Policy[] | undefined;
   /**
-   * The first vkeys of successors that replace a log that lost its latest events. Get them from the
-   * operator: anyone with a current or retired key of that log can sign a note that names another.
+   * The current vkeys of successors that replace a log that lost its latest events. Get them from
+   * the operator: anyone with a current or retired key of that log can sign a note that names
+   * another. The series must reach each of them.
    */
   readonly acceptLoss?: readonly string[] | undefined;
   /**
@@ -135,9 +136,9 @@ export function openSeries(options: SeriesOptions): Series {
   return openPrefix(options, Infinity);
 }
 
-/** The verified successor of the trusted log. Later logs need not be reachable. */
-export async function successorOf(options: SeriesOptions): Promise<SeriesLog | undefined> {
-  return (await openPrefix(options, 2).logs())[1];
+/** The trusted log and its verified successor, if any. Later logs need not be reachable. */
+export function logAndSuccessor(options: SeriesOptions): Promise<readonly SeriesLog[]> {
+  return openPrefix(options, 2).logs();
 }
 
 export function readAcceptLoss(vkeys: readonly string[] = []): readonly Verifier[] {
@@ -189,14 +190,15 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     while (known.length < length) {
       const last = known.at(-1)!;
       const end = last.end ?? (await last.client.end(ANY_END));
-      if (!end) return undefined;
+      if (!end) return findUnreached();
       if (!last.end) await confirm(last, end, resolved.get(last.origin) ?? []);
       known.splice(-1, 1, { ...last, end });
-      if (!end.successor) return undefined;
+      if (!end.successor) return findUnreached();
       checkNext(end.successor);
       try {
         const next = await open(end.successor);
         await checkPredecessor(next, { ...end, origin: last.origin });
+        checkConfirmedKey(next);
         known.push(next);
       } catch (error) {
         if (!(error instanceof QedError) || error.kind === 'verification') throw error;
@@ -204,6 +206,32 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       }
     }
     return undefined;
+  }
+
+  /** A proxy can hide a successor note, because no entry records it. */
+  function findUnreached(): QedError | undefined {
+    const unreached = accepted.find(({ name }) => !known.some(({ origin }) => origin === name));
+    if (!unreached || length !== Infinity) return undefined;
+    return new QedError(
+      'unreachable',
+      `the series ends at ${known.at(-1)!.origin}, before ${unreached.name}`,
+      {
+        hint: 'Use a node or archive of that log that has its successor note.',
+      },
+    );
+  }
+
+  /** A log is named by its first key, which may be stolen. A query has followed its rotations. */
+  function checkConfirmedKey({ origin, client }: SeriesLog): void {
+    const other = accepted.find((one) => one.name === origin && !isOrSucceeds(client.trust!.log, one));
+    if (other)
+      throw new QedError(
+        'note-unsigned',
+        `${origin} does not sign with the confirmed key ${formatVkey(other)}`,
+        {
+          hint: 'The endpoint may serve a fork. Contact the log operator.',
+        },
+      );
   }
 
   function clientOf(log: Verifier, own: Partial<ClientOptions>): Client {
@@ -227,12 +255,12 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     );
     const ends = responses.flatMap((one) => (one.status === 'fulfilled' && one.value ? [one.value] : []));
     for (const other of ends) checkSameSuccessor(log, end, other);
-    if (end.closedAt === null && !accepted.some((one) => isSameKey(one, end.successor!)))
+    if (end.closedAt === null && !accepted.some(({ name }) => name === end.successor!.name))
       throw new QedError(
         'query-mismatch',
         `a note claims that ${origin} has lost its newest events, and names the unconfirmed successor ${end.successor!.name}`,
         {
-          hint: "Get the successor's vkey from the log operator, and pass it as acceptLoss (--accept-loss).",
+          hint: "Get the successor's current vkey from the log operator, and pass it as acceptLoss (--accept-loss).",
         },
       );
     if (others.length === 0) return;

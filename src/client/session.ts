@@ -7,6 +7,7 @@ import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { type SignedSnapshot, formatSignedSnapshot, parseSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
+import { checkCovers } from '../crypto/policy.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { QedError, type ErrorCode } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './request-retry.ts';
@@ -164,6 +165,7 @@ export async function acceptSnapshot(
   const { head, trust, quorumTracker, caller, now } = session;
   if (!head || !trust) return { signedSnapshot: received, cosigned: undefined, checks: [] };
   const signed = await session.withCurrentKey(session, head, received, until);
+  checkCovers(trust.policy, trust.log);
   const proofOf = (start: number, end: number): Promise<unknown> =>
     fieldOf(incremental, 'start') === start && fieldOf(incremental, 'end') === end
       ? Promise.resolve(incremental)

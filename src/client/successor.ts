@@ -15,7 +15,7 @@ import { type Trust } from '../protocol/proofs/verify.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { decodeJson, equalBytes } from '../crypto/encoding.ts';
 import { isSameKey, keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
-import { checkPolicy } from '../crypto/policy.ts';
+import { checkCovers, checkPolicy } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
@@ -69,6 +69,7 @@ export async function fetchLogEnd(
   const rotations = listed === undefined ? [] : openRotations(listed, primitives.verify);
   // A copy, because the trusted key changes when a concurrent call follows a rotation.
   const log = { ...keyAfter(trust.log, rotations) };
+  checkCovers(trust.policy, log);
   const end = openEnd(json, log, primitives);
   const last = end.closedAt === null ? undefined : parseList(json).signedSnapshot;
   if (known && last) await checkExtendsHead(session, log, known, last, until);

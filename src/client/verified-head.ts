@@ -21,7 +21,7 @@ import {
 } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { isSameKey, keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
+import { isOrSucceeds, isSameKey, keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
 import { isClosed } from '../protocol/system-events/closing.ts';
@@ -274,8 +274,7 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
 
 /** Throws unless `signer` is the trusted key or succeeds it. A concurrent call can change that. */
 export function checkNotRetired(signer: Verifier, trusted: Verifier): void {
-  const keys = [signer, ...(signer.earlier ?? []).map(({ verifier }) => verifier)];
-  if (!keys.some((one) => isSameKey(one, trusted)))
+  if (!isOrSucceeds(signer, trusted))
     throw new QedError('key-retired', `the key that signed the end of ${signer.name} is not current`);
 }
 

@@ -101,6 +101,11 @@ export function vkeysOf(log: Verifier): readonly string[] {
   return [log, ...(log.earlier ?? []).map(({ verifier }) => verifier)].map(formatVkey);
 }
 
+/** True if `log` is `key`, or rotations lead from `key` to it. */
+export function isOrSucceeds(log: Verifier, key: Verifier): boolean {
+  return isSameKey(log, key) || (log.earlier ?? []).some(({ verifier }) => isSameKey(verifier, key));
+}
+
 export function isSameKey(a: Verifier, b: Verifier): boolean {
   return a.name === b.name && a.type === b.type && equalBytes(a.publicKey, b.publicKey);
 }

@@ -13,6 +13,7 @@ import { QedError } from '../base/errors.ts';
 import { openCosignatures, type Cosignature } from './checkpoint.ts';
 import { portableVerify, type Verify } from './ed25519.ts';
 import { decodeDecimal, equalBytes, isUnicode } from './encoding.ts';
+import { isOrSucceeds } from './log-key.ts';
 import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type KeyType, type Verifier } from './vkey.ts';
 
 export interface Policy {
@@ -200,6 +201,19 @@ export function policyFor(policies: readonly Policy[], { name: origin }: Verifie
   throw new QedError('vkey-unknown', `no witness policy applies to ${origin}`, {
     hint: 'Add a policy with a matching `log` line. `qed member policy` prints one for a cluster.',
   });
+}
+
+/** False if the policy lists logs, but neither this key nor one that it has replaced. */
+export function coversLog({ logs }: Policy, log: Verifier): boolean {
+  return logs.length === 0 || logs.some(({ verifier }) => isOrSucceeds(log, verifier));
+}
+
+/** The policy may name a later key because this one was stolen. */
+export function checkCovers(policy: Policy | undefined, log: Verifier): void {
+  if (policy && !coversLog(policy, log))
+    throw new QedError('vkey-unknown', `the policy does not cover the log ${formatVkey(log)}`, {
+      hint: 'Trust the vkey in its `log` line. If the log does not sign with that key, contact its operator.',
+    });
 }
 
 /** JavaScript callers are not type-checked, and an empty text would disable the policy. */

@@ -12,7 +12,7 @@ import { isRejection } from '../client/classify-response.ts';
 import { createClient, openSession } from '../client/client.ts';
 import { resolveEndpoints } from '../client/endpoint-resolver.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
-import { openSeries, type SeriesOptions } from '../client/series.ts';
+import { logAndSuccessor, type SeriesOptions } from '../client/series.ts';
 import { rotationOnlyStore, type HeadStore } from '../client/verified-head.ts';
 import { get, linearizableSession, postJson, type Session } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
@@ -246,7 +246,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
           () => followed.get(log),
           (text) => Promise.resolve(followed.set(log, text)),
         );
-      const series = openSeries({
+      const [closed, next] = await logAndSuccessor({
         ...shared,
         endpoints,
         trust: trusted,
@@ -255,7 +255,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
         // Prevents the holder of a retired key from closing the log.
         headStoreOf: (log) => (log === trusted ? headStore : rotationsOf(log)),
       });
-      const [closed, next] = await series.logs();
       if (!closed?.end) {
         throw new QedError('unreachable', `cannot deliver to ${vkey}: an endpoint accepts no events`, {
           hint: 'Name only nodes with --to while the log is open.',

@@ -14,7 +14,7 @@ import { formatVkey, type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check } from './check-result.ts';
 import { count, dateOf } from './format.ts';
-import { checkPolicy, type Policy } from '../../../src/crypto/policy.ts';
+import { checkCovers, checkPolicy, type Policy } from '../../../src/crypto/policy.ts';
 import { includingRetired } from '../../../src/crypto/retired-key.ts';
 import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
 
@@ -84,9 +84,7 @@ export async function checkEnd(files: Files, log: Verifier, tree: Tree): Promise
 }
 
 export function checkQuorum({ note }: Target, log: Verifier, policy: Policy): Check {
-  const vkeys = vkeysOf(log);
-  if (policy.logs.length > 0 && !policy.logs.some(({ verifier }) => vkeys.includes(formatVkey(verifier))))
-    throw new QedError('vkey-unknown', `the policy does not list the key of ${log.name}`);
+  checkCovers(policy, log);
   const { cosignatures, quorumTime } = checkPolicy(note, policy, nativeVerify);
   const names = cosignatures.map(({ name }) => name).join(', ');
   const message =

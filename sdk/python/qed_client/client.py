@@ -18,7 +18,7 @@ from .errors import IncompleteError, QedError, VerificationError, check_is_list,
 from .fields import find_by_field
 from .head import Head, rolled_back
 from .headers import Tenant, bytes_of, lookup_digest
-from .notes import NO_POLICY, parse_log_key, parse_policy
+from .notes import parse_log_key, policy_for
 from .payloads import Detail, LoggedEvent, check_list
 from .proofs import (
     INCREMENTAL,
@@ -102,7 +102,7 @@ class Client:
         self._console_url = endpoints[0]
         self._pool = NodePool(endpoints, api_key, ssl_context, expects_unbound(api_key, tenant))
         self._head = Head(parse_log_key(vkey), head_file, head)
-        parsed = NO_POLICY if policy is None else parse_policy(policy)
+        parsed = policy_for(parse_log_key(vkey), policy)
         self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None

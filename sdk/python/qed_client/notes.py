@@ -146,6 +146,7 @@ class Policy:
     witnesses: tuple[Key, ...]
     quorum: Key | Group | None
     """None if no cosignature is required."""
+    logs: tuple[Key, ...] = ()
 
     def quorum_time(self, checkpoint: str, default: int) -> int | None:
         """In milliseconds. None without a quorum, and `default` if none is required."""
@@ -186,7 +187,16 @@ def parse_policy(text: str) -> Policy:
                 raise _malformed(f"line {number}: {error.message}") from None
     if not draft.has_quorum:
         raise _malformed("it has no quorum line")
-    return Policy(tuple(draft.witnesses), draft.quorum)
+    return Policy(tuple(draft.witnesses), draft.quorum, tuple(draft.logs))
+
+
+def policy_for(log: Key, text: str | None) -> Policy:
+    """Rejects a policy for other keys: it may name a later one because this one was stolen."""
+    policy = NO_POLICY if text is None else parse_policy(text)
+    if policy.logs and log not in policy.logs:
+        message = f"the policy does not cover the log {log.vkey}: use the vkey in its log line"
+        raise QedError("vkey-unknown", message)
+    return policy
 
 
 def _malformed(why: str) -> QedError:

@@ -10,7 +10,7 @@ from typing import Any
 from .chains import Interval, Order
 from .errors import QedError, require
 from .headers import Tenant, bytes_of, lookup_digest
-from .notes import NO_POLICY, parse_log_key, parse_policy
+from .notes import parse_log_key, policy_for
 from .payloads import Context
 from .proofs import (
     CHAIN,
@@ -56,7 +56,7 @@ class Verifier:
         payloads_as_of: datetime | None = None,
     ) -> None:
         self._log = parse_log_key(vkey)
-        self._policy = NO_POLICY if policy is None else parse_policy(policy)
+        self._policy = policy_for(self._log, policy)
         self._tenant = _with_key(tenant)
         self._max_age, self._as_of = max_age, to_ms(payloads_as_of)
 

@@ -318,6 +318,13 @@ class VectorsTest(unittest.TestCase):
             client.end()
         self.assertEqual(check.call_args.args[1], rotations[-1].next)
 
+    def test_a_policy_must_cover_the_log(self) -> None:
+        [rotation, *_] = open_rotations(load("rotations")["checkpoints"][0]["proof"]["rotations"])
+        policy = f"log {rotation.next.vkey}\nquorum none\n"
+        Client("http://a.example", vkey=rotation.next.vkey, policy=policy)
+        with self.assertRaisesRegex(QedError, "does not cover"):
+            Client("http://a.example", vkey=rotation.old.vkey, policy=policy)
+
     def test_rotations(self) -> None:
         vectors = load("rotations")
         self.check(

@@ -17,8 +17,7 @@ import { type IncrementalProof, type SignedSnapshot } from '../../protocol/proof
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeDecimal, decodeUtf8, encodeBase64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { addSignatures, formatNote, parseNote } from '../../crypto/note.ts';
-import { checkPolicy, quorumTime, type Policy } from '../../crypto/policy.ts';
-import { vkeysOf } from '../../crypto/log-key.ts';
+import { coversLog, checkPolicy, quorumTime, type Policy } from '../../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
 import { knownLines, withLines } from './cosigning.ts';
@@ -95,8 +94,7 @@ const TRIES = 3;
  * usable URL.
  */
 export function checkWitnessPolicy(policy: Policy, log: Verifier): void {
-  const vkeys = policy.logs.map(({ verifier }) => formatVkey(verifier));
-  if (vkeys.length > 0 && !vkeysOf(log).some((vkey) => vkeys.includes(vkey)))
+  if (!coversLog(policy, log))
     throw new QedError(
       'option-malformed',
       `--witness-policy: the policy does not list this log, ${formatVkey(log)}`,

@@ -10,7 +10,13 @@ import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { portableHash, type Hash } from '../../crypto/hash.ts';
-import { checkParsed, checkPolicy, type Policy, type QuorumResult } from '../../crypto/policy.ts';
+import {
+  checkCovers,
+  checkParsed,
+  checkPolicy,
+  type Policy,
+  type QuorumResult,
+} from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { trackRetired } from '../../crypto/retired-key.ts';
 import { verificationError, QedError } from '../../base/errors.ts';
@@ -173,6 +179,7 @@ export function isCurrent(signed: SignedSnapshot, log: Verifier, primitives: Pri
 /** Checks the cosignatures that the policy requires. Without a policy, none are needed. */
 export function checkCosignatures(checkpoint: string, trust: Trust, verify: Verify): QuorumResult {
   const { policy } = checkTrust(trust);
+  checkCovers(policy, trust.log);
   return policy ? checkPolicy(checkpoint, policy, verify) : { cosignatures: [], quorumTime: null };
 }
 
