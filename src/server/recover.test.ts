@@ -20,7 +20,7 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { parsePolicy } from '../crypto/policy.ts';
 import { nodeDisk } from '../storage/disk.ts';
 import { openWal } from '../consensus/wal/wal.ts';
-import { recover, type RecoverOptions } from './recover.ts';
+import { recover, type RecoverOptions, type RecoveryReport } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { closeLog } from '../features/closing/service.ts';
 import { TABLES } from '../features/tables.ts';
@@ -99,8 +99,14 @@ describe('quorum loss', () => {
         size: 1,
         pending: 1,
       });
-      for (let run = 0; run < 2; run++)
-        expect(await recoverIn(cluster, 'a', sources)).toMatchObject({ isRecovered: true, size: 2 });
+      const payloadsOf = ({ checks }: RecoveryReport) =>
+        checks.find(({ name }) => name === 'payloads')!.message;
+      expect(payloadsOf(await recoverIn(cluster, 'a', { isDryRun: true }))).toContain('checked again');
+      for (let run = 0; run < 2; run++) {
+        const report = await recoverIn(cluster, 'a', sources);
+        expect(report).toMatchObject({ isRecovered: true, size: 2 });
+        expect(payloadsOf(report)).not.toContain('checked again');
+      }
       expect(has(await cluster.start('a'), 'two')).toBe(true);
     }));
 

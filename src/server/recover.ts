@@ -149,10 +149,16 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   );
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
   const checks = all.filter(({ name }) => !skippedChecks.includes(name));
-  const local: CheckResult[] = [{ name: 'data', status: 'verified', message: `${path} can be opened` }];
+  async function checkLocal(): Promise<readonly CheckResult[]> {
+    const scans = SCAN_CHECKS.filter((name) => !skippedChecks.includes(name));
+    const results = scans.length > 0 ? await scanSegments(state, pending) : [];
+    return [
+      { name: 'data', status: 'verified', message: `${path} can be opened` },
+      ...results.filter(({ name }) => scans.includes(name)),
+    ];
+  }
   // Not beside the other checks, because a long scan would cause their timeouts.
-  const scans = SCAN_CHECKS.filter((name) => !skippedChecks.includes(name));
-  if (scans.length > 0) local.push(...(await scanSegments(state)).filter(({ name }) => scans.includes(name)));
+  let local = await checkLocal();
   const outcomes = await Promise.all(checks.map(runCheck));
   const evaluate = (): Verdict =>
     decideVerdict(
@@ -163,7 +169,10 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   if (!isDryRun && evaluate().status === 'verified') {
     await setMarker(path, 'recovering');
     await applyUpTo(engine.last.index, node);
+    const hadPending = pending > 0;
     pending = 0;
+    // The WAL may have placed a hold on payloads that counted as expired.
+    if (hadPending) local = await checkLocal();
   }
   const verdict = evaluate();
   const isRecovered = !isDryRun && verdict.status === 'verified';
@@ -191,7 +200,7 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
 }
 
 /** The other nodes will copy all data from this one, so it must be intact and complete. */
-async function scanSegments(state: StateMachine): Promise<readonly CheckResult[]> {
+async function scanSegments(state: StateMachine, pending: number): Promise<readonly CheckResult[]> {
   const { balloon, entries, payloads } = state;
   const time = Date.now() - SKEW_MS;
   // The list of withheld payloads would miss those that were deleted while the clock was ahead.
@@ -219,10 +228,15 @@ async function scanSegments(state: StateMachine): Promise<readonly CheckResult[]
     return SCAN_CHECKS.map((name) => checkFromError(name, error));
   }
   const lack = `this node lacks payloads, the first at version ${missing}`;
+  const caveat = pending > 0 ? ', to be checked again once the WAL is applied' : '';
   return [
     { name: 'checksums', status: 'verified', message: 'stored entries and payloads match' },
     missing === undefined
-      ? { name: 'payloads', status: 'verified', message: 'every payload is stored, erased or expired' }
+      ? {
+          name: 'payloads',
+          status: 'verified',
+          message: `every payload is stored, erased or expired${caveat}`,
+        }
       : checkFromError('payloads', new QedError('payload-withheld', lack)),
   ];
 }
