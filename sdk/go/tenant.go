@@ -107,7 +107,6 @@ func (r *reader) tenant(value any) keyedTenant {
 
 // TenantKey derives a named tenant's key from the log's proven tenant secret.
 func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
-	// A restore can replace the secret, and the recipient of a stale key would prove false absences.
 	tenant, err := c.tenantWithKey(ctx, Tenant{Name: name}, true)
 	if err != nil || name == "" {
 		return nil, err
@@ -119,6 +118,8 @@ func (c *Client) resolveTenant(ctx context.Context, tenant Tenant) (keyedTenant,
 	return c.tenantWithKey(ctx, tenant, false)
 }
 
+// tenantWithKey must refetch the secret for a key that is passed on: a restore can replace it, and
+// the recipient of a stale key would prove false absences.
 func (c *Client) tenantWithKey(ctx context.Context, tenant Tenant, refetch bool) (keyedTenant, error) {
 	if tenant.Name == c.tenant.Name && len(tenant.Key) == 0 {
 		tenant = c.tenant

@@ -148,7 +148,7 @@ func TestViewerToken(t *testing.T) {
 		`{"tenant":"acme","label":"a"}`,
 	} {
 		config.HTTPClient = &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {
-			body := `{"token":"eyJa.` + base64.RawURLEncoding.EncodeToString([]byte(claims)) + `.c","expiresAt":1}`
+			body := `{"token":"eyJhbGci.` + base64.RawURLEncoding.EncodeToString([]byte(claims)) + `.c","expiresAt":1}`
 			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil
 		})}
 		if _, err := connect(t, config).CreateViewerToken(ctx, ViewerTokenOptions{Label: "a"}); CodeOf(err) != "server-failed" {
@@ -175,11 +175,11 @@ func TestStaleTenantKeysAreNotPassedOn(t *testing.T) {
 	queries = 0
 	_, err = client.TenantKey(ctx, tenant.Name)
 	must(t, err)
-	if queries != 1 {
-		t.Errorf("%d queries for the secret", queries)
-	}
 	_, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant})
 	must(t, err)
+	if queries != 2 {
+		t.Errorf("%d queries for the secret", queries)
+	}
 	tenant.Key = make([]byte, 16)
 	if _, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant}); CodeOf(err) != "server-failed" {
 		t.Errorf("token with a stale key: %v", err)

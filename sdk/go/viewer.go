@@ -32,15 +32,16 @@ type ViewerToken struct {
 	ExpiresAt time.Time
 }
 
-// The pattern also prevents the server from attaching a tenant key or link parameters.
-var jwtPattern = regexp.MustCompile(`^[\w-]+\.[\w-]+\.[\w-]+$`)
+// The pattern prevents the server from attaching a tenant key or link parameters. Nodes reject a
+// forged token only if they recognise its prefix, and otherwise treat the request as anonymous.
+var jwtPattern = regexp.MustCompile(`^eyJhbGci[\w-]*\.[\w-]+\.[\w-]+$`)
 
 // CreateViewerToken needs a key with the scope read. The tenant key and the vkey come from this
 // client, never from the server, and are in the URL fragment, which reaches no access log.
 func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptions) (*ViewerToken, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	tenant, err := c.resolveTenant(ctx, options.Tenant.or(c.tenant))
+	tenant, err := c.tenantWithKey(ctx, options.Tenant.or(c.tenant), true)
 	if err != nil {
 		return nil, err
 	}

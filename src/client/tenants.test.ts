@@ -224,9 +224,21 @@ it('passes on no tenant key that a restore has replaced', async () => {
   await restoreEmpty();
   const client = clientOf({ transport: (...request) => injectTransport(api.app)(...request) });
   await client.add('lost', { tenant: 'acme' });
-  await client.createViewerToken({ tenant: 'acme' });
+  const lost = await client.tenantKey('acme');
   await restoreEmpty();
   for (const event of ['after the', 'restore']) await clientOf().add(event, { tenant: 'acme' });
-  await expect(client.createViewerToken({ tenant: 'acme' })).rejects.toThrow('tenant key does not match');
+  expect(await codeOfPromise(client.createViewerToken({ tenant: 'acme' }))).toBe('consistency-mismatch');
+  await expect(clientOf().createViewerToken({ tenant: lost })).rejects.toThrow('tenant key does not match');
   expect(await codeOfPromise(client.tenantKey('acme'))).toBe('consistency-mismatch');
+});
+
+it('rejects a token that a node would not recognise as one', async () => {
+  const client = clientOf({
+    async transport(...request) {
+      const response = await injectTransport(api.app)(...request);
+      const text = Buffer.from(response.bytes).toString().replace('eyJhbGci', 'eyJx');
+      return { ...response, bytes: encodeUtf8(text) };
+    },
+  });
+  await expect(client.createViewerToken()).rejects.toThrow('malformed response');
 });

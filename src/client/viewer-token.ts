@@ -4,6 +4,7 @@ import { QedError } from '../base/errors.ts';
 import { fieldsOf } from '../base/json.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { formatVkey } from '../crypto/vkey.ts';
+import { TOKEN_PREFIX } from '../protocol/tenant.ts';
 import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
 import { deadline, postJson, type Session, type TenantOption } from './session.ts';
 
@@ -33,6 +34,12 @@ export interface ViewerLink {
   readonly label: string | undefined;
 }
 
+/**
+ * Prevents the server from attaching a tenant key or link parameters. Nodes reject a forged token
+ * only if they recognise it, and otherwise treat the request as anonymous.
+ */
+const TOKEN = new RegExp(`^${TOKEN_PREFIX}[\\w-]*\\.[\\w-]+\\.[\\w-]+$`);
+
 export async function createViewerToken(
   session: Session,
   endpoint: string,
@@ -40,11 +47,10 @@ export async function createViewerToken(
 ): Promise<ViewerToken> {
   const { label, ttlSeconds, consoleUrl = endpoint } = options;
   if (!session.trust) throw new QedError('vkey-unknown', 'cannot create a viewer token without verification');
-  const tenant = await session.resolveTenant(options.tenant);
+  const tenant = await session.resolveTenant(options.tenant, { refetch: true });
   const request = postJson('/tokens', { tenant: tenant?.name, label, ttlSeconds });
   const { token: jwt, expiresAt } = fieldsOf(await session.caller.callJson(request, deadline(session)));
-  // The pattern also prevents the server from attaching a tenant key or link parameters.
-  if (typeof jwt !== 'string' || !/^[\w-]+\.[\w-]+\.[\w-]+$/.test(jwt) || typeof expiresAt !== 'number')
+  if (typeof jwt !== 'string' || !TOKEN.test(jwt) || typeof expiresAt !== 'number')
     throw new QedError('server-failed', 'malformed response: expected a token and its expiry');
   // A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
   // Without a subject, the response is not a token: it could be this client's API key.
@@ -53,7 +59,9 @@ export async function createViewerToken(
     throw new QedError('server-failed', 'the token is for another tenant or label than requested');
   // A restore can replace the tenant secret, and a stale key proves every event absent.
   if (claims['tenantId'] !== (tenant && encodeHex(tenant.id)))
-    throw new QedError('server-failed', 'the tenant key does not match the log that issued the token');
+    throw new QedError('server-failed', 'the tenant key does not match the log that issued the token', {
+      hint: 'A restore may have replaced the tenant secret.',
+    });
   const token = formatBoundCredential(jwt, tenant);
   const fields = new URLSearchParams({ vkey: formatVkey(session.trust.log) });
   if (label !== undefined) fields.set('label', label);

@@ -5,7 +5,7 @@ import { QedError } from '../base/errors.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { isPublicKind, isTenantKind, KIND } from '../protocol/entry-kinds.ts';
 import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
-import { BOUND_KEY_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
+import { BOUND_KEY_PREFIX, TOKEN_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { type AppendRequest } from '../state/request.ts';
 import {
   checkAccess,
@@ -16,9 +16,6 @@ import {
   type Credential,
   type Permission,
 } from './auth.ts';
-
-/** Starts every viewer token. */
-const TOKEN_PREFIX = 'eyJhbGci';
 
 /** The tenant that a request acts on. For a bound credential, it defaults to its own. */
 export function tenantFor(credential: Credential, requested: string | undefined): string | undefined {

@@ -12,6 +12,8 @@ export const TENANT_SECRET_BYTES = 32;
 export const TENANT_NAME_BYTES_MAX = 128;
 /** Starts every logged key that is bound to a tenant, so that clients recognise it offline. */
 export const BOUND_KEY_PREFIX = 'qed_bound-';
+/** Starts every viewer token: `{"alg"` in base64. */
+export const TOKEN_PREFIX = 'eyJhbGci';
 export const DEFAULT_TENANT_ID: Uint8Array = new Uint8Array(TENANT_ID_BYTES);
 
 const KEY_TAG = encodeUtf8('qed tenant key v2\0');

@@ -143,18 +143,20 @@ class Client:
         `console_url` is the node's URL as browsers reach it; the default is the first endpoint.
         """
         deadline = self._deadline()
-        resolved = self._resolve(tenant, deadline)
+        resolved = self._resolve(tenant, deadline, refetch=True)
         fields = {"tenant": resolved and resolved.name, "label": label, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
         url = console_url or self._console_url
         return read_viewer_token(response, resolved, label, self.vkey, url)
 
-    def _resolve(self, tenant: str | Tenant | None, deadline: float) -> Tenant | None:
+    def _resolve(
+        self, tenant: str | Tenant | None, deadline: float, refetch: bool = False
+    ) -> Tenant | None:
         tenant = self._tenant if tenant is None else tenant
-        return self._derive(tenant, deadline) if isinstance(tenant, str) else tenant
+        return self._derive(tenant, deadline, refetch) if isinstance(tenant, str) else tenant
 
-    def _derive(self, name: str, deadline: float, refetch: bool = False) -> Tenant:
+    def _derive(self, name: str, deadline: float, refetch: bool) -> Tenant:
         """A key that is passed on needs `refetch`, because a restore can replace the secret.
 
         This client would notice the conflict with its head, but another would prove false absences.

@@ -13,8 +13,9 @@ from .errors import QedError
 from .headers import Tenant, tenant_id
 from .proofs import read_number, read_object, read_text
 
-# The pattern also prevents the server from attaching a tenant key or link parameters.
-_JWT = re.compile(r"[\w-]+\.[\w-]+\.[\w-]+", re.ASCII)
+# The pattern prevents the server from attaching a tenant key or link parameters. Nodes reject a
+# forged token only if they recognise its prefix, and otherwise treat the request as anonymous.
+_JWT = re.compile(r"eyJhbGci[\w-]*\.[\w-]+\.[\w-]+", re.ASCII)
 _EXPIRY_MS_MAX = 10**14  # Within the range of datetime.
 
 

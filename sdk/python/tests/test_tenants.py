@@ -75,6 +75,7 @@ class TenantsTest(unittest.TestCase):
         conflict = QedError("consistency-mismatch", "the log was restored")
         with patch.object(client._session, "find", side_effect=conflict):
             self.assertRaisesRegex(QedError, "restored", client.tenant, "acme")
+            self.assertRaisesRegex(QedError, "restored", client.create_viewer_token, tenant="acme")
 
     def test_whitespace_around_the_key(self) -> None:
         for key in " key", "key\t":
@@ -83,7 +84,7 @@ class TenantsTest(unittest.TestCase):
     def test_token_for_another_tenant_or_label(self) -> None:
         def read(claims: str, tenant: Tenant | None, label: str | None) -> object:
             body = urlsafe_b64encode(claims.encode()).decode().rstrip("=")
-            response = {"token": f"eyJa.{body}.c", "expiresAt": 1}
+            response = {"token": f"eyJhbGci.{body}.c", "expiresAt": 1}
             return read_viewer_token(response, tenant, label, "vkey", "url")
 
         acme, stale = Tenant("acme", bytes(16)), Tenant("acme", b"1" * 16)

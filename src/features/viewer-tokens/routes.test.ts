@@ -81,7 +81,7 @@ it('does not take an API key with two dots for a token', () =>
       transport: () =>
         Promise.resolve({ status: 201, headers: { 'content-type': 'application/json' }, bytes }),
     });
-    await expect(createViewerToken()).rejects.toThrow('another tenant or label');
+    await expect(createViewerToken()).rejects.toThrow('expected a token');
   }));
 
 it("rejects a tenant's token in a copy of the log that has another tenant secret", () =>
