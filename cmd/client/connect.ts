@@ -321,7 +321,7 @@ function trustOf(flags: TrustFlags, vkey: string, policy: Policy | undefined, pi
   const log = pins?.currentKey(given) ?? given;
   if (policy && !coversLog(policy, log))
     throw usage(`--policy: the policy does not cover the log ${vkey}`, {
-      hint: 'If the policy names an earlier key of the log, pass the file from qed client vkey as --vkey.',
+      hint: 'If the policy names another key of the log, pass the file from qed client vkey as --vkey.',
     });
   return { log, policy };
 }

@@ -57,8 +57,8 @@ export const series: Command<typeof options> = {
     if (flags.limit === 0) throw usage('--limit must be at least 1: a series has no count');
     const { options: shared, pins, close } = readConnection(flags, context);
     try {
-      const trust = formatVkey(readVkey(flags.vkey));
-      checkLinked(trust, unlinkedKeys(flags, pins, trust));
+      const trust = readVkey(flags.vkey);
+      checkLinked(formatVkey(trust), unlinkedKeys(flags, pins, formatVkey(trust)));
       const seriesClient = openSeries({
         ...shared,
         trust,

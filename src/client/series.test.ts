@@ -363,6 +363,18 @@ describe('a malicious server', () => {
     await Promise.all([real.close(), fork.close()]);
   });
 
+  it('is verified under a policy that names an earlier key of the trusted key file', async () => {
+    const own = await openTestSeries();
+    const [log] = own.logs;
+    await log!.add('one');
+    await rotate(log!, 0);
+    const policies = [parsePolicy(`log ${log!.vkey}\nquorum none\n`)];
+    const trust = { ...log!.node.identity.signer.verifier };
+    const opened = open({ endpoints: [log!.url], transport: own.transport, trust, policies });
+    expect(await opened.membership({ event: 'one' })).toMatchObject({ exists: true });
+    await own.close();
+  });
+
   it('cannot end the series before a successor that the caller names', async () => {
     const acceptLoss = [formatVkey(createLogSigner('example.org/hidden', keyOfSeed(9)).verifier)];
     await expect(open({ acceptLoss }).membership({ event: 'never' })).rejects.toThrow(

@@ -45,8 +45,8 @@ import { equalBytes } from '../crypto/encoding.ts';
 export interface SeriesOptions extends Omit<ClientOptions, 'trust' | 'headStore'> {
   /** Nodes and archives of all logs in the series. Each is probed for its origin. */
   readonly endpoints: readonly string[];
-  /** The vkey of the first log. */
-  readonly trust: string;
+  /** The vkey of the first log. A parsed key file also carries its rotations. */
+  readonly trust: string | Verifier;
   /**
    * Witness policies. Each log uses the policy that names it in a `log` line, or else one without
    * such lines. If policies are given, a log that matches none is rejected.
@@ -186,7 +186,7 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       });
     }
 
-    if (known.length === 0) known.push(await open(parseVkey(trust)));
+    if (known.length === 0) known.push(await open(typeof trust === 'object' ? trust : parseVkey(trust)));
     while (known.length < length) {
       const last = known.at(-1)!;
       const end = last.end ?? (await last.client.end(ANY_END));
