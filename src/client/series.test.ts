@@ -377,9 +377,9 @@ describe('a malicious server', () => {
 
   it('cannot end the series before a successor that the caller names', async () => {
     const acceptLoss = [formatVkey(createLogSigner('example.org/hidden', keyOfSeed(9)).verifier)];
-    await expect(open({ acceptLoss }).membership({ event: 'never' })).rejects.toThrow(
-      'before example.org/hidden',
-    );
+    for (const event of ['never', 'in the first'])
+      await expect(open({ acceptLoss }).membership({ event })).rejects.toThrow('before example.org/hidden');
+    expect(() => open({ acceptLoss: [series.logs[0]!.vkey] })).toThrow('names the first log');
   });
 
   it('cannot hide the successor with a 404 response', async () => {

@@ -160,7 +160,14 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     ...shared
   } = rejectUnknownOptions('openSeries', options, OPTIONS);
   const transport = options.transport ?? fetchTransport();
+  const first = typeof trust === 'object' ? trust : parseVkey(trust);
   const accepted = readAcceptLoss(acceptLoss);
+  // A gateway, which opens a prefix, keeps the option after it has switched to that successor.
+  if (length === Infinity && accepted.some(({ name }) => name === first.name))
+    throw new QedError(
+      'bad-request',
+      `acceptLoss names the first log, ${first.name}: trust that key instead`,
+    );
   /** Applies to every log, also to one that does not get the bound credential. */
   const { tenant } = readCredential(shared.apiKey, shared.tenant);
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
@@ -186,7 +193,7 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       });
     }
 
-    if (known.length === 0) known.push(await open(typeof trust === 'object' ? trust : parseVkey(trust)));
+    if (known.length === 0) known.push(await open(first));
     while (known.length < length) {
       const last = known.at(-1)!;
       const end = last.end ?? (await last.client.end(ANY_END));
@@ -319,6 +326,8 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     // An ignored `tenant` would prove absence in another tenant.
     rejectUnknownOptions('membership', given, {});
     const failure = await followOnce();
+    // Only a confirmed successor authenticates the logs before it, whose keys may be stolen.
+    if (failure && findUnreached()) throw failure;
     const all = [...known];
     const responses = await Promise.all(
       all.map(async (log, i) => {
