@@ -316,10 +316,8 @@ describe('a malicious server', () => {
     });
   });
 
-  it.each([
-    ['closed', 'consistency-mismatch'],
-    ['lost', 'unreachable'],
-  ])('cannot serve queries from a fork of a %s log', async (how, code) => {
+  it.each(['closed', 'lost'])('cannot serve queries from a fork of a %s log', async (how) => {
+    const code = 'consistency-mismatch';
     const [own, fork] = [await openTestSeries(), await openTestSeries()];
     await own.logs[0]!.add('real');
     const { verifier: successor } = (await own.rollOver()).node.identity.signer;
@@ -340,6 +338,8 @@ describe('a malicious server', () => {
     for (const event of ['real', 'forged'])
       await expect(open(options).membership({ event })).rejects.toMatchObject({ code });
     await expect(open(options).find(alice).next()).rejects.toMatchObject({ code });
+    const [first] = await open(options).logs();
+    await expect(first!.client.membership('forged')).rejects.toMatchObject({ code });
     await Promise.all([own.close(), fork.close()]);
   });
 

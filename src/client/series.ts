@@ -32,7 +32,7 @@ import {
 import { createClient, isBaseUrl, SHARED_OPTIONS, type Client, type ClientOptions } from './client.ts';
 import { changedField, type FieldRule } from './field-query.ts';
 import { type FindOptions } from './find.ts';
-import { isSameState, type HeadStore } from './verified-head.ts';
+import { isSameState, type HeadStore, type SavedHead } from './verified-head.ts';
 import { type LoggedEvent } from './logged-event.ts';
 import { resolveEndpoints, fetchOrigin } from './endpoint-resolver.ts';
 import { successorMissing } from './successor.ts';
@@ -244,7 +244,15 @@ function openPrefix(options: SeriesOptions, length: number): Series {
   function clientOf(log: Verifier, own: Partial<ClientOptions>): Client {
     const vkey = formatVkey(log);
     const trusted: Trust = { log, policy: policyFor(policies, log) };
-    const headStore = headStoreOf?.(vkey);
+    const store = headStoreOf?.(vkey);
+    const headStore: HeadStore = {
+      load: async () => store?.load(),
+      async save(head, previous) {
+        const end = known.find(({ origin }) => origin === log.name)?.end;
+        if (end) requireFinal(snapshotOf(head), end);
+        await store?.save(head, previous);
+      },
+    };
     return createClient({ ...shared, tenant, endpoints, transport, trust: trusted, headStore, ...own });
   }
 
@@ -429,7 +437,18 @@ async function headOf(client: Client): Promise<Snapshot> {
   return parseSignedSnapshot(await client.head()).snapshot;
 }
 
-/** A successor note has no snapshot that could become the head, so the root is compared. */
+function snapshotOf({ rotations: _, ...signed }: SavedHead): Snapshot {
+  return parseSignedSnapshot(signed).snapshot;
+}
+
+/** A successor note does not become the head, so a key holder could otherwise extend or fork it. */
+function requireFinal(snapshot: Snapshot, end: LogEnd): void {
+  // An honest node can lag, or still have the lost events.
+  if (snapshot.version !== end.size - 1) throw finalSnapshotMissing(end);
+  if (!isFinal(snapshot, end))
+    throw new QedError('consistency-mismatch', `version ${snapshot.version} contradicts the end of the log`);
+}
+
 function isFinal(snapshot: Snapshot, { size, root }: LogEnd): boolean {
   return isSameState(snapshot, { version: size - 1, historyDigest: root });
 }
