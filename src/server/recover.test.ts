@@ -122,6 +122,23 @@ describe('quorum loss', () => {
       expect(await codeOfPromise(cluster.start('a'))).toBe('node-mismatch');
     }));
 
+  it('queries a witness again once those records are applied', () =>
+    withTestCluster(async (cluster) => {
+      await appendOnce(cluster, 'one');
+      await appendToWalOnly(cluster, 'two');
+      const witnesses = {
+        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
+        isOpen: true,
+        // It has cosigned another tree of size 2.
+        post: (_url: string, body: Uint8Array) =>
+          Promise.resolve({
+            status: Buffer.from(body).toString().startsWith('old 2') ? 422 : 409,
+            bytes: encodeUtf8('2\n'),
+          }),
+      };
+      expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ status: 'failed', size: 2 });
+    }));
+
   it('rejects a survivor that is behind the archive, a mirror or a witness', () =>
     withTestCluster(async (cluster) => {
       const archive = { files: memoryFiles(), everyMs: 50 };

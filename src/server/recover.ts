@@ -2,8 +2,8 @@
 //
 // The whole WAL is kept. A follower learns of a commit after the leader has acknowledged it, so
 // records beyond the local commit index may be acknowledged. Applying them cannot be undone. The
-// checks therefore run first, against the largest size that these records can produce, and their
-// checkpoints are compared again with the result. In between, a marker prevents a start.
+// checks therefore run first, against the largest size that these records can produce, and
+// again on the result. In between, a marker prevents a start.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
@@ -140,47 +140,42 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
   for (const records of engine.records(state.position, engine.last.index))
     for (const record of records) pending += entriesIn(record);
 
-  const external = externalChecks(node, options);
   const outboxPath = join(path, 'outbox');
   const outbox = outboxCheck(outboxPath);
-  const all = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...external];
-  const unknown = skippedChecks.find(
-    (skipped) => !SCAN_CHECKS.includes(skipped) && !all.some(({ name }) => name === skipped),
-  );
+  const own = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox];
+  const external = externalChecks(node, options).map(({ name }) => name);
+  const names = [...SCAN_CHECKS, ...own.map(({ name }) => name), ...external];
+  const unknown = skippedChecks.find((name) => !names.includes(name));
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
-  const checks = all.filter(({ name }) => !skippedChecks.includes(name));
-  async function checkLocal(): Promise<readonly CheckResult[]> {
-    const scans = SCAN_CHECKS.filter((name) => !skippedChecks.includes(name));
-    const results = scans.length > 0 ? await scanSegments(state, pending) : [];
-    return [
-      { name: 'data', status: 'verified', message: `${path} can be opened` },
-      ...results.filter(({ name }) => scans.includes(name)),
-    ];
-  }
-  // Not beside the other checks, because a long scan would cause their timeouts.
-  let local = await checkLocal();
-  const outcomes = await Promise.all(checks.map(runCheck));
-  const evaluate = (): Verdict =>
-    decideVerdict(
-      [...local, ...checks].map(({ name }) => name),
-      [...local, ...outcomes.map((outcome) => compare(outcome, state, pending))],
-    );
+  const isWanted = (name: string): boolean => !skippedChecks.includes(name);
 
-  if (!isDryRun && evaluate().status === 'verified') {
+  async function evaluate(): Promise<Verdict> {
+    // Not beside the other checks, because a long scan would cause their timeouts.
+    const scanned = SCAN_CHECKS.some(isWanted) ? await scanSegments(state, pending) : [];
+    const checks = [...own, ...externalChecks(node, options)].filter(({ name }) => isWanted(name));
+    const outcomes = await Promise.all(checks.map(runCheck));
+    return decideVerdict(names.filter(isWanted).concat('data'), [
+      { name: 'data', status: 'verified', message: `${path} can be opened` },
+      ...scanned.filter(({ name }) => isWanted(name)),
+      ...outcomes.map((outcome) => compare(outcome, state, pending)),
+    ]);
+  }
+
+  let verdict = await evaluate();
+  if (!isDryRun && verdict.status === 'verified') {
     await setMarker(path, 'recovering');
     await applyUpTo(engine.last.index, node);
     const hadPending = pending > 0;
     pending = 0;
-    // The WAL may have placed a hold on payloads that counted as expired.
-    if (hadPending) local = await checkLocal();
+    // The WAL may contradict a checkpoint, or place a hold on payloads that counted as expired.
+    if (hadPending) verdict = await evaluate();
   }
-  const verdict = evaluate();
   const isRecovered = !isDryRun && verdict.status === 'verified';
   // Read before the suspension, which takes the version of the first lost event.
   const [size, time] = [state.balloon.size, state.balloon.snapshot?.time];
   if (isRecovered) {
     // The node would refuse to serve a log that contradicts its outbox.
-    if (!checks.includes(outbox)) await rm(outboxPath, { recursive: true, force: true });
+    if (!isWanted(outbox.name)) await rm(outboxPath, { recursive: true, force: true });
     await suspendKeys(state, Date.now());
     await engine.forceNewCluster(state.position);
     await clearMarkers(path);
@@ -195,7 +190,7 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
     pending,
     oldMembers: engine.peers.map(({ nodeId }) => nodeId),
     skippedChecks,
-    hasExternalCheck: external.some((check) => checks.includes(check)),
+    hasExternalCheck: external.some(isWanted),
   };
 }
 
