@@ -32,7 +32,6 @@ import { type Cosigner } from '../../src/crypto/signer.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency, startRootOf } from '../../src/trees/history/verify.ts';
-import { emptyRoot } from '../../src/trees/history/merkle.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { openOwnState } from '../runtime/snapshots/saved-signatures.ts';
 
@@ -243,10 +242,9 @@ function rejectionOf(
   if (oldSize !== known) return { status: 409, size: known };
   if (latest && size === known && !equalBytes(latest.root, root))
     return rejected(409, 'another tree of that size was cosigned');
-  const isEmpty = size === 0 && !equalBytes(root, emptyRoot(hash));
   const follows = latest && known > 0 && size >= known;
   const holds = follows ? checkConsistency(hash, known, latest.root, size, root, proof) : proof.length === 0;
-  return holds && !isEmpty ? undefined : rejected(422, 'invalid consistency proof');
+  return holds ? undefined : rejected(422, 'invalid consistency proof');
 }
 
 /** The response to a malformed request or an unsigned checkpoint. */
@@ -255,6 +253,7 @@ function parseRejection(error: unknown): WitnessResponse {
   const isUnsigned = error.code === 'note-unsigned' || error.code === 'signature-invalid';
   if (isUnsigned) return rejected(403, 'the checkpoint is not signed by the log');
   if (error.code === 'key-retired') return rejected(403, 'the checkpoint is signed only by a retired key');
+  if (error.code === 'consistency-mismatch') return rejected(422, error.message);
   if (error.kind === 'bug') throw error;
   return rejected(400, error.message);
 }

@@ -1,5 +1,5 @@
 // Checkpoint and cosignature formats, and rejection of forged or malformed input.
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { QedError } from '../base/errors.ts';
@@ -47,8 +47,13 @@ describe('a checkpoint', () => {
     expect(openCheckpoint(encodeUtf8(note), log.verifier)).toEqual(checkpoint);
   });
 
-  it.each([0, 1, 2 ** 31, 2 ** 32, 2 ** 53 - 1])('round-trips with size %d', (size) => {
+  it.each([1, 2 ** 31, 2 ** 32, 2 ** 53 - 1])('round-trips with size %d', (size) => {
     expect(open(log.signCheckpoint({ size, root })).size).toBe(size);
+  });
+
+  it('has size 0 only with the root of an empty tree', () => {
+    expect(open(log.signCheckpoint({ size: 0, root: createHash('sha256').digest() })).size).toBe(0);
+    expect(codeOf(() => open(log.signCheckpoint({ size: 0, root })))).toBe('consistency-mismatch');
   });
 
   it('opens as published by a Certificate Transparency log, with a public witness', () => {

@@ -39,6 +39,9 @@ export interface Cosignature {
   readonly time: number;
 }
 
+/** SHA-256 of no bytes. */
+const EMPTY_TREE_ROOT = '47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=';
+
 /**
  * Returns the checkpoint in a note. Throws unless the log's key has signed the note and the origin
  * is the log's name. The signature of a retired key is not enough: see retired-key.ts.
@@ -55,6 +58,12 @@ export function openCheckpoint(
   if (checkpoint.origin !== log.name) {
     throw new QedError('origin-mismatch', `the checkpoint origin does not match the signing key ${log.name}`);
   }
+  // Callers take size 0 for a prefix of every tree, without comparing roots.
+  if (checkpoint.size === 0 && encodeBase64(checkpoint.root) !== EMPTY_TREE_ROOT)
+    throw new QedError(
+      'consistency-mismatch',
+      'the checkpoint has size 0, but not the root of an empty tree',
+    );
   return checkpoint;
 }
 
