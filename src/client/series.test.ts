@@ -343,6 +343,26 @@ describe('a malicious server', () => {
     await Promise.all([own.close(), fork.close()]);
   });
 
+  it('cannot end a log before the state that proved its predecessor', async () => {
+    const own = await openTestSeries();
+    const second = await own.rollOver();
+    const { verifier: successor } = (await own.rollOver()).node.identity.signer;
+    const endpoints = own.logs.map(({ url }) => url);
+    const options = { endpoints, transport: own.transport, acceptLoss: [formatVkey(successor)] };
+    const last = { ...(await open(options).logs())[1]!.end!, origin: 'example.org/2' };
+    // A longer history of the second log, with the real note.
+    const fork = await openTestSeries();
+    const longer = await fork.rollOver();
+    for (let i = 0; i <= last.size; i++) await longer.add(`forged ${i}`);
+    const note = encodeUtf8(JSON.stringify({ note: signSuccession(keyOfSeed(102), { successor, last }) }));
+    own.hosts.set('log1.example.org', fork.transport);
+    own.hosts.set(new URL(second.url).host, (method, url, ...rest) =>
+      (url.endsWith('/successor') ? response(note) : fork.transport)(method, url, ...rest),
+    );
+    await expect(open(options).logs()).rejects.toMatchObject({ code: 'head-rollback' });
+    await Promise.all([own.close(), fork.close()]);
+  });
+
   it("cannot serve a fork with a successor's retired key if the caller names the current one", async () => {
     const [real, fork] = [await openTestSeries(), await openTestSeries()];
     const second = await real.rollOver();

@@ -200,6 +200,8 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       if (!end) return findUnreached();
       if (!last.end) await confirm(last, end, resolved.get(last.origin) ?? []);
       known.splice(-1, 1, { ...last, end });
+      // A gateway, which opens a prefix, may have verified the events that it redelivers.
+      if (length === Infinity) await checkWithinEnd(last, end);
       if (!end.successor) return findUnreached();
       checkNext(end.successor);
       try {
@@ -437,6 +439,23 @@ async function headOf(client: Client): Promise<Snapshot> {
   return parseSignedSnapshot(await client.head()).snapshot;
 }
 
+/**
+ * `end` cannot compare a note with a larger head. That head may be from a fork, and so may the
+ * predecessor that was proven in it.
+ */
+async function checkWithinEnd({ origin, client }: SeriesLog, end: LogEnd): Promise<void> {
+  const head = await client.head();
+  const version = head ? parseSignedSnapshot(head).snapshot.version : -1;
+  if (version >= end.size)
+    throw new QedError(
+      'head-rollback',
+      `${origin} ends at size ${end.size}, but version ${version} was verified`,
+      {
+        hint: 'If those events were lost, use a node restored from the archive, and a new pins file or head store.',
+      },
+    );
+}
+
 function snapshotOf({ rotations: _, ...signed }: SavedHead): Snapshot {
   return parseSignedSnapshot(signed).snapshot;
 }
@@ -469,12 +488,10 @@ async function queryLog(
 ): Promise<Membership | QedError> {
   try {
     // A lagging node may lack the last entries.
-    for (const linearizable of [false, true]) {
-      const found = await client.membership(query, { linearizable });
-      requirePassed(found.verdict.checks);
-      if (!end || isFinal(found.signedSnapshot.snapshot, end)) return found;
-    }
-    return queryFailed(origin, finalSnapshotMissing(end!));
+    const found = await client.membership(query, { linearizable: end !== undefined });
+    requirePassed(found.verdict.checks);
+    if (!end || isFinal(found.signedSnapshot.snapshot, end)) return found;
+    return queryFailed(origin, finalSnapshotMissing(end));
   } catch (error) {
     if (!(error instanceof QedError) || error.kind === 'verification') throw error;
     return queryFailed(origin, error);
