@@ -69,10 +69,10 @@ function formatReport(report: RecoveryReport): string {
   ].join('\n');
 }
 
-function nextStep({ status, isRecovered, oldMembers }: RecoveryReport): string {
+function nextStep({ status, checks, isRecovered, oldMembers }: RecoveryReport): string {
   if (status === 'failed')
     return 'Not recovered: this node is corrupt, or continuing from it would fork the log. See docs/guides/recovery.md.';
-  if (status === 'incomplete')
+  if (checks.some((check) => check.status === 'incomplete' && !('isDeferred' in check)))
     return 'Not recovered: a check could not be completed. Fix the cause, or name it with --skip-check.';
   if (!isRecovered) return 'Dry run. To recover from this node, use --accept-data-loss instead of --dry-run.';
   const removed = oldMembers.length > 0 ? ` Removed members: ${oldMembers.join(', ')}.` : '';

@@ -10,6 +10,7 @@ import { resolveCurrentKey } from '../archive/rotations.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { keyAfter } from '../crypto/log-key.ts';
+import { type PolicyKey } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../base/errors.ts';
@@ -19,11 +20,7 @@ import { type MemberRecord } from '../consensus/peers/members.ts';
 import { lastPublishedHead } from '../node/publish/outbox.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { type Mirror, type WitnessConfig } from '../node/publish/publishing.ts';
-import {
-  createWitnessClient,
-  type SizedCheckpoint,
-  type WitnessClientOptions,
-} from '../node/publish/witness-client.ts';
+import { createWitnessClient, type SizedCheckpoint } from '../node/publish/witness-client.ts';
 import { CHECKPOINT, NEXT, readNote } from '../archive/signed-notes.ts';
 
 export interface RecoveryCheck {
@@ -107,37 +104,60 @@ function openNote(note: string | undefined, key: Verifier): TreeHead {
   return openCheckpoint(note, includingRetired(key), nativeVerify);
 }
 
-/** A witness reveals its size only in response to a checkpoint, so `committed` is sent to it. */
+/**
+ * A witness reveals its state only in response to a checkpoint, and cosigns any that extends it.
+ * This node's history may be a fork, so each witness gets only size 0, and then its own size.
+ */
 export function witnessChecks(
-  { policy, post }: WitnessConfig,
-  committed: SizedCheckpoint,
-  incremental: WitnessClientOptions['incremental'],
+  config: WitnessConfig,
+  size: number,
+  signAt: (size: number) => string,
 ): readonly RecoveryCheck[] {
-  const ignore = (): void => undefined;
-  return policy.witnesses.flatMap((witness) => {
-    let cosigned: number | 'other' = 0;
-    const client = createWitnessClient({
-      // Each witness is its own quorum here, so that every failure is reported.
-      policy: { logs: [], witnesses: [witness], quorum: { kind: 'witness', verifier: witness.verifier } },
-      post,
-      incremental,
-      isOpen: false,
-      onResponse: ignore,
-      onQuorum: ignore,
-      onError: ignore,
-      onConflict: (seen) => Promise.resolve(void (cosigned = seen)),
-      now: () => performance.now(),
-      jitter: Math.random,
-    });
-    return client.sources(committed).map(({ name, query }) => ({
-      name,
+  return config.policy.witnesses
+    .filter(({ url }) => url !== undefined)
+    .map((witness) => ({
+      name: witness.verifier.name,
       success: NOTHING_NEWER,
-      async run(signal: AbortSignal) {
-        await query(signal);
+      async run(signal) {
+        const probe = (at: number) => submit(config, witness, { size: at, checkpoint: signAt(at) }, signal);
+        let cosigned = await probe(0);
+        if (cosigned !== 'other' && cosigned > 0 && cosigned <= size) {
+          const seen = await probe(cosigned);
+          if (seen !== 'other' && seen !== cosigned)
+            throw new QedError('busy', 'the witness has just cosigned a larger tree: a node is running');
+          cosigned = seen;
+        }
         if (cosigned === 'other')
           throw new QedError('head-rollback', 'the witness cosigned a different history');
         return [{ size: cosigned, root: undefined }];
       },
     }));
+}
+
+/** Resolves with the size that the witness has cosigned, or `other` for a different history. */
+async function submit(
+  { post }: WitnessConfig,
+  witness: PolicyKey,
+  submission: SizedCheckpoint,
+  signal: AbortSignal,
+): Promise<number | 'other'> {
+  const ignore = (): void => undefined;
+  let cosigned: number | 'other' = submission.size;
+  const client = createWitnessClient({
+    // Each witness is its own quorum here, so that every failure is reported.
+    policy: { logs: [], witnesses: [witness], quorum: { kind: 'witness', verifier: witness.verifier } },
+    post,
+    incremental() {
+      throw new QedError('server-failed', 'the witness has reported two different sizes');
+    },
+    isOpen: false,
+    onResponse: ignore,
+    onQuorum: ignore,
+    onError: ignore,
+    onConflict: (seen) => Promise.resolve(void (cosigned = seen)),
+    now: () => performance.now(),
+    jitter: Math.random,
   });
+  await client.sources(submission)[0]!.query(signal);
+  return cosigned;
 }

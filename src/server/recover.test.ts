@@ -20,7 +20,7 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { parsePolicy } from '../crypto/policy.ts';
 import { nodeDisk } from '../storage/disk.ts';
 import { openWal } from '../consensus/wal/wal.ts';
-import { recover, type RecoverOptions, type RecoveryReport } from './recover.ts';
+import { recover, type RecoverOptions } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { closeLog } from '../features/closing/service.ts';
 import { TABLES } from '../features/tables.ts';
@@ -94,19 +94,16 @@ describe('quorum loss', () => {
       await appendOnce(cluster, 'one');
       const sources = mirrorWith(await appendToWalOnly(cluster, 'two'));
       expect(await recoverIn(cluster, 'a', { ...sources, isDryRun: true })).toMatchObject({
-        status: 'verified',
+        status: 'incomplete',
+        checks: expect.arrayContaining([
+          expect.objectContaining({ name: 'mirror', isDeferred: true }),
+        ]) as unknown,
         isRecovered: false,
         size: 1,
         pending: 1,
       });
-      const payloadsOf = ({ checks }: RecoveryReport) =>
-        checks.find(({ name }) => name === 'payloads')!.message;
-      expect(payloadsOf(await recoverIn(cluster, 'a', { isDryRun: true }))).toContain('checked again');
-      for (let run = 0; run < 2; run++) {
-        const report = await recoverIn(cluster, 'a', sources);
-        expect(report).toMatchObject({ isRecovered: true, size: 2 });
-        expect(payloadsOf(report)).not.toContain('checked again');
-      }
+      for (let run = 0; run < 2; run++)
+        expect(await recoverIn(cluster, 'a', sources)).toMatchObject({ isRecovered: true, size: 2 });
       expect(has(await cluster.start('a'), 'two')).toBe(true);
     }));
 
@@ -137,6 +134,29 @@ describe('quorum loss', () => {
           }),
       };
       expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ status: 'failed', size: 2 });
+    }));
+
+  it('lets no witness cosign those records', () =>
+    withTestCluster(async (cluster) => {
+      const first = await appendOnce(cluster, 'one');
+      await appendToWalOnly(cluster, 'two');
+      const sizes: string[] = [];
+      const witnesses = {
+        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
+        isOpen: true,
+        post(_url: string, body: Uint8Array) {
+          const [old, , origin, size] = Buffer.from(body).toString().split('\n');
+          sizes.push(size!);
+          const head = { origin: origin!, size: 1, root: Buffer.from(first.split('\n')[2]!, 'base64') };
+          const [status, text] = old === 'old 1' ? [200, witness(3).cosign(head, 1)] : [409, '1\n'];
+          return Promise.resolve({ status, bytes: encodeUtf8(text) });
+        },
+      };
+      const mirrors = [{ name: 'mirror', checkpoint: () => Promise.reject(new Error('down')) }];
+      expect(await recoverIn(cluster, 'a', { witnesses, mirrors })).toMatchObject({ isRecovered: false });
+      expect(sizes).toEqual([]);
+      expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ isRecovered: true, size: 2 });
+      expect(new Set(sizes)).toEqual(new Set(['0', '1']));
     }));
 
   it('rejects a survivor that is behind the archive, a mirror or a witness', () =>

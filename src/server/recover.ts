@@ -34,6 +34,7 @@ import { openIdentity, type Identity } from '../node/startup/identity.ts';
 import { createByteMac } from '../node/startup/join-mac.ts';
 import { clearMarkers, hasMarker, setMarker } from '../node/safety/marker-files.ts';
 import { resolveEtcdTarget } from '../node/startup/open-etcd.ts';
+import { emptyRoot } from '../trees/history/merkle.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
@@ -65,7 +66,15 @@ export interface RecoverOptions extends Pick<
   readonly skippedChecks?: readonly string[] | undefined;
 }
 
-export interface RecoveryReport extends Verdict {
+interface Result extends CheckResult {
+  /** Incomplete only because the WAL is not applied yet. */
+  readonly isDeferred?: boolean;
+}
+
+const allowsRecovery = ({ status, isDeferred }: Result): boolean =>
+  status === 'verified' || isDeferred === true;
+
+export interface RecoveryReport extends Verdict<Result> {
   readonly isRecovered: boolean;
   readonly nodeId: string;
   readonly last: EngineRecovery['last'];
@@ -142,27 +151,34 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
 
   const outboxPath = join(path, 'outbox');
   const outbox = outboxCheck(outboxPath);
-  const own = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox];
-  const external = externalChecks(node, options).map(({ name }) => name);
-  const names = [...SCAN_CHECKS, ...own.map(({ name }) => name), ...external];
+  const copies = copyChecks(node, options);
+  const readOnly = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...copies];
+  const external = [...copies, ...witnessesOf(node, options)].map(({ name }) => name);
+  const names = [...new Set([...SCAN_CHECKS, ...readOnly.map(({ name }) => name), ...external])];
   const unknown = skippedChecks.find((name) => !names.includes(name));
   if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
   const isWanted = (name: string): boolean => !skippedChecks.includes(name);
 
-  async function evaluate(): Promise<Verdict> {
+  async function runAll(checks: readonly RecoveryCheck[]): Promise<readonly Result[]> {
+    const outcomes = await Promise.all(checks.filter(({ name }) => isWanted(name)).map(runCheck));
+    return outcomes.map((outcome) => compare(outcome, state, pending));
+  }
+
+  async function evaluate(): Promise<Verdict<Result>> {
     // Not beside the other checks, because a long scan would cause their timeouts.
     const scanned = SCAN_CHECKS.some(isWanted) ? await scanSegments(state, pending) : [];
-    const checks = [...own, ...externalChecks(node, options)].filter(({ name }) => isWanted(name));
-    const outcomes = await Promise.all(checks.map(runCheck));
-    return decideVerdict(names.filter(isWanted).concat('data'), [
+    const results: Result[] = [
       { name: 'data', status: 'verified', message: `${path} can be opened` },
       ...scanned.filter(({ name }) => isWanted(name)),
-      ...outcomes.map((outcome) => compare(outcome, state, pending)),
-    ]);
+      ...(await runAll(readOnly)),
+    ];
+    // Last, because a witness reports a checkpoint of a fork as tampering.
+    if (results.every(allowsRecovery)) results.push(...(await runAll(witnessesOf(node, options))));
+    return decideVerdict(names.filter(isWanted).concat('data'), results);
   }
 
   let verdict = await evaluate();
-  if (!isDryRun && verdict.status === 'verified') {
+  if (!isDryRun && verdict.checks.every(allowsRecovery)) {
     await setMarker(path, 'recovering');
     await applyUpTo(engine.last.index, node);
     const hadPending = pending > 0;
@@ -195,16 +211,16 @@ async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<
 }
 
 /** The other nodes will copy all data from this one, so it must be intact and complete. */
-async function scanSegments(state: StateMachine, pending: number): Promise<readonly CheckResult[]> {
+async function scanSegments(state: StateMachine, pending: number): Promise<readonly Result[]> {
   const { balloon, entries, payloads } = state;
   const time = Date.now() - SKEW_MS;
   // The list of withheld payloads would miss those that were deleted while the clock was ahead.
-  const isRequired = (version: number): boolean =>
+  const wasStored = (version: number): boolean =>
     entries.kind(version) === KIND.client &&
     decodeHeader(entries.header(version))!.stored &&
-    payloads.erasedBy(version) === undefined &&
-    isOwed(state, version, time);
+    payloads.erasedBy(version) === undefined;
   let missing: number | undefined;
+  let hasExpired = false;
   try {
     for (let from = 0; from < balloon.size;) {
       const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
@@ -216,23 +232,28 @@ async function scanSegments(state: StateMachine, pending: number): Promise<reado
           `the payload of version ${wrong.version} does not match its digest`,
         );
       const present = new Set(rows.map(({ version }) => version));
-      for (; from < next; from++)
-        if (missing === undefined && !present.has(from) && isRequired(from)) missing = from;
+      for (; from < next; from++) {
+        if (present.has(from) || !wasStored(from)) continue;
+        if (isOwed(state, from, time)) missing ??= from;
+        else hasExpired = true;
+      }
     }
   } catch (error) {
     return SCAN_CHECKS.map((name) => checkFromError(name, error));
   }
+  const checksums: Result = {
+    name: 'checksums',
+    status: 'verified',
+    message: 'stored entries and payloads match',
+  };
   const lack = `this node lacks payloads, the first at version ${missing}`;
-  const caveat = pending > 0 ? ', to be checked again once the WAL is applied' : '';
+  if (missing !== undefined)
+    return [checksums, checkFromError('payloads', new QedError('payload-withheld', lack))];
+  if (hasExpired && pending > 0)
+    return [checksums, defer('payloads', 'a hold may apply to expired payloads')];
   return [
-    { name: 'checksums', status: 'verified', message: 'stored entries and payloads match' },
-    missing === undefined
-      ? {
-          name: 'payloads',
-          status: 'verified',
-          message: `every payload is stored, erased or expired${caveat}`,
-        }
-      : checkFromError('payloads', new QedError('payload-withheld', lack)),
+    checksums,
+    { name: 'payloads', status: 'verified', message: 'every payload is stored, erased or expired' },
   ];
 }
 
@@ -257,15 +278,24 @@ function entriesIn({ payload }: CommittedRecord): number {
   }
 }
 
-function externalChecks(
-  { identity: { signer }, state: { balloon } }: StoppedNode,
-  { archive, mirrors = [], witnesses }: RecoverOptions,
+function copyChecks(
+  { identity: { signer } }: StoppedNode,
+  { archive, mirrors = [] }: RecoverOptions,
 ): readonly RecoveryCheck[] {
   const checks = mirrors.map((mirror) => mirrorCheck(mirror, signer.verifier));
-  if (archive) checks.push(archiveCheck(archive.files, signer.verifier));
-  if (!witnesses) return checks;
-  const committed = { size: balloon.size, checkpoint: signer.signCheckpoint(balloon.view.history) };
-  return [...checks, ...witnessChecks(witnesses, committed, (start, end) => balloon.incremental(start, end))];
+  return archive ? [...checks, archiveCheck(archive.files, signer.verifier)] : checks;
+}
+
+function witnessesOf(
+  { identity: { signer }, state }: StoppedNode,
+  { witnesses }: RecoverOptions,
+): readonly RecoveryCheck[] {
+  const signAt = (size: number): string => signer.signCheckpoint({ size, root: rootAt(state, size) });
+  return witnesses ? witnessChecks(witnesses, state.balloon.size, signAt) : [];
+}
+
+function rootAt({ balloon }: StateMachine, size: number): Uint8Array {
+  return size === 0 ? emptyRoot(hash) : balloon.snapshotAt(size - 1).snapshot.historyDigest;
 }
 
 interface Outcome {
@@ -289,22 +319,28 @@ async function runCheck({ name, success, run }: RecoveryCheck): Promise<Outcome>
   }
 }
 
-function compare({ result, heads }: Outcome, { balloon }: StateMachine, pending: number): CheckResult {
-  const rootAt = (size: number): Uint8Array => balloon.snapshotAt(size - 1).snapshot.historyDigest;
+function defer(name: string, finding: string): Result {
+  const message = `${finding}; only a recovery applies the WAL and completes this check`;
+  return { name, status: 'incomplete', message, isDeferred: true };
+}
+
+function compare({ result, heads }: Outcome, state: StateMachine, pending: number): Result {
+  const { balloon } = state;
+  const local = { size: balloon.size, rootAt: (size: number) => rootAt(state, size) };
   const fail = (message: string): CheckResult => ({
     ...result,
     status: 'failed',
     code: 'head-rollback',
     message,
   });
-  if (heads.some((head) => relationOf(head, { size: balloon.size, rootAt }) === 'other'))
+  if (heads.some((head) => relationOf(head, local) === 'other'))
     return fail('has a checkpoint of a different history');
   const signed = Math.max(0, ...heads.map(({ size }) => size));
   const available = balloon.size + pending;
   if (signed > available)
     return fail(`has a checkpoint of size ${signed}: this node lacks versions ${available} to ${signed - 1}`);
   if (signed <= balloon.size) return result;
-  return { ...result, message: `has a checkpoint of size ${signed}, to be compared once the WAL is applied` };
+  return defer(result.name, `has a checkpoint of size ${signed}`);
 }
 
 /** A node on etcd, or a restored directory, which bootstraps a cluster on first start anyway. */
