@@ -15,6 +15,8 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 import { createCosigner, createLogSigner, signSuccession } from '../crypto/signer.ts';
 import { formatBoundCredential } from './bound-credential.ts';
+import { createClient } from './client.ts';
+import { formatSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { openSeries, type SeriesLog, type SeriesOptions } from './series.ts';
 import { type Transport } from './transport.ts';
@@ -343,6 +345,48 @@ describe('a malicious server', () => {
     await Promise.all([own.close(), fork.close()]);
   });
 
+  it('cannot change the stored head from a minority of endpoints, or hide a conflict there', async () => {
+    const [own, fork] = [await openTestSeries(), await openTestSeries()];
+    await own.logs[0]!.add('real');
+    const { verifier: successor } = (await own.rollOver()).node.identity.signer;
+    for (const event of ['a', 'longer', 'fork']) await fork.logs[0]!.add(event);
+    const urls = own.logs.map(({ url }) => url);
+    const [closed] = await open({ endpoints: urls, transport: own.transport }).logs();
+    const note = signSuccession(keyOfSeed(101), {
+      successor,
+      last: { ...closed!.end!, origin: 'example.org/1' },
+    });
+    const truth = own.hosts.get('log1.example.org')!;
+    const withNote: Transport = (method, url, ...rest) =>
+      (url.endsWith('/successor') ? response(encodeUtf8(JSON.stringify({ note }))) : truth)(
+        method,
+        url,
+        ...rest,
+      );
+    own.hosts.set('log1.example.org', withNote).set('second.example.org', withNote);
+    own.hosts.set('liar.example.org', fork.hosts.get('log1.example.org')!);
+    let stored: unknown;
+    const store = {
+      load: () => Promise.resolve(stored),
+      save: (head: unknown) => Promise.resolve(void (stored = head)),
+    };
+    const logs = () =>
+      open({
+        endpoints: [...urls, 'http://second.example.org', 'http://liar.example.org'],
+        transport: own.transport,
+        readFrom: 'stay',
+        acceptLoss: [formatVkey(successor)],
+        headStoreOf: (vkey) => (vkey === closed!.vkey ? store : undefined),
+      }).logs();
+    await logs();
+    expect(stored).toBeUndefined();
+    stored = await createClient({ endpoints: [urls[0]!], transport: truth, trust: closed!.vkey })
+      .snapshot(0)
+      .then(formatSignedSnapshot);
+    await expect(logs()).rejects.toMatchObject({ code: 'consistency-mismatch' });
+    await Promise.all([own.close(), fork.close()]);
+  });
+
   it('cannot end a log before the state that proved its predecessor', async () => {
     const own = await openTestSeries();
     const second = await own.rollOver();
@@ -476,8 +520,17 @@ describe('a malicious server', () => {
       discover: false,
       readFrom: 'stay',
     });
-    await expect(series.logs()).rejects.toMatchObject({ code: 'busy' });
+    await expect(series.logs()).rejects.toMatchObject({ code: 'consistency-mismatch' });
     await liar.close();
+    // A real closing also needs the majority.
+    await own.rollOver();
+    const truth = own.hosts.get('log1.example.org')!;
+    for (const host of ['liar.example.org', 'second.example.org'])
+      own.hosts.set(host, (method, url, ...rest) =>
+        (url.includes('/successor') ? notFound : truth)(method, url, ...rest),
+      );
+    const reordered = { endpoints: [endpoints[1]!, endpoints[0]!, endpoints[2]!], readFrom: 'stay' } as const;
+    await expect(open({ ...reordered, transport: own.transport }).logs()).rejects.toThrow('only 1 of 3');
     await own.close();
   });
 });

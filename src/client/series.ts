@@ -18,6 +18,7 @@ import { isOrSucceeds } from '../crypto/log-key.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { type EventQuery, type Membership } from './proof-requests.ts';
 import {
@@ -201,7 +202,7 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       if (!last.end) await confirm(last, end, resolved.get(last.origin) ?? []);
       known.splice(-1, 1, { ...last, end });
       // A gateway, which opens a prefix, may have verified the events that it redelivers.
-      if (length === Infinity) await checkWithinEnd(last, end);
+      if (length === Infinity) await checkWithinEnd(last, end, headStoreOf?.(last.vkey));
       if (!end.successor) return findUnreached();
       checkNext(end.successor);
       try {
@@ -260,16 +261,22 @@ function openPrefix(options: SeriesOptions, length: number): Series {
 
   /** Throws unless the witness quorum or a majority of endpoints confirms the final state. */
   async function confirm(
-    { origin, vkey }: SeriesLog,
+    { origin, vkey, client }: SeriesLog,
     end: LogEnd,
     resolved: readonly string[],
   ): Promise<void> {
     const log = parseVkey(vkey);
     const isCosigned = end.note === undefined && needsQuorum(policyFor(policies, log));
     const others = isCosigned || resolved.length < 2 ? [] : resolved;
+    // One endpoint must not change the stored head: it may be outvoted.
+    const headStore: HeadStore = { load: () => client.head(), save: () => Promise.resolve() };
+    const own = { trust: client.trust!, headStore, discover: false };
     const responses = await Promise.allSettled(
-      others.map((endpoint) => clientOf(log, { endpoints: [endpoint], discover: false }).end(ANY_END)),
+      others.map((endpoint) => clientOf(log, { ...own, endpoints: [endpoint] }).end(ANY_END)),
     );
+    for (const one of responses)
+      if (one.status === 'rejected' && fieldOf(one.reason, 'code') === 'consistency-mismatch')
+        throw one.reason;
     const ends = responses.flatMap((one) => (one.status === 'fulfilled' && one.value ? [one.value] : []));
     for (const other of ends) checkSameSuccessor(log, end, other);
     if (end.closedAt === null && !accepted.some(({ name }) => name === end.successor!.name))
@@ -443,9 +450,14 @@ async function headOf(client: Client): Promise<Snapshot> {
  * `end` cannot compare a note with a larger head. That head may be from a fork, and so may the
  * predecessor that was proven in it.
  */
-async function checkWithinEnd({ origin, client }: SeriesLog, end: LogEnd): Promise<void> {
-  const head = await client.head();
-  const version = head ? parseSignedSnapshot(head).snapshot.version : -1;
+async function checkWithinEnd(
+  { origin, client }: SeriesLog,
+  end: LogEnd,
+  store: HeadStore | undefined,
+): Promise<void> {
+  // Another client may have changed the store.
+  const heads = [await client.head(), (await store?.load()) as SavedHead | undefined];
+  const version = Math.max(...heads.map((head) => (head ? snapshotOf(head).version : -1)));
   if (version >= end.size)
     throw new QedError(
       'head-rollback',
