@@ -1,4 +1,6 @@
 // Every SDK method, verifier and command needs an adversarial scenario, or a reason to have none.
+import { createLogSigner } from '../../src/crypto/signer.ts';
+import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { flatten } from '../../cmd/cli/command-tree.ts';
 import { describeCommands, run } from '../../cmd/main.ts';
 import * as sdk from '../../src/client/index.ts';
@@ -73,7 +75,7 @@ it('has a scenario or an exemption for every operation', async () => {
   const options = { endpoints: ['http://127.0.0.1:1'], trust: 'none' };
   const operations = [
     ...methodsOf('client.', sdk.createClient(options)),
-    ...methodsOf('series.', sdk.openSeries(options)),
+    ...methodsOf('series.', sdk.openSeries({ ...options, trust: createLogSigner('log', keyOfSeed(1)).vkey })),
     ...methodsOf('', sdk).filter((name) => name.startsWith('verify')),
   ];
   for (const command of await describeCommands()) {

@@ -186,7 +186,10 @@ describe('a signed snapshot', () => {
     ],
     [
       'an empty log, signed',
-      () => withCheckpoint(noteOf({ ...honest, size: 0 }, 1, verifier)),
+      () =>
+        withCheckpoint(
+          noteOf({ ...honest, size: 0, root: nativeHash.digest(new Uint8Array(0)) }, 1, verifier),
+        ),
       'snapshot-mismatch',
     ],
     [
