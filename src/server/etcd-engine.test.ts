@@ -97,6 +97,37 @@ itHere(`resumes from node state on request after etcd loses all data`, () =>
   }),
 );
 
+itHere('does not recover a node that lacks a record from after a restore of etcd', () =>
+  withEtcd(async (cluster, etcd, on) => {
+    const [a, b, c] = [
+      await cluster.start('a', on),
+      await cluster.start('b', on),
+      await cluster.start('c', on),
+    ];
+    await untilAdded(b, 'one');
+    await until('c has it', () => has(c, 'one'));
+    await Promise.all([cluster.stop(b), cluster.stop(c)]);
+    const restoreSnapshot = etcd.snapshot();
+    for (let i = 0; i < 20; i++) await untilAdded(a, `lost ${i}`);
+    await cluster.stop(a);
+    await restoreSnapshot();
+    const recoverA = () =>
+      recover({
+        ...on,
+        path: join(cluster.path, 'a'),
+        logKeyPath: join(cluster.path, 'log_key.pem'),
+        isDryRun: true,
+      });
+    expect(await recoverA()).toMatchObject({ status: 'verified' });
+    const [continued] = await Promise.all([cluster.start('b', on), cluster.start('c', on)]);
+    await untilAdded(continued, 'two');
+    await cluster.stop(continued);
+    expect((await recoverA()).checks).toContainEqual(
+      expect.objectContaining({ name: 'etcd', message: expect.stringContaining('not applied') as string }),
+    );
+  }),
+);
+
 itHere('keeps a stale node from appending to a restored etcd, and fences it after recovery', () =>
   withEtcd(async (cluster, etcd, on) => {
     const recoverNode = (name: string) =>

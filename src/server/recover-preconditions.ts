@@ -111,7 +111,7 @@ function openNote(note: string | undefined, key: Verifier): TreeHead {
 export function witnessChecks(
   config: WitnessConfig,
   size: number,
-  signAt: (size: number) => string,
+  signAt: (size: number) => Promise<string | undefined>,
 ): readonly RecoveryCheck[] {
   return config.policy.witnesses
     .filter(({ url }) => url !== undefined)
@@ -119,7 +119,12 @@ export function witnessChecks(
       name: witness.verifier.name,
       success: NOTHING_NEWER,
       async run(signal) {
-        const probe = (at: number) => submit(config, witness, { size: at, checkpoint: signAt(at) }, signal);
+        async function probe(at: number): Promise<number | 'other'> {
+          const checkpoint = await signAt(at);
+          return checkpoint === undefined
+            ? 'other'
+            : submit(config, witness, { size: at, checkpoint }, signal);
+        }
         let cosigned = await probe(0);
         if (cosigned !== 'other' && cosigned > 0 && cosigned <= size) {
           const seen = await probe(cosigned);

@@ -136,6 +136,25 @@ describe('quorum loss', () => {
       expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ status: 'failed', size: 2 });
     }));
 
+  it('signs no checkpoint inside a batch for a witness', () =>
+    withTestCluster(async (cluster) => {
+      const server = await cluster.start('a');
+      await until('the node is ready', () => isReady(server));
+      await server.node.writer.add({ key: undefined, eventDigests: randomBytes(3 * 32) });
+      await cluster.stop(server);
+      const sizes = new Set<string | undefined>();
+      const witnesses = {
+        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
+        isOpen: true,
+        post(_url: string, body: Uint8Array) {
+          sizes.add(Buffer.from(body).toString().split('\n')[3]);
+          return Promise.resolve({ status: 409, bytes: encodeUtf8('1\n') });
+        },
+      };
+      expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ status: 'failed' });
+      expect([...sizes]).toEqual(['0']);
+    }));
+
   it('lets no witness cosign those records', () =>
     withTestCluster(async (cluster) => {
       const first = await appendOnce(cluster, 'one');

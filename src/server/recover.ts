@@ -14,7 +14,7 @@ import { withTimeout } from '../base/clock.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { recoverWal } from '../consensus/embedded/recovery.ts';
 import { type CommittedRecord } from '../consensus/engine.ts';
-import { inspectEtcd, replaceEpoch } from '../consensus/etcd/registration.ts';
+import { inspectEtcd, inspectRecords, replaceEpoch } from '../consensus/etcd/registration.ts';
 import { type EngineRecovery } from '../consensus/recovery.ts';
 import { QedError } from '../base/errors.ts';
 import {
@@ -33,7 +33,7 @@ import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
 import { createByteMac } from '../node/startup/join-mac.ts';
 import { clearMarkers, hasMarker, setMarker } from '../node/safety/marker-files.ts';
-import { resolveEtcdTarget } from '../node/startup/open-etcd.ts';
+import { idOf, resolveEtcdTarget } from '../node/startup/open-etcd.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -290,7 +290,11 @@ function witnessesOf(
   { identity: { signer }, state }: StoppedNode,
   { witnesses }: RecoverOptions,
 ): readonly RecoveryCheck[] {
-  const signAt = (size: number): string => signer.signCheckpoint({ size, root: rootAt(state, size) });
+  // A checkpoint inside a batch would be evidence against an honest log.
+  const signAt = async (size: number): Promise<string | undefined> =>
+    size === 0 || (await state.batchEnd(size - 1)) === size - 1
+      ? signer.signCheckpoint({ size, root: rootAt(state, size) })
+      : undefined;
   return witnesses ? witnessChecks(witnesses, state.balloon.size, signAt) : [];
 }
 
@@ -372,11 +376,11 @@ async function withoutWal(
     success: found?.life
       ? 'has no record that this node lacks'
       : 'has no log under this prefix; old members and other prefixes are not checked',
-    run() {
+    async run() {
       const message = objection();
-      return message === undefined
-        ? Promise.resolve([])
-        : Promise.reject(new QedError('head-rollback', message));
+      if (message !== undefined) throw new QedError('head-rollback', message);
+      if (found?.life) checkApplied(await inspectRecords(place, found.life), state);
+      return [];
     },
   };
   return {
@@ -387,4 +391,15 @@ async function withoutWal(
     forceNewCluster: async (base) =>
       writeRegistration(path, { life: await replaceEpoch(renewed, found, base), id: 0 }),
   };
+}
+
+/** After a restore of etcd, other nodes may have reused indexes that this node has applied. */
+function checkApplied(newest: readonly Uint8Array[], { records, count }: StateMachine): void {
+  if (newest.map(idOf).every((id) => id === undefined || records.find(id) !== undefined)) return;
+  throw count > records.window
+    ? new QedError('busy', 'its last records are too old to compare, or from another history')
+    : new QedError(
+        'head-rollback',
+        'has a record that this node has not applied: other nodes have continued the log',
+      );
 }

@@ -97,7 +97,7 @@ export interface StateMachine {
   readonly systemEvents: (from: number, to: number) => AsyncIterable<SystemRow>;
   readonly tenantOf: TenantOf;
   /** Both are replaced by an import. */
-  readonly records: Pick<AppliedRecords, 'window' | 'isLate' | 'table'>;
+  readonly records: Pick<AppliedRecords, 'find' | 'window' | 'isLate' | 'table'>;
   readonly idempotency: Pick<IdempotencyTable, 'table' | 'row'>;
   readonly view: LogView;
   /** The instance of one of `options.tables`. */

@@ -55,7 +55,7 @@ const FETCH_RECORDS = 8;
 const RETRY_MS = 100;
 
 export function readRecords(options: RecordReaderOptions): RecordReader {
-  const { client, keys, epoch, mac, clock, onError, onLoss } = options;
+  const { client, keys, epoch, clock, onError, onLoss } = options;
   const stop = new AbortController();
   /** The last revision that was read, and the index up to which no record is missing. */
   let position = Math.max(0, options.from - epoch.base);
@@ -209,24 +209,7 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
 
   const nameOf = ({ key }: KeyValue): string => Buffer.from(key).toString().slice(keys.records.length);
 
-  /** Returns undefined for an unauthenticated record, which all nodes skip. */
-  async function read(kv: KeyValue): Promise<Uint8Array | undefined> {
-    const name = nameOf(kv);
-    const count = partsOf(name);
-    if (count === undefined) return undefined;
-    const parts: Uint8Array[] = [];
-    for (let at = 0; at < count; at++) {
-      const { kvs } = await client.call(
-        'kv/range',
-        one(`${keys.parts}${name}/${at}`),
-        rangeResponse,
-        stop.signal,
-      );
-      if (!kvs[0]) throw new QedError('unreachable', 'a record chunk was deleted while it was read');
-      parts.push(kvs[0].value);
-    }
-    return joinRecord(epoch, { name, parts, value: kv.value }, mac);
-  }
+  const read = (kv: KeyValue) => readRecord(options, kv, stop.signal);
 
   void run();
   return {
@@ -261,6 +244,39 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
       wake();
     },
   };
+}
+
+type RecordSource = Pick<RecordReaderOptions, 'client' | 'keys' | 'epoch' | 'mac'>;
+
+/** Returns undefined for an unauthenticated record, which all nodes skip. */
+async function readRecord(
+  { client, keys, epoch, mac }: RecordSource,
+  kv: KeyValue,
+  signal?: AbortSignal,
+): Promise<Uint8Array | undefined> {
+  const name = Buffer.from(kv.key).toString().slice(keys.records.length);
+  const count = partsOf(name);
+  if (count === undefined) return undefined;
+  const parts: Uint8Array[] = [];
+  for (let at = 0; at < count; at++) {
+    const { kvs } = await client.call('kv/range', one(`${keys.parts}${name}/${at}`), rangeResponse, signal);
+    if (!kvs[0]) throw new QedError('unreachable', 'a record chunk was deleted while it was read');
+    parts.push(kvs[0].value);
+  }
+  return joinRecord(epoch, { name, parts, value: kv.value }, mac);
+}
+
+/** The newest records that are not compacted. */
+export async function newestRecords(source: RecordSource): Promise<readonly Uint8Array[]> {
+  const newest = {
+    ...under(source.keys.records),
+    sort_order: 'DESCEND',
+    sort_target: 'CREATE',
+    limit: String(FETCH_RECORDS),
+  };
+  const { kvs } = await source.client.call('kv/range', newest, rangeResponse);
+  const records = await Promise.all(kvs.map((kv) => readRecord(source, kv)));
+  return records.filter((record) => record !== undefined);
 }
 
 function compactedRevision(found: RangeResult | undefined): number {

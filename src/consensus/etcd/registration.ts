@@ -10,6 +10,7 @@ import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/memb
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { connectAs } from '../peers/transport.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
+import { newestRecords } from './record-reader.ts';
 import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, txnResponse, type EtcdClient } from './client.ts';
@@ -88,6 +89,15 @@ export function inspectEtcd(
     const { life: epoch } = await readEpoch(client, keys, options.mac);
     return epoch && readClusterView(client, keys.log, epoch, keys.of(epoch), options.mac);
   });
+}
+
+export function inspectRecords(
+  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
+  epoch: Epoch,
+): Promise<readonly Uint8Array[]> {
+  return withClient(options, (client, keys) =>
+    newestRecords({ client, keys: keys.of(epoch), epoch, mac: options.mac }),
+  );
 }
 
 /** Replaces what `inspectEtcd` has found with a cluster without members that begins at `base`. */

@@ -207,7 +207,7 @@ async function leaveEmbedded({ raftPath, identity, self, state }: StartupContext
 }
 
 /** Undefined unless this is an append record. */
-function idOf(record: Uint8Array): string | undefined {
+export function idOf(record: Uint8Array): string | undefined {
   const item = decodeLogItem(record);
   return 'front' in item ? recordId(nativeHash, item.front) : undefined;
 }
