@@ -531,6 +531,17 @@ describe('a malicious server', () => {
       );
     const reordered = { endpoints: [endpoints[1]!, endpoints[0]!, endpoints[2]!], readFrom: 'stay' } as const;
     await expect(open({ ...reordered, transport: own.transport }).logs()).rejects.toThrow('only 1 of 3');
+    const repeated = { ...reordered, endpoints: [endpoints[1]!, endpoints[1]!, endpoints[0]!] };
+    await expect(open({ ...repeated, transport: own.transport }).logs()).rejects.toThrow('only 1 of 2');
+    const unsigned = response(encodeUtf8(JSON.stringify({ note: 'unsigned' })));
+    own.hosts
+      .set('second.example.org', truth)
+      .set('liar.example.org', (method, url, ...rest) =>
+        (url.includes('/successor') ? unsigned : truth)(method, url, ...rest),
+      );
+    await expect(open({ ...reordered, transport: own.transport }).logs()).rejects.toMatchObject({
+      code: 'note-malformed',
+    });
     await own.close();
   });
 });

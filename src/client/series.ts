@@ -18,7 +18,6 @@ import { isOrSucceeds } from '../crypto/log-key.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { type EventQuery, type Membership } from './proof-requests.ts';
 import {
@@ -199,7 +198,7 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       const last = known.at(-1)!;
       const end = last.end ?? (await last.client.end(ANY_END));
       if (!end) return findUnreached();
-      if (!last.end) await confirm(last, end, resolved.get(last.origin) ?? []);
+      if (!last.end) await confirm(last, end, [...new Set(resolved.get(last.origin))]);
       known.splice(-1, 1, { ...last, end });
       // A gateway, which opens a prefix, may have verified the events that it redelivers.
       if (length === Infinity) await checkWithinEnd(last, end, headStoreOf?.(last.vkey));
@@ -270,13 +269,12 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     const others = isCosigned || resolved.length < 2 ? [] : resolved;
     // One endpoint must not change the stored head: it may be outvoted.
     const headStore: HeadStore = { load: () => client.head(), save: () => Promise.resolve() };
-    const own = { trust: client.trust!, headStore, discover: false };
+    const own = { trust: client.trust!, headStore, discover: false, onRotated: undefined };
     const responses = await Promise.allSettled(
       others.map((endpoint) => clientOf(log, { ...own, endpoints: [endpoint] }).end(ANY_END)),
     );
     for (const one of responses)
-      if (one.status === 'rejected' && fieldOf(one.reason, 'code') === 'consistency-mismatch')
-        throw one.reason;
+      if (one.status === 'rejected' && isContradiction(one.reason)) throw one.reason;
     const ends = responses.flatMap((one) => (one.status === 'fulfilled' && one.value ? [one.value] : []));
     for (const other of ends) checkSameSuccessor(log, end, other);
     if (end.closedAt === null && !accepted.some(({ name }) => name === end.successor!.name))
@@ -466,6 +464,12 @@ async function checkWithinEnd(
         hint: 'If those events were lost, use a node restored from the archive, and a new pins file or head store.',
       },
     );
+}
+
+/** An endpoint that is only behind may be an honest node that lags. */
+function isContradiction(error: unknown): boolean {
+  if (!(error instanceof QedError) || error.kind !== 'verification') return false;
+  return error.code !== 'head-rollback' && error.code !== 'head-stale';
 }
 
 function snapshotOf({ rotations: _, ...signed }: SavedHead): Snapshot {
