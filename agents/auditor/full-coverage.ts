@@ -9,7 +9,7 @@ import {
 } from '../../src/protocol/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
+import { decodeJson, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { endsWithKey } from '../../src/crypto/log-key.ts';
 import { QedError, assert } from '../../src/base/errors.ts';
 import { isHeldIn } from '../../src/archive/holds.ts';
@@ -60,6 +60,7 @@ export interface FullOptions extends Omit<WatchContext, 'now'>, PrivateDataOptio
 const SEGMENT_MAX = 2 ** 18;
 /** Evidence about a batch with at most this many events is sent with the alert. */
 const SENT_EVENTS_MAX = 32;
+const REJECTED = Uint8Array.of(0x78, 0x72); // x r
 const SUBJECTS: Partial<Record<Rule, string>> = {
   time: 'hyper tree',
   'hyper-digest': 'hyper tree',
@@ -244,6 +245,11 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function advance(target: SignedSnapshot): Promise<Step> {
     if (stopped !== undefined) return 'stopped';
+    const rejected = state.get(REJECTED);
+    if (rejected) {
+      const { version, why } = decodeJson(rejected) as NonNullable<typeof stopped>;
+      return stop({ rule: 'derived-labels', version, error: new QedError('log-invalid', why) });
+    }
     if (reached && reached.snapshot.version < replica.size && isClosed(reached.snapshot)) {
       const evidence = afterClosing(log, reached, target.checkpoint);
       raise(forkAlert(log, evidence, [target.snapshot.version]));
@@ -270,7 +276,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       const { value: event } = await current.events.next();
       assert(event?.head.signed !== undefined, 'the replay ended without a result');
       if (event.kind === 'violation')
-        return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : report(event);
+        return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : await report(event);
       head = event.head.signed;
       confirmTakeOver();
       reportHeld();
@@ -299,13 +305,21 @@ export function openFullCoverage(options: FullOptions): Coverage {
   }
 
   /** Stops at an invalid batch. Throws if a retry or another node may resolve the violation. */
-  function report(violation: Violation): Step {
-    const { rule, version, error, evidence } = violation;
+  async function report(violation: Violation): Promise<Step> {
+    const { rule, error } = violation;
     if (!implicatesLog(violation)) {
       // The audit loop fails over only after an invalid response.
       if (rule === 'withheld') client.failover();
       throw error;
     }
+    const step = stop(violation);
+    // Only the payload shows this, and the log can erase it before the next start.
+    if (rule === 'derived-labels')
+      await state.write([{ type: 'put', key: REJECTED, value: encodeUtf8(JSON.stringify(stopped)) }]);
+    return step;
+  }
+
+  function stop({ rule, version, error, evidence }: Omit<Violation, 'kind'>): Step {
     stopped = { version, why: error.message };
     const message = `${log.name} signed an invalid batch: ${error.message}; later entries cannot be verified`;
     const alert = { subject: SUBJECTS[rule] ?? 'log rules', code: error.code, message };

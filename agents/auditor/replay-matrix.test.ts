@@ -456,6 +456,19 @@ it.each([
   }),
 );
 
+it('remembers a false derived label when its payload is no longer read', () =>
+  withTempDir(async (statePath) => {
+    const forged = build(ruleViolations.find(([one]) => one === 'a false derived label')![1]);
+    const state = openMemoryStore();
+    for (const scope of [{}, { skipsPayloads: true }]) {
+      expect((await auditOf(forged, { ...scope, statePath })).status).toBe('failed');
+      const { coverage, alerts } = await openAgent(forged, scope, { state });
+      expect(await coverage.advance(forged.signed)).toBe('stopped');
+      expect([alerts, coverage.rootAt(forged.size)]).toMatchObject([[{ code: 'log-invalid' }], undefined]);
+      await coverage.close();
+    }
+  }));
+
 it('reports the four counts, also in a repeated incremental audit', () =>
   withTempDir(async (statePath) => {
     const forged = build({

@@ -25,7 +25,13 @@ import {
   type CompareOptions,
   type ExternalSource,
 } from './external-checkpoints.ts';
-import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
+import {
+  readRejection,
+  readSavedAudit,
+  writeRejection,
+  writeSavedAudit,
+  type SavedAudit,
+} from './saved-state.ts';
 import {
   checkEnd,
   checkOwner,
@@ -129,6 +135,18 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     : result;
 }
 
+async function rememberRejection(statePath: string, { walked, checks }: Findings): Promise<void> {
+  if (walked?.falseLabels !== undefined) return writeRejection(statePath, walked.falseLabels);
+  const earlier = readRejection(statePath);
+  if (earlier !== undefined)
+    checks.push({
+      name: 'headers',
+      status: 'failed',
+      code: 'log-invalid',
+      message: `An earlier audit failed: ${earlier}`,
+    });
+}
+
 async function auditOnce(options: AuditOptions): Promise<Audit> {
   const [time, started] = [options.now(), performance.now()];
   const found: Findings = { log: options.log, first: 0, timeline: growTimeline(), heads: [], checks: [] };
@@ -137,6 +155,10 @@ async function auditOnce(options: AuditOptions): Promise<Audit> {
   } catch (error) {
     found.checks.push(errorCheck(found.target ? 'entries' : 'signature', error));
   }
+  if (options.statePath !== undefined)
+    await rememberRejection(options.statePath, found).catch((error: unknown) =>
+      found.checks.push(errorCheck('since', error)),
+    );
   const decide = () => decideVerdict(requiredChecks(options), found.checks);
   const { log, target, before, walked, heads } = found;
   const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];

@@ -40,6 +40,8 @@ import { checkErased, eventsIn } from '../../../src/archive/private-source.ts';
 
 export interface ReplayResult {
   readonly checks: readonly Check[];
+  /** Set if the derived labels of an event do not follow from its payload. */
+  readonly falseLabels?: string | undefined;
   readonly payloads?: PayloadCounts | undefined;
   readonly distinct?: number | undefined;
   readonly firstTime?: number | undefined;
@@ -95,13 +97,18 @@ export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult
     if (versionFirst >= charted) timeline.add(time, entries.length / ENTRY_BYTES);
   }
 
+  function failed(violation: Violation): ReplayResult {
+    const falseLabels = violation.rule === 'derived-labels' ? violation.error.message : undefined;
+    return { checks: [violationCheck(violation)], falseLabels, payloads, firstTime };
+  }
+
   const invalid = await rereadFiles(options, source, counts, record);
-  if (invalid) return { checks: [violationCheck(invalid)], payloads, firstTime };
+  if (invalid) return failed(invalid);
   const settings = { counts, now, segmentEntries: AUDIT_ENTRIES, evidence: { log } };
   for (let extensions = 0; ; extensions++) {
     const { hash, tree } = options;
     for await (const event of checksMap ? replay(source, replica, settings) : []) {
-      if (event.kind === 'violation') return { checks: [violationCheck(event)], payloads, firstTime };
+      if (event.kind === 'violation') return failed(event);
       for (const batch of event.batches) record(batch);
       onProgress(event.size, tree.size);
     }
