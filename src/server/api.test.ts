@@ -256,6 +256,8 @@ describe('appends', () => {
     const bare = await api.app.inject({ method: 'POST', url: '/add', payload: Buffer.from('no type') });
     expect(bare.body).toBe('4');
     expect(await rejection({ method: 'POST', url: '/add' }, 400)).toMatchObject({ code: 'bad-request' });
+    const keyed = { method: 'POST', url: '/add', payload: 'a', headers: { 'idempotency-key': 'k' } } as const;
+    expect(await rejection(keyed, 400)).toMatchObject({ code: 'bad-request' });
   });
 });
 

@@ -108,6 +108,9 @@ export function rawAddRoute(app: App, node: Node): void {
     },
     async (request, reply) => {
       rejectRequestTenant(request);
+      // Ignoring it would duplicate the event on a retry.
+      if (request.headers['idempotency-key'] !== undefined)
+        throw new QedError('bad-request', '/add takes no idempotency key: use /events');
       const event = bytesOf(request.body);
       if (event.length === 0) throw new QedError('bad-request', 'the body is empty');
       const added = await node.writer.add({
