@@ -1,10 +1,11 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   add,
   has,
   isReady,
+  OPERATOR_KEY,
   joining,
   withTestCluster,
   type TestCluster,
@@ -99,32 +100,36 @@ itHere(`resumes from node state on request after etcd loses all data`, () =>
 
 itHere('does not recover a node that lacks a record from after a restore of etcd', () =>
   withEtcd(async (cluster, etcd, on) => {
-    const [a, b, c] = [
-      await cluster.start('a', on),
-      await cluster.start('b', on),
-      await cluster.start('c', on),
-    ];
-    await untilAdded(b, 'one');
-    await until('c has it', () => has(c, 'one'));
-    await Promise.all([cluster.stop(b), cluster.stop(c)]);
+    async function run(work: (server: Server) => Promise<void>): Promise<void> {
+      const server = await cluster.start('a', { ...on, storeEvents: true });
+      await work(server);
+      await cluster.stop(server);
+    }
+    const [path, logKeyPath] = [join(cluster.path, 'ahead'), join(cluster.path, 'log_key.pem')];
+    const etcdCheck = async () =>
+      (await recover({ ...on, path, logKeyPath, isDryRun: true })).checks.find(({ name }) => name === 'etcd');
+    await run((server) => untilAdded(server, 'one'));
+    await cluster.copy('a');
     const restoreSnapshot = etcd.snapshot();
-    for (let i = 0; i < 20; i++) await untilAdded(a, `lost ${i}`);
-    await cluster.stop(a);
+    await run(async (server) => {
+      for (let i = 0; i < 100; i++) await untilAdded(server, `lost ${i}`);
+    });
+    cpSync(join(cluster.path, 'a'), path, { recursive: true });
     await restoreSnapshot();
-    const recoverA = () =>
-      recover({
-        ...on,
-        path: join(cluster.path, 'a'),
-        logKeyPath: join(cluster.path, 'log_key.pem'),
-        isDryRun: true,
+    expect(await etcdCheck()).toMatchObject({ status: 'verified' });
+
+    await cluster.restore('a');
+    await run((server) => untilAdded(server, 'two'));
+    expect(await etcdCheck()).toMatchObject({ status: 'failed', code: 'head-rollback' });
+    await run(async (server) => {
+      await untilAdded(server, 'three');
+      await fetch(`http://${server.addresses.httpAddr}/erasures`, {
+        method: 'POST',
+        headers: { 'api-key': OPERATOR_KEY, 'content-type': 'application/json' },
+        body: JSON.stringify({ ranges: [[1, 1]], reason: 'test' }),
       });
-    expect(await recoverA()).toMatchObject({ status: 'verified' });
-    const [continued] = await Promise.all([cluster.start('b', on), cluster.start('c', on)]);
-    await untilAdded(continued, 'two');
-    await cluster.stop(continued);
-    expect((await recoverA()).checks).toContainEqual(
-      expect.objectContaining({ name: 'etcd', message: expect.stringContaining('not applied') as string }),
-    );
+      await until('the records are purged', async () => (await etcdCheck())?.status === 'incomplete', 60_000);
+    });
   }),
 );
 

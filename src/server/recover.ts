@@ -365,8 +365,9 @@ async function withoutWal(
   function objection(): string | undefined {
     if (!found?.life) return undefined;
     const { life, members, last } = found;
-    // An interrupted recovery leaves a new cluster without members.
-    if (!life.isOpen || (life.id !== entered?.life.id && members.length > 0))
+    // An interrupted recovery leaves a new cluster without members, which begins at this position.
+    const isInterrupted = members.length === 0 && life.base === position;
+    if (!life.isOpen || (life.id !== entered?.life.id && !isInterrupted))
       return 'holds another cluster of this log: the log was already recovered or moved';
     if (life.base + last <= position) return undefined;
     return `has records up to index ${life.base + last}: start this node once so that it applies them`;
@@ -379,7 +380,7 @@ async function withoutWal(
     async run() {
       const message = objection();
       if (message !== undefined) throw new QedError('head-rollback', message);
-      if (found?.life) checkApplied(await inspectRecords(place, found.life), state);
+      if (found?.life && found.last > 0) checkApplied(await inspectRecords(place, found.life), state);
       return [];
     },
   };
@@ -395,7 +396,10 @@ async function withoutWal(
 
 /** After a restore of etcd, other nodes may have reused indexes that this node has applied. */
 function checkApplied(newest: readonly Uint8Array[], { records, count }: StateMachine): void {
-  if (newest.map(idOf).every((id) => id === undefined || records.find(id) !== undefined)) return;
+  const ids = newest.flatMap((record) => idOf(record) ?? []);
+  if (ids.length === 0)
+    throw new QedError('busy', 'cannot be compared, because an erasure has purged its last records');
+  if (ids.every((id) => records.find(id) !== undefined)) return;
   throw count > records.window
     ? new QedError('busy', 'its last records are too old to compare, or from another history')
     : new QedError(
