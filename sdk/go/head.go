@@ -220,7 +220,8 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 			return err
 		}
 	}
-	if state.Version < since {
+	// A closed snapshot cannot be lag: it contradicts every larger head.
+	if state.Version < since && !state.IsClosed() {
 		return rolledBack("version %d as its latest", since, state.Version)
 	}
 	newest := h.newest.Load()

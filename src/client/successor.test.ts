@@ -216,6 +216,16 @@ describe('a successor note for a genuine state', () => {
   });
 });
 
+it('does not take a closed snapshot below its head for lag', async () => {
+  const [closed, longer] = [await attackerLog('one'), await attackerLog('a', 'b', 'c')];
+  const headStore = memoryStore();
+  await clientOf({ transport: longer.transport, headStore }).snapshot(2);
+  const found: Evidence[] = [];
+  const client = clientOf({ transport: closed.transport, headStore, onEvidence: (one) => found.push(one) });
+  expect(await codeOfPromise(client.membership('one'))).toBe('consistency-mismatch');
+  expect(found).toMatchObject([{ kind: 'after-closing' }]);
+});
+
 it('stores the final state as its head', async () => {
   const [{ transport }, headStore] = [await attackerLog('one'), memoryStore()];
   await clientOf({ transport, headStore }).end();

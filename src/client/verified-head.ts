@@ -223,7 +223,9 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     prefix?: Prefix,
   ): Promise<void> {
     const { version } = signed.snapshot;
-    if (version < since) throw rolledBack(`version ${version} as its latest`, since);
+    // A closed snapshot cannot be lag: it contradicts every larger head.
+    if (version < since && !isClosed(signed.snapshot))
+      throw rolledBack(`version ${version} as its latest`, since);
     const known = accepted.get(version) ?? head;
     if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix) && !isClosed(known.snapshot)))
       await compare(known, signed, fetchProof, log);

@@ -71,7 +71,8 @@ class Head:
             known = self._verified.get(version)
             if known != signed:
                 check_snapshot(signed, self.log)
-            if version < since:
+            # A closed snapshot cannot be lag: it contradicts every larger head.
+            if version < since and not signed.snapshot.is_closed:
                 raise rolled_back(f"version {version} as its latest", since)
             if self.newest is not None:
                 self._check_consistency(known or self.newest, signed, fetch, prefix)
