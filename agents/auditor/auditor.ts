@@ -22,7 +22,7 @@ import { createBootstrap } from '../../src/archive/bootstrap.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { watchBackdating } from './backdating.ts';
 import { type Coverage } from './coverage.ts';
-import { openFullCoverage } from './full-coverage.ts';
+import { checkNoneRejected, openFullCoverage } from './full-coverage.ts';
 import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
 import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { startProbes, type Probes } from './membership-probes.ts';
@@ -267,7 +267,10 @@ async function openCoverage(
   const { state, logger } = agent;
   const prove = createConsistencyCheck(watch.log, client, watch.primitives);
   const parts = { ...watch, client, prove, state, below: (below: number) => randomInt(below) };
-  if (isSample) return openSampledCoverage({ ...parts, onSigned });
+  if (isSample) {
+    checkNoneRejected(state);
+    return openSampledCoverage({ ...parts, onSigned });
+  }
   if (publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
   else if (skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
   const replica = await openReplica({

@@ -68,6 +68,12 @@ const SUBJECTS: Partial<Record<Rule, string>> = {
   'index-digest': 'label index',
 };
 
+/** A sampling auditor would cosign the batch that this state has rejected. */
+export function checkNoneRejected(state: Store): void {
+  if (state.get(REJECTED))
+    throw new QedError('log-invalid', 'cannot use --sample: this state has found false derived labels');
+}
+
 export function openFullCoverage(options: FullOptions): Coverage {
   const { log, client, limiter, prove, replica, state, primitives, raise, conditions } = options;
   const trust = { log };

@@ -32,7 +32,7 @@ import {
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
-import { openFullCoverage, type FullOptions } from './full-coverage.ts';
+import { checkNoneRejected, openFullCoverage, type FullOptions } from './full-coverage.ts';
 import { type AuditOptions, audit } from './one-shot/audit.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { TABLES } from '../../src/features/tables.ts';
@@ -467,6 +467,7 @@ it('remembers a false derived label when its payload is no longer read', () =>
       expect([alerts, coverage.rootAt(forged.size)]).toMatchObject([[{ code: 'log-invalid' }], undefined]);
       await coverage.close();
     }
+    expect(() => checkNoneRejected(state)).toThrow('--sample');
   }));
 
 it('reports the four counts, also in a repeated incremental audit', () =>
