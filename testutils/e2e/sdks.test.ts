@@ -4,7 +4,6 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
-import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { verifyBundle } from '../../src/client/saved-proof.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
@@ -153,11 +152,10 @@ describe('the Go and Python SDKs', () => {
     const [closed, log] = [await openLog([keyOfSeed(1)]), await openLog([keyOfSeed(1)])];
     await closed.node.writer.add({ key: undefined, eventDigests: new Uint8Array(32).fill(1) });
     await closeLog(closed.node, null);
-    const path = join(folder, 'closed.json');
-    writeFileSync(path, JSON.stringify(formatSignedSnapshot(closed.node.reader.latest().signedSnapshot)));
+    const closedUrl = await closed.app.listen({ port: 0, host: '127.0.0.1' });
     const url = await log.app.listen({ port: 0, host: '127.0.0.1' });
     for (const event of ['one', 'two', 'three', 'four']) await add(url, event);
-    return `${url} ${log.node.identity.signer.vkey} ${path}`;
+    return `${url} ${log.node.identity.signer.vkey} ${closedUrl}`;
   }
 
   /** Named tenants require an API key. Also saves queries for the SDKs to verify and replay. */

@@ -9,7 +9,7 @@ QED_EVENTS     the number of events to add
 QED_ROTATED    a node of a log whose key was rotated, and after a space the first vkey
 QED_BOTH_SIGN  the same while the first key still signs
 QED_RETIRED    a forged snapshot of version 0, signed with that first key
-QED_CLOSED     a node of a log that continued after its end, its vkey, and a file with that end
+QED_CLOSED     a node of a log that continued after its end, its vkey, and a closed node
 QED_TENANTS    a node, its vkey and an API key. Its label `accounting` has an erased payload, a
                present one and one that is not stored
 QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
@@ -38,7 +38,6 @@ from qed_client import (
     Event,
     IncompleteError,
     QedError,
-    SignedSnapshot,
     VerificationError,
     Verifier,
 )
@@ -515,12 +514,13 @@ class LiveTest(unittest.TestCase):
 
     @unittest.skipUnless(CLOSED, "QED_CLOSED is not set")
     def test_rejects_growth_after_close(self) -> None:
-        endpoint, vkey, path = (CLOSED or "").split(" ")
-        head = SignedSnapshot.from_json(json.loads(Path(path).read_text()))
-        with self.assertRaises(VerificationError) as caught:
-            Client(endpoint, vkey=vkey, head=head).snapshot()
-        self.assertEqual(caught.exception.code, "consistency-mismatch")
-        save("after-closing", caught.exception.evidence)
+        continued, vkey, closed = (CLOSED or "").split(" ")
+        for first, second in [(closed, continued), (continued, closed)]:
+            head = Client(first, vkey=vkey).snapshot()
+            with self.assertRaises(VerificationError) as caught:
+                Client(second, vkey=vkey, head=head).snapshot()
+            self.assertEqual(caught.exception.code, "consistency-mismatch")
+            save("after-closing", caught.exception.evidence)
 
     def test_rejects_two_heads(self) -> None:
         with self.assertRaises(QedError) as caught:
