@@ -17,7 +17,7 @@ import { encodeU64, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
 import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { BACKLOG_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
+import { BACKLOG_MS, ROLLBACK_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
@@ -48,7 +48,7 @@ export interface AuditTiming {
 const auditTiming: AuditTiming = {
   pollMs: 2_000,
   outageMs: 15_000,
-  rollbackMs: 10_000,
+  rollbackMs: ROLLBACK_MS,
   staleMs: 60_000,
   lagMs: 60_000,
   backoffFirstMs: 100,

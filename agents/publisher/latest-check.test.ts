@@ -6,17 +6,26 @@ import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { createLatestCheck } from './latest-check.ts';
 
 const log = signedLog([1, 2, 3].map((byte) => [new Uint8Array(32).fill(byte)]));
+const fork = signedLog([1, 4, 5].map((byte) => [new Uint8Array(32).fill(byte)]));
 
 function setUp() {
-  const at = { now: 0, served: 0 as number | undefined, versionLast: 0, open: new Set<string>() };
+  const at = { now: 0, from: log, served: 0 as number | undefined, versionLast: 0, open: new Set<string>() };
   const check = createLatestCheck({
     log: log.trust.log,
     primitives: NATIVE,
-    journal: at,
+    journal: {
+      get versionLast() {
+        return at.versionLast;
+      },
+      line: (version) =>
+        version <= at.versionLast ? JSON.stringify(log.signedSnapshot(version)) : undefined,
+    },
+    failover: () => undefined,
+    onContradiction: ({ other }) => void at.open.add(`fork at ${other.snapshot.version}`),
     latest: () =>
       at.served === undefined
         ? Promise.reject(new QedError('unreachable', 'no response'))
-        : Promise.resolve(parseSignedSnapshot(log.signedSnapshot(at.served))),
+        : Promise.resolve(parseSignedSnapshot(at.from.signedSnapshot(at.served))),
     conditions: watchConditions({
       raise: ({ kind, subject }) => void at.open.add(`${kind} ${subject}`),
       clear: (kind, subject) => void at.open.delete(`${kind} ${subject}`),
@@ -35,7 +44,7 @@ it('reports a signed head that is never listed, even if the log withdraws it', a
   const after = setUp();
   expect(await after(0, { served: 2 })).toEqual([]);
   expect(await after(60_000, { served: 0 })).toEqual(['stale head']);
-  expect(await after(0, { versionLast: 2 })).toEqual([]);
+  expect(await after(0, { served: 2, versionLast: 2 })).toEqual([]);
 });
 
 it('does not report a log that is always slightly ahead', async () => {
@@ -49,4 +58,28 @@ it('reports an unreachable log', async () => {
   const after = setUp();
   expect([await after(0, { served: undefined }), await after(15_000)]).toEqual([[], ['outage log']]);
   expect(await after(0, { served: 0 })).toEqual([]);
+});
+
+it.each([
+  ['the journal', { versionLast: 2, served: 2 }, { from: fork }],
+  ['an earlier head', { served: 2 }, { from: fork }],
+  ['a later snapshot in the journal', { served: 2, from: fork }, { served: undefined, versionLast: 2 }],
+])('reports a head that contradicts %s', async (_name, first, second) => {
+  const after = setUp();
+  expect([await after(0, first), await after(0, second)]).toEqual([[], ['fork at 2']]);
+});
+
+it('reports a rollback', async () => {
+  const after = setUp();
+  await after(0, { served: 2, versionLast: 2 });
+  expect([await after(0, { served: 1 }), await after(10_000)]).toEqual([[], ['stale log']]);
+  expect(await after(0, { served: 2 })).toEqual([]);
+});
+
+it('does not report a node that is always slightly behind', async () => {
+  const after = setUp();
+  await after(0, { versionLast: 1 });
+  expect(await after(9_000)).toEqual([]);
+  expect(await after(9_000, { served: 1, versionLast: 2 })).toEqual([]);
+  expect(await after(9_000)).toEqual([]);
 });

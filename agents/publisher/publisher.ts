@@ -75,9 +75,18 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
   function start(log: TrustedLog): void {
     if (isClosed) return;
     ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow, onDropped: watchdog.drop });
-    const { latest } = createLogClient(agent.source, Date.now);
-    stopLatestCheck = repeat(LATEST_MS, createLatestCheck({ ...agent, log: log.verifier, journal, latest }));
-    sinks.push(...openSinks(agent, options, log));
+    const { latest, failover } = createLogClient(agent.source, Date.now);
+    const onContradiction = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
+    const check = createLatestCheck({
+      ...agent,
+      log: log.verifier,
+      journal,
+      latest,
+      failover,
+      onContradiction,
+    });
+    stopLatestCheck = repeat(LATEST_MS, check);
+    sinks.push(...openSinks(agent, options, log, onContradiction));
     for (const sink of sinks) workers.push(deliver(agent, log.verifier, journal, sink, metrics));
     logger.info(
       `publishing the snapshots of ${log.verifier.name} to ${[...sinks, ...servers].map(({ name }) => name).join(', ')}`,
@@ -127,9 +136,9 @@ function openSinks(
   agent: Agent,
   { endpoints, sinks, storeKey }: PublisherOptions,
   log: TrustedLog,
+  onContradiction: (found: Contradiction) => void,
 ): readonly Sink[] {
   const { transport, primitives } = agent;
-  const onContradiction = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
   const trust = { log: log.verifier };
   const stores = endpoints.map((url) =>
     openStoreSink({ url, apiKey: storeKey, transport, trust, primitives, onContradiction }),

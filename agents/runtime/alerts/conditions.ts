@@ -6,6 +6,9 @@ import { type AlertInput, type AlertKind } from './alerts.ts';
 /** How long an agent may need to learn of a new key of the log. */
 export const ROTATION_MS = 15_000;
 
+/** How long the log must serve outdated snapshots before a rollback is reported. */
+export const ROLLBACK_MS = 10_000;
+
 /** An older unverified snapshot is an outage: a slow log could postpone its check forever. */
 export const BACKLOG_MS = 300_000;
 
