@@ -224,6 +224,7 @@ async function start(
   agent.listen(
     known,
     (received) => onGossip(received, audit, stores),
+    (head) => audit.offer(head, 'gossip'),
     () => [coverage.head],
   );
   const stopBackdatingWatch = watchBackdating(
@@ -268,7 +269,7 @@ async function openCoverage(
   const prove = createConsistencyCheck(watch.log, client, watch.primitives);
   const parts = { ...watch, client, prove, state, below: (below: number) => randomInt(below) };
   if (isSample) {
-    checkNoneRejected(state);
+    checkNoneRejected(statePath);
     return openSampledCoverage({ ...parts, onSigned });
   }
   if (publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
@@ -300,6 +301,7 @@ async function openCoverage(
       signal,
       onSigned,
       archived,
+      statePath,
       keepsFiles: statePath !== undefined,
     });
   } catch (error) {

@@ -9,7 +9,7 @@ import {
 } from '../../src/protocol/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { decodeJson, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { equalBytes } from '../../src/crypto/encoding.ts';
 import { endsWithKey } from '../../src/crypto/log-key.ts';
 import { QedError, assert } from '../../src/base/errors.ts';
 import { isHeldIn } from '../../src/archive/holds.ts';
@@ -22,6 +22,7 @@ import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verifie
 import { type Coverage, type Step } from './coverage.ts';
 import { openExpiredPayloads } from './expired-payloads.ts';
 import { fetchEntries } from './fetch-entries.ts';
+import { keepRejection, readRejection } from './rejection.ts';
 import { type RateLimiter } from './rate-limiter.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { AUDIT_ENTRIES, type AuditReplica } from '../../src/replay/audit-replica.ts';
@@ -44,6 +45,7 @@ export interface FullOptions extends Omit<WatchContext, 'now'>, PrivateDataOptio
   readonly replica: AuditReplica;
   /** Stores the newest verified snapshot. */
   readonly state: Store;
+  readonly statePath?: string | undefined;
   /** Returns a random integer from 0 (inclusive) to `below` (exclusive). */
   readonly below: (below: number) => number;
   readonly signal: AbortSignal;
@@ -60,7 +62,6 @@ export interface FullOptions extends Omit<WatchContext, 'now'>, PrivateDataOptio
 const SEGMENT_MAX = 2 ** 18;
 /** Evidence about a batch with at most this many events is sent with the alert. */
 const SENT_EVENTS_MAX = 32;
-const REJECTED = Uint8Array.of(0x78, 0x72); // x r
 const SUBJECTS: Partial<Record<Rule, string>> = {
   time: 'hyper tree',
   'hyper-digest': 'hyper tree',
@@ -69,8 +70,8 @@ const SUBJECTS: Partial<Record<Rule, string>> = {
 };
 
 /** A sampling auditor would cosign the batch that this state has rejected. */
-export function checkNoneRejected(state: Store): void {
-  if (state.get(REJECTED))
+export function checkNoneRejected(statePath: string | undefined): void {
+  if (readRejection(statePath) !== undefined)
     throw new QedError('log-invalid', 'cannot use --sample: this state has found false derived labels');
 }
 
@@ -86,6 +87,8 @@ export function openFullCoverage(options: FullOptions): Coverage {
   /** The replay in progress. Each call of `advance` takes one segment from it. */
   let run: { readonly size: number; readonly events: ReturnType<typeof replay> } | undefined;
   let stopped: { readonly version: number; readonly why: string } | undefined;
+  const rejected = readRejection(options.statePath);
+  let keeping: Promise<void> | undefined;
 
   checkOwnCopy();
   /** Retried first after a restart, so that an invalid segment yields the same evidence. */
@@ -251,11 +254,12 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function advance(target: SignedSnapshot): Promise<Step> {
     if (stopped !== undefined) return 'stopped';
-    const rejected = state.get(REJECTED);
-    if (rejected) {
-      const { version, why } = decodeJson(rejected) as NonNullable<typeof stopped>;
-      return stop({ rule: 'derived-labels', version, error: new QedError('log-invalid', why) });
-    }
+    if (rejected !== undefined)
+      return stop({
+        rule: 'derived-labels',
+        version: replica.size,
+        error: new QedError('log-invalid', rejected),
+      });
     if (reached && reached.snapshot.version < replica.size && isClosed(reached.snapshot)) {
       const evidence = afterClosing(log, reached, target.checkpoint);
       raise(forkAlert(log, evidence, [target.snapshot.version]));
@@ -282,7 +286,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       const { value: event } = await current.events.next();
       assert(event?.head.signed !== undefined, 'the replay ended without a result');
       if (event.kind === 'violation')
-        return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : await report(event);
+        return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : report(event);
       head = event.head.signed;
       confirmTakeOver();
       reportHeld();
@@ -311,18 +315,16 @@ export function openFullCoverage(options: FullOptions): Coverage {
   }
 
   /** Stops at an invalid batch. Throws if a retry or another node may resolve the violation. */
-  async function report(violation: Violation): Promise<Step> {
+  function report(violation: Violation): Step {
     const { rule, error } = violation;
     if (!implicatesLog(violation)) {
       // The audit loop fails over only after an invalid response.
       if (rule === 'withheld') client.failover();
       throw error;
     }
-    const step = stop(violation);
-    // Only the payload shows this, and the log can erase it before the next start.
-    if (rule === 'derived-labels')
-      await state.write([{ type: 'put', key: REJECTED, value: encodeUtf8(JSON.stringify(stopped)) }]);
-    return step;
+    if (rule === 'derived-labels' && options.statePath !== undefined)
+      keeping = keepRejection(options.statePath, error.message, options.signal);
+    return stop(violation);
   }
 
   function stop({ rule, version, error, evidence }: Omit<Violation, 'kind'>): Step {
@@ -370,6 +372,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     async close() {
       await run?.events.return(undefined);
       await replica.close();
+      await keeping;
     },
   };
 }

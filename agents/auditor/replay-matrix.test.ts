@@ -1,4 +1,5 @@
 // Runs every rule violation through all four callers of the replay pipeline.
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
@@ -117,7 +118,7 @@ const auditOf = ({ log, files, readers }: Forged, options: Partial<AuditOptions>
 async function openAgent(
   { log, signed, served, rotations, files, readers }: Forged,
   scope: AuditScope = {},
-  saved: Partial<Pick<FullOptions, 'replica' | 'state'>> = {},
+  saved: Partial<Pick<FullOptions, 'replica' | 'state' | 'statePath'>> = {},
 ) {
   const alerts: AlertInput[] = [];
   const raise = (alert: AlertInput): void => void alerts.push(alert);
@@ -153,6 +154,7 @@ async function openAgent(
     state: openMemoryStore(),
     below: () => 0,
     keepsFiles: true,
+    statePath: saved.statePath,
     ...saved,
   });
   return { coverage, alerts };
@@ -459,15 +461,17 @@ it.each([
 it('remembers a false derived label when its payload is no longer read', () =>
   withTempDir(async (statePath) => {
     const forged = build(ruleViolations.find(([one]) => one === 'a false derived label')![1]);
-    const state = openMemoryStore();
+    const agentPath = join(statePath, 'agent');
     for (const scope of [{}, { skipsPayloads: true }]) {
       expect((await auditOf(forged, { ...scope, statePath })).status).toBe('failed');
-      const { coverage, alerts } = await openAgent(forged, scope, { state });
+      const { coverage, alerts } = await openAgent(forged, scope, { statePath: agentPath });
       expect(await coverage.advance(forged.signed)).toBe('stopped');
       expect([alerts, coverage.rootAt(forged.size)]).toMatchObject([[{ code: 'log-invalid' }], undefined]);
+      // The first write fails, and is retried.
+      mkdirSync(agentPath, { recursive: true });
       await coverage.close();
     }
-    expect(() => checkNoneRejected(state)).toThrow('--sample');
+    expect(() => checkNoneRejected(agentPath)).toThrow('--sample');
   }));
 
 it('reports the four counts, also in a repeated incremental audit', () =>

@@ -117,7 +117,9 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
     async expect(signed) {
       if (isVerified(signed)) return;
       recordSize(signed);
-      if (expected.size < UNSETTLED_MAX) expected.set(idOf(signed), { signed, at: now() });
+      // A repeat must not postpone the check.
+      if (expected.size < UNSETTLED_MAX && !expected.has(idOf(signed)))
+        expected.set(idOf(signed), { signed, at: now() });
       await unsettled.add(signed);
     },
     isSettled: () => verifying === 0 && unsettled.isEmpty(),

@@ -21,6 +21,7 @@ const status = z.looseObject({
   witness: z.unknown(),
   alerts: z.looseObject({ raised: z.record(z.string(), z.int()) }),
 });
+const anyStatus = z.object({ gossip: status.shape.gossip, health: z.string() });
 const alerts = z.array(
   z.looseObject({
     alert: z.looseObject({ kind: z.string(), subject: z.string(), code: z.string().optional() }),
@@ -95,3 +96,40 @@ it('survives a kill, cosigns one history, and saves evidence of a fork', () =>
     await until('the verdict', () => !checker.isRunning());
     expect(checker.output()).toMatch(/split-view: example.org.log has signed two histories[^]*PROVEN/);
   }));
+
+it(
+  'detects a split view through another agent if the log does not gossip',
+  () =>
+    withTempDir(async (directory) => {
+      const ports = new Set<number>();
+      while (ports.size < 14) ports.add(await freePort());
+      const addresses = Array.from(ports, (port) => `127.0.0.1:${port}`);
+      const keyPath = join(directory, 'log.pem');
+      const { vkey } = createKeyFiles(keyPath, { name: ORIGIN, type: LOG_KEY });
+      const forks = ['one', 'two'].map((name) => {
+        const [http, mgmt, metrics, raft] = addresses.splice(0, 4);
+        start(`start -k my-key -p ${directory}/${name} -y ${keyPath} -l error --gossip-addr off
+        --http-addr ${http} --mgmt-addr ${mgmt} --metrics-addr ${metrics} --raft-addr ${raft}`);
+        return `http://${http}`;
+      });
+      const seed = addresses[0]!;
+      const agents = ['monitor', 'auditor', 'publisher'].map((role, at) => {
+        const [bind, metrics] = addresses.splice(0, 2);
+        const sink = role === 'publisher' ? `--sink file:${directory}/sink` : '';
+        start(`agent ${role} -k my-key --qedUrls ${forks[at % 2]} --vkey ${vkey} --bind ${bind} --join ${seed}
+        --metrics-addr ${metrics} ${sink}`);
+        return `http://${metrics}/status`;
+      });
+      // The forks begin after the agents have connected, so only a repeated head reveals them.
+      for (const url of agents)
+        await waitForResponse(url, (json) => anyStatus.parse(json).gossip.peers.length > 0);
+      for (const url of forks) {
+        await waitForResponse(`${url}/healthcheck`);
+        const headers = { 'api-key': 'my-key', 'content-type': 'application/json' };
+        await fetch(`${url}/events`, { method: 'POST', headers, body: JSON.stringify({ event: url }) });
+      }
+      for (const url of agents)
+        await waitForResponse(url, (json) => anyStatus.parse(json).health === 'tampering');
+    }),
+  120_000,
+);

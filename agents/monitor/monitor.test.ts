@@ -220,7 +220,7 @@ async function agentOf(at: World): Promise<Agent> {
       clear: (kind, subject) => void at.cleared.push(`${kind} ${subject}`),
       now: () => at.now,
     }),
-    listen(_log, receive, heads) {
+    listen(_log, receive, _receiveHead, heads) {
       at.heads = heads;
       at.hear = receive;
       return { publish: () => Promise.resolve(0), close: () => undefined };

@@ -198,6 +198,7 @@ function openParts(
     head: () => history.head,
     onAdded: (added) => added.forEach(stores.expect),
     onDropped: () => checker.drop(1),
+    onPeerHead: (head) => void checker.expect(head).catch(onFailure),
     onGossip(received) {
       const { kind, signedSnapshot } = received;
       heartbeat.onGossip(received);

@@ -162,9 +162,9 @@ it('delivers past a journaled snapshot that a retired key signed after its rotat
 /** Starts a second agent that joins the first and sends it a head. */
 async function gossipHead(to: Agent, vkey: typeof log, head: ReturnType<typeof snapshotOf>): Promise<Agent> {
   const ignore = (): undefined => undefined;
-  to.listen(to.trustResolver.log!, ignore, () => []);
+  to.listen(to.trustResolver.log!, ignore, ignore, () => []);
   const other = await agentOf({ vkey, join: [to.gossipAddr] });
-  other.listen(other.trustResolver.log!, ignore, () => [head]);
+  other.listen(other.trustResolver.log!, ignore, ignore, () => [head]);
   return other;
 }
 

@@ -6,6 +6,7 @@ import { rootCertificates } from 'node:tls';
 import { join } from 'node:path';
 import { type FastifyBaseLogger } from 'fastify';
 import { collectDefaultMetrics, Registry } from 'prom-client';
+import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
@@ -93,8 +94,16 @@ export interface Agent {
   readonly gossipAddr: string;
   readonly alert: (input: AlertInput) => void;
   readonly conditions: Conditions;
-  /** Subscribes to the log's snapshots on gossip and relays them. Joining nodes get `heads`. */
-  readonly listen: (log: TrustedLog, receive: (received: Received) => void, heads: Heads) => Snapshots;
+  /**
+   * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and theirs
+   * go to `receiveHead`. A peer's head is signed, but the log may not have published it.
+   */
+  readonly listen: (
+    log: TrustedLog,
+    receive: (received: Received) => void,
+    receiveHead: (head: SignedSnapshot) => void,
+    heads: Heads,
+  ) => Snapshots;
   /** Calls back when more URLs of the log have become known. */
   readonly onUrls: (listener: () => void) => void;
   readonly health: () => Health;
@@ -252,7 +261,7 @@ async function composeAgent(
       alerts.raise(alert);
     },
     conditions,
-    listen(log, receive, heads) {
+    listen(log, receive, receiveHead, heads) {
       const snapshots = joinSnapshots(gossip, {
         trust: { log: log.verifier },
         primitives,
@@ -268,6 +277,10 @@ async function composeAgent(
         subscribeHeads(gossip, {
           trust: { log: log.verifier },
           primitives,
+          receive(head, _author, rotations) {
+            // Rotations accompany only the head of a key that is not trusted yet. It is sent again.
+            if (rotations.length === 0) receiveHead(head);
+          },
           onRotations(rotations) {
             if (isRetiredBy(log.verifier, rotations)) {
               gossiped = rotations;

@@ -46,7 +46,7 @@ export interface SnapshotsOptions {
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
   readonly receive: (received: Received) => void;
-  /** The latest snapshots from other sources than gossip. They are sent to new peers too. */
+  /** The latest snapshots from other sources than gossip. They are sent to peers too. */
   readonly heads?: Heads;
 }
 
@@ -62,8 +62,11 @@ export interface Snapshots {
 const REPEAT_MS = 1_000;
 /** Delay before sending to a new peer, which cannot receive messages immediately. */
 const SEND_HEAD_DELAY_MS = 250;
-/** Peers that were connected before a rotation ignore the new key until they receive a head. */
-const ROTATED_HEAD_MS = 10_000;
+/**
+ * Peers that were connected before a rotation ignore the new key until they receive a head. Agents
+ * always resend their heads, which reveals a split view even if the log does not gossip.
+ */
+const RESEND_HEAD_MS = 10_000;
 /**
  * Anyone can append signature lines, and stores keep the first copy. A page of 256 snapshots must
  * still fit in a request or response of 4 MiB.
@@ -212,8 +215,8 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   });
 
   const resend = setInterval(() => {
-    if (trust.log.earlier?.length) void sendHeads().catch(() => undefined);
-  }, ROTATED_HEAD_MS).unref();
+    if (options.heads || trust.log.earlier?.length) void sendHeads().catch(() => undefined);
+  }, RESEND_HEAD_MS).unref();
 
   /** Whether a copy of a known snapshot should be forwarded. */
   function shouldForward(

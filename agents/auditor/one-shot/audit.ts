@@ -25,13 +25,8 @@ import {
   type CompareOptions,
   type ExternalSource,
 } from './external-checkpoints.ts';
-import {
-  readRejection,
-  readSavedAudit,
-  writeRejection,
-  writeSavedAudit,
-  type SavedAudit,
-} from './saved-state.ts';
+import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
+import { readRejection, writeRejection } from '../rejection.ts';
 import {
   checkEnd,
   checkOwner,
@@ -135,8 +130,11 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     : result;
 }
 
-async function rememberRejection(statePath: string, { walked, checks }: Findings): Promise<void> {
-  if (walked?.falseLabels !== undefined) return writeRejection(statePath, walked.falseLabels);
+function rememberRejection(statePath: string, { walked, checks }: Findings): void {
+  if (walked?.falseLabels !== undefined) {
+    writeRejection(statePath, walked.falseLabels);
+    return;
+  }
   const earlier = readRejection(statePath);
   if (earlier !== undefined)
     checks.push({
@@ -155,10 +153,11 @@ async function auditOnce(options: AuditOptions): Promise<Audit> {
   } catch (error) {
     found.checks.push(errorCheck(found.target ? 'entries' : 'signature', error));
   }
-  if (options.statePath !== undefined)
-    await rememberRejection(options.statePath, found).catch((error: unknown) =>
-      found.checks.push(errorCheck('since', error)),
-    );
+  try {
+    if (options.statePath !== undefined) rememberRejection(options.statePath, found);
+  } catch (error) {
+    found.checks.push(errorCheck('since', error));
+  }
   const decide = () => decideVerdict(requiredChecks(options), found.checks);
   const { log, target, before, walked, heads } = found;
   const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];

@@ -1,5 +1,5 @@
 // Persists the last verified checkpoint next to the replica, for incremental audits.
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
@@ -23,7 +23,6 @@ const auditedSchema = z.strictObject({
 export type SavedAudit = Omit<z.output<typeof auditedSchema>, 'format'>;
 
 const FILE = 'audited.json';
-const REJECTED = 'rejected.txt';
 
 /** Undefined before the first audit. `vkeys` lists the current and retired keys. */
 export function readSavedAudit(directory: string, vkeys: readonly string[]): SavedAudit | undefined {
@@ -65,14 +64,4 @@ export async function writeSavedAudit(directory: string, audited: SavedAudit): P
   await writeFileAtomic(path, text).catch((cause: unknown) => {
     throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
   });
-}
-
-/** Only a payload shows that its derived labels are false, and the log can erase it later. */
-export async function writeRejection(directory: string, message: string): Promise<void> {
-  await writeFileAtomic(join(directory, REJECTED), `${message}\n`);
-}
-
-export function readRejection(directory: string): string | undefined {
-  const path = join(directory, REJECTED);
-  return existsSync(path) ? readFileSync(path, 'utf8').trim() : undefined;
 }

@@ -2,7 +2,8 @@
 // snapshots raise a tampering alert with both as evidence.
 import { Histogram, type Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { type Received } from '../../../src/gossip/snapshots.ts';
+import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
+import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
 import { counter } from '../../../src/base/metrics.ts';
 import { conflictAlert } from './fork-alert.ts';
@@ -25,6 +26,8 @@ export interface SubscriptionOptions {
   readonly onDropped?: () => void;
   /** Called for every snapshot from gossip, including known ones. */
   readonly onGossip?: (received: Received) => void;
+  /** Called for each head that a peer sends, including known ones. */
+  readonly onPeerHead?: (head: SignedSnapshot) => void;
 }
 
 export type SubscriptionMetrics = ReturnType<typeof registerSubscriptionMetrics>;
@@ -77,6 +80,13 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
     if (other) reportTampering({ known: other, other: signedSnapshot });
     else if (kind === 'new') ingester.offer(signedSnapshot);
   }
-  agent.listen(log, receive, () => [journal.head, options.head?.()]);
+  /** Not added to the journal, which holds only published snapshots. */
+  function receiveHead(other: SignedSnapshot): void {
+    const line = journal.line(other.snapshot.version);
+    const known = line === undefined ? undefined : parseLine(line);
+    if (known && contradict(known, other)) reportTampering({ known, other });
+    else options.onPeerHead?.(other);
+  }
+  agent.listen(log, receive, receiveHead, () => [journal.head, options.head?.()]);
   return ingester;
 }
