@@ -131,7 +131,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
   }
 
   /** A malformed chunk may still hold the only copy of a payload. */
-  async function checkReplaceable(from: number, to: number): Promise<void> {
+  async function checkReplaceable(from: number, to: number, first = from): Promise<void> {
     const offered = emptyCounts();
     const isHeld = async (header: Header): Promise<boolean> =>
       isHeldIn(await config.policiesBefore(source, source.tree.size), header, now());
@@ -140,7 +140,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     if (offered.withheld === 0 && (offered.expired === 0 || source.payloads !== NO_PAYLOADS)) return;
     throw new QedError(
       'payload-withheld',
-      `cannot replace the malformed ${chunkPath(PAYLOADS, from)} of ${files.name}: its payloads were not all fetched`,
+      `cannot replace the malformed ${chunkPath(PAYLOADS, first)} of ${files.name}: its payloads were not all fetched`,
       {
         hint: 'Use a source that has them, without --no-events. Or move the file out of the archive, and retry.',
       },
@@ -162,13 +162,22 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const items = isRepair ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
     const merged: PayloadItem[] = [];
     const dropped = new Map<number, number>();
+    /** Corrupt items that a repair would discard. Only their names may be corrupt. */
+    const discarded = new Set<number>();
     function itemAt(version: number, stored: PayloadItem): PayloadItem {
       const isDropped = dropped.has(version) && dropped.get(version) === erasureIn(stored);
       const i = version - from;
-      return (merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]));
+      merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]);
+      if (!merged[i] && stored && 'payload' in stored) discarded.add(version);
+      return merged[i];
     }
     // Later versions are verified with their own page.
-    const checkRewrite = createRewriteCheck(context, from);
+    const checkKept = createRewriteCheck(context, from);
+    async function checkRewrite(first: number, kept: readonly PayloadItem[]): Promise<void> {
+      for (const version of discarded) await checkReplaceable(version, version + 1, first);
+      discarded.clear();
+      await checkKept(first, kept);
+    }
     const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.

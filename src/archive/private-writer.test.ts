@@ -231,6 +231,19 @@ it.each<Partial<ArchiverOptions>>([
   expect(await archiver(files, 3, more).repair()).toEqual([path]);
 });
 
+it('keeps an intact payload with a corrupt label name that a repair cannot fetch', async () => {
+  const files = memoryFiles();
+  await archiver(files, 3).advance();
+  const path = chunkPath(PAYLOADS, 0);
+  const corrupt = Buffer.from(files.content.get(path)!);
+  corrupt.write('user:2', corrupt.lastIndexOf('user:1'));
+  files.content.set(path, corrupt);
+  const source = filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS });
+  expect(await codeOf(archiver(files, 3, { source, now: () => START }).repair())).toBe('payload-withheld');
+  expect(files.content.get(path)).toEqual(corrupt);
+  expect(await archiver(files, 3).repair()).toEqual([path]);
+});
+
 it('keeps a malformed chunk with expired payloads that the source lacks until their hold is lifted', async () => {
   const [files, held] = [memoryFiles(), logWith(4)];
   const readers = { ...readersOf(() => held), payloads: NO_PAYLOADS };
