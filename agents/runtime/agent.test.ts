@@ -191,6 +191,19 @@ it('is degraded if gossip shows another rotation than the one that it followed',
   expect(conflictingRotation(keyAfter(before.trust.log, forged), before.trust.log, forged)).toBeUndefined();
 });
 
+it('fails a check if gossip shows a hidden rotation that is not among the last 16', async () => {
+  const { before, after } = retiredKeyLogs();
+  const rotations = openChain(
+    Array.from({ length: 17 }, (_, at) => ({
+      version: at + 3,
+      event: encodeUtf8(signRotation('example.org/log', keyOfSeed(at + 1), keyOfSeed(at + 2), 0)),
+    })),
+  );
+  const deceived = await agentOf({ vkey: before.trust.log });
+  await gossipHead(deceived, keyAfter(before.trust.log, rotations), snapshotOf(after, 5));
+  await until('the failed check', () => deceived.conditions.isFailing());
+});
+
 it('fails a check if gossip shows a hidden rotation while both keys sign', async () => {
   const { before, after, trust } = retiredKeyLogs();
   const head = snapshotOf(after, 5);

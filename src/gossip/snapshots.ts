@@ -120,13 +120,16 @@ export function subscribeHeads(
     return isByLog(head, keyAfter(trust.log, rotations), primitives) ? [head, rotations] : undefined;
   }
 
-  /** Empty unless the last key signed the head. Never throws, since nodes forward unread lists. */
+  /**
+   * The rotations whose new key has signed the head or the next rotation. Never throws, since nodes
+   * forward unread lists.
+   */
   function rotationsInUse(message: Message): readonly LoggedRotation[] {
     const [line = '', chain] = linesOf(message);
     try {
       const rotations = readRotations(chain);
       const last = rotations.at(-1);
-      return last && isByLog(parseLine(line), last.next, primitives) ? rotations : [];
+      return last && isByLog(parseLine(line), last.next, primitives) ? rotations : rotations.slice(0, -1);
     } catch {
       return [];
     }
@@ -188,6 +191,7 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   const known = new Recent<readonly CachedSnapshot[]>(KNOWN_MAX);
   let newest: SignedSnapshot | undefined;
   let isClosed = false;
+  let partFrom = 0;
   /** The result of `validate` for each message, which `receive` needs afterwards. */
   const validated = new WeakMap<Message, Received>();
 
@@ -203,10 +207,20 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   async function sendHeads(): Promise<void> {
     if (isClosed) return;
     const lines = new Set([newest, ...heads()].flatMap((one) => (one ? [formatLine(one)] : [])));
-    const chain = JSON.stringify(rotationsJson(rotationsOf(trust.log).slice(-HEAD_ROTATIONS_MAX)));
-    await Promise.all(
-      [...lines].map((line) => gossip.publish(headTopic(trust.log), encodeUtf8(`${line}\n${chain}`))),
-    );
+    const chains = nextChains().map((rotations) => JSON.stringify(rotationsJson(rotations)));
+    const messages = [...lines].flatMap((line) => chains.map((chain) => encodeUtf8(`${line}\n${chain}`)));
+    await Promise.all(messages.map((message) => gossip.publish(headTopic(trust.log), message)));
+  }
+
+  /** The latest rotations, and each part of the earlier ones in turn: a fork may begin at any. */
+  function nextChains(): readonly ReturnType<typeof rotationsOf>[] {
+    const all = rotationsOf(trust.log);
+    const earlier = all.length - HEAD_ROTATIONS_MAX;
+    if (earlier <= 0) return [all];
+    const from = partFrom < earlier ? partFrom : 0;
+    // Parts overlap, because the last rotation of a part does not count.
+    partFrom = from + HEAD_ROTATIONS_MAX - 1;
+    return [all.slice(earlier), all.slice(from, from + HEAD_ROTATIONS_MAX)];
   }
 
   gossip.onListener(() => {
