@@ -36,6 +36,13 @@ it('reads the origin from the .pub file of its key', () =>
     expect(openIdentity({ path, logKeyPath }).origin).toMatch(/^qed\.local\//);
   }));
 
+it('reads the origin from the .pub file of a key in the data directory', () =>
+  withTempDir((path) => {
+    createKeyFiles(join(path, 'log_key.pem'), { name: 'example.org/audit', type: LOG_KEY });
+    expect(openIdentity({ path }).origin).toBe('example.org/audit');
+    return Promise.resolve();
+  }));
+
 it('rejects an identity of another format', () =>
   withTempDir(async (path) => {
     await writeFile(join(path, 'node.json'), '{"format":"qed node v99"}');

@@ -26,6 +26,8 @@ import { currentKeyMac, type JoinMac } from './join-mac.ts';
 import { createLogKeys, keyFilesAt, type KeyFiles, type LogKeys } from '../signing-keys.ts';
 import { checkFormat, formatTag } from '../../base/format-version.ts';
 
+const LOG_KEY_FILE = 'log_key.pem';
+
 export interface Identity {
   readonly origin: string;
   readonly nodeId: string;
@@ -111,7 +113,7 @@ export function openIdentity(options: IdentityOptions): Identity {
     known?.origin ??
     cluster?.origin ??
     restoredOrigin ??
-    originFromPubFile(options.logKeyPath, logKey) ??
+    originFromPubFile(options.logKeyPath ?? join(path, LOG_KEY_FILE), logKey) ??
     defaultOrigin(logKey);
   const given = createVerifier(origin, LOG_KEY, logKey);
   const vkey = cluster?.vkey ?? known?.vkey;
@@ -220,7 +222,7 @@ function openKeyFiles(
   { path, logKeyPath, passphrase, origin, cluster, restored }: IdentityOptions,
   known: NodeFile | undefined,
 ): KeyFiles {
-  const ownPath = join(path, 'log_key.pem');
+  const ownPath = join(path, LOG_KEY_FILE);
   const files = keyFilesAt(logKeyPath ?? ownPath, passphrase);
   if (logKeyPath !== undefined || files.exist()) return files;
   if (cluster !== undefined && known === undefined) {
@@ -249,8 +251,8 @@ function openKeyFiles(
 /**
  * Reads the origin from the .pub file of `qed generate keypair`, since verifiers receive that vkey.
  */
-function originFromPubFile(keyPath: string | undefined, publicKey: Uint8Array): string | undefined {
-  if (keyPath === undefined || !existsSync(`${keyPath}.pub`)) return undefined;
+function originFromPubFile(keyPath: string, publicKey: Uint8Array): string | undefined {
+  if (!existsSync(`${keyPath}.pub`)) return undefined;
   try {
     const beside = parseVkey(readFileSync(`${keyPath}.pub`, 'utf8').split('\n')[0]!);
     return beside.type === LOG_KEY && equalBytes(beside.publicKey, publicKey) ? beside.name : undefined;
