@@ -336,6 +336,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   }
 
   async function repair(): Promise<readonly string[]> {
+    // Read first, so that the progress of another archiver does not make the source appear behind.
+    const records = await readRecords(files, false);
     const note = await readNote(source, CHECKPOINT);
     if (note === undefined) return [];
     await checkFormats();
@@ -343,17 +345,20 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const target = await openTarget(note, rotations);
     await claimArchive(files, log);
     const current = await readCurrent();
-    const stored = largestIn(await readRecords(files, false), log);
+    const stored = largestIn(records, log);
+    // A rewritten file may hold entries beyond `checkpoint`, so the source must have these too.
+    const size = Math.max(current.size, stored.size);
+    if (target.size < size)
+      throw new QedError('busy', `cannot repair ${size} entries: ${source.name} has only ${target.size}`, {
+        hint: 'Use a source that has the whole log.',
+      });
+    const latest = await openTree({ files: source, hash, checkpoint: target });
+    if (current.size > 0 && !equalBytes(await latest.rootAt(current.size), current.root)) throw forkError();
+    await checkRecords(files, records, log, latest);
+    await checkUnrecordedTiles(files, log, source, latest);
     const repaired: string[] = [];
     isRepairing = true;
     const recordTarget = async (): Promise<Tree> => {
-      const latest = await openTree({ files: source, hash, checkpoint: target });
-      if (
-        current.size > 0 &&
-        current.size <= latest.size &&
-        !equalBytes(await latest.rootAt(current.size), current.root)
-      )
-        throw forkError();
       await recordLargest({ size: target.size, note, checkpoint: target }, latest, true);
       return latest;
     };
@@ -362,14 +367,6 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       repaired.push(NEXT);
     }
     if (current.size === 0) return repaired;
-    if (target.size < current.size)
-      throw new QedError(
-        'busy',
-        `cannot repair ${current.size} entries: ${source.name} has only ${target.size}`,
-        {
-          hint: 'Use a source that has the whole log.',
-        },
-      );
     const tree = await openTree({ files: source, hash, checkpoint: current, laterSize: target.size });
     await writeTiles(tree, rotations, 0, tree.size, async (path, bytes) => {
       const found = await files.get(path);

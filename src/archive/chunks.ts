@@ -156,8 +156,10 @@ export interface ChunkUpdate<Item> {
   readonly createFrom?: number | undefined;
   /** Enables the replacement of malformed chunks, and receives each written path. */
   readonly onRepair?: ((path: string) => void) | undefined;
-  /** Throws if the malformed chunk for these versions must be kept. */
-  readonly checkReplaceable?: (from: number, to: number) => Promise<void>;
+  /** True if a chunk that ends at this size is malformed, because the log is smaller. */
+  readonly exceedsLog?: (end: number) => Promise<boolean>;
+  /** Throws if the malformed chunk that starts at this version must be kept. */
+  readonly checkReplaceable?: (first: number) => Promise<void>;
   /** Throws if a stored chunk must not be rewritten with these items. */
   readonly checkRewrite?: (first: number, items: readonly Item[]) => Promise<void>;
 }
@@ -177,10 +179,11 @@ export async function updateChunks<Item>(
     const path = chunkPath(type, first);
     const end = Math.min(bundleEnd(first), ...starts.filter((start) => start > first));
     const file = await files.get(path);
-    const stored = file && decodeChunk(type, file.bytes, end - first);
+    const decoded = file && decodeChunk(type, file.bytes, end - first);
+    const stored = decoded && (await update.exceedsLog?.(first + decoded.length)) ? undefined : decoded;
     if (file && !stored && !onRepair) throw corruptFile(files, path, 'malformed chunk');
     if (!stored && first < Math.max(from, createFrom)) throw missingFile(files, path);
-    if (file && !stored) await checkReplaceable?.(first, end);
+    if (file && !stored) await checkReplaceable?.(first);
     const items =
       stored?.map((item, i) => (first + i >= from && first + i < to ? itemAt(first + i, item) : item)) ??
       Array.from({ length: Math.min(to, end) - first }, (_, i) => itemAt(first + i, undefined));

@@ -97,9 +97,10 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, config, now, createFrom, onRepair, signedSize, isRepair } = context;
+  const { files, source, state, now, createFrom, onRepair, signedSize, isRepair } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
+  let isSourceComplete: Promise<boolean> | undefined;
 
   function merge(event: ReplayedEvent, stored: PayloadItem, offered: PayloadItem): PayloadItem {
     if (!stored) return offered;
@@ -130,21 +131,23 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     if (status === 'present') scheduleExpiry(state, event);
   }
 
-  /** A malformed chunk may still hold the only copy of a payload. */
-  async function checkReplaceable(from: number, to: number, first = from): Promise<void> {
-    const offered = emptyCounts();
-    const isHeld = async (header: Header): Promise<boolean> =>
-      isHeldIn(await config.policiesBefore(source, source.tree.size), header, now());
-    const count = createAccounting(source, { counts: offered, now, isHeld });
-    await count(await eventsIn(source, from, to), secret());
-    if (offered.withheld === 0 && (offered.expired === 0 || source.payloads !== NO_PAYLOADS)) return;
+  /** Corruption can move a payload, so any corrupt chunk may hold the only copy of any payload. */
+  async function checkReplaceable(first: number): Promise<void> {
+    if (await (isSourceComplete ??= hasAllPayloads(context))) return;
     throw new QedError(
       'payload-withheld',
-      `cannot replace the malformed ${chunkPath(PAYLOADS, first)} of ${files.name}: its payloads were not all fetched`,
+      `cannot replace the corrupt ${chunkPath(PAYLOADS, first)} of ${files.name}: it may hold a payload that the source lacks`,
       {
-        hint: 'Use a source that has them, without --no-events. Or move the file out of the archive, and retry.',
+        hint: 'Use a source that has all payloads, without --no-events. Or move the file out of the archive, and retry.',
       },
     );
+  }
+
+  /** Reads the signed size after the chunk, because another archiver may be ahead. */
+  async function exceedsLog(end: number): Promise<boolean> {
+    if (!onRepair || end <= source.tree.size) return false;
+    await source.newestTree?.();
+    return end > (await signedSize());
   }
 
   /**
@@ -162,23 +165,21 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const items = isRepair ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
     const merged: PayloadItem[] = [];
     const dropped = new Map<number, number>();
-    /** Corrupt items that a repair would discard. Only their names may be corrupt. */
-    const discarded = new Set<number>();
+    let isDiscarding = false;
     function itemAt(version: number, stored: PayloadItem): PayloadItem {
       const isDropped = dropped.has(version) && dropped.get(version) === erasureIn(stored);
       const i = version - from;
       merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]);
-      if (!merged[i] && stored && 'payload' in stored) discarded.add(version);
+      isDiscarding ||= losesPayload(stored, merged[i]);
       return merged[i];
     }
     // Later versions are verified with their own page.
     const checkKept = createRewriteCheck(context, from);
     async function checkRewrite(first: number, kept: readonly PayloadItem[]): Promise<void> {
-      for (const version of discarded) await checkReplaceable(version, version + 1, first);
-      discarded.clear();
+      if (isDiscarding && (onRepair || state.withheld.size > 0)) await checkReplaceable(first);
       await checkKept(first, kept);
     }
-    const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
+    const update = { from, to, createFrom, onRepair, exceedsLog, checkReplaceable, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
     const judge = createTombstoneCheck(source, isRepair ? signedSize : undefined);
@@ -216,6 +217,27 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
 }
 
 const headerItem = ({ headerBytes: header, payload }: ReplayedEvent) => ({ header, payload });
+
+/** True if the stored bytes are discarded for another reason than an erasure. */
+function losesPayload(stored: PayloadItem, next: PayloadItem): boolean {
+  if (!stored || 'erasedBy' in stored || stored === next) return false;
+  return !next || ('payload' in next && !equalBytes(stored.payload, next.payload));
+}
+
+/** Reads the whole source, including its entries beyond the tree that is being copied. */
+async function hasAllPayloads({ source: part, config, now }: CopyContext): Promise<boolean> {
+  const source = { ...part, tree: (await part.newestTree?.()) ?? part.tree };
+  const counts = emptyCounts();
+  const isHeld = async (header: Header): Promise<boolean> =>
+    isHeldIn(await config.policiesBefore(source, source.tree.size), header, now());
+  const count = createAccounting(source, { counts, now, isHeld });
+  let secret: Uint8Array | undefined;
+  for await (const events of bundlesIn(source, 0)) {
+    await count(events, (secret ??= tenantSecretIn(events)));
+    if (counts.withheld > 0 || (counts.expired > 0 && source.payloads === NO_PAYLOADS)) return false;
+  }
+  return true;
+}
 
 function erasureIn(item: PayloadItem): number | undefined {
   return item && 'erasedBy' in item ? item.erasedBy : undefined;

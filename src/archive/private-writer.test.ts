@@ -244,6 +244,70 @@ it('keeps an intact payload with a corrupt label name that a repair cannot fetch
   expect(await archiver(files, 3).repair()).toEqual([path]);
 });
 
+describe('a repair of an archive that has the only copy of a payload', () => {
+  const plain = signedLog([payloadRequest(['one']), payloadRequest(['two', 'three'])]);
+  const path = chunkPath(PAYLOADS, 0);
+  const honest = readersOf(() => plain);
+  const lacksLast = {
+    ...honest,
+    payloads: {
+      ...honest.payloads,
+      items: async (from: number, to: number) =>
+        (await honest.payloads.items(from, to)).map((item, i) => (from + i === 2 ? undefined : item)),
+    },
+  };
+  const from = (files: MemoryFiles, published: number, readers = honest) =>
+    createArchiver({
+      ...location(files),
+      log: plain.trust.log,
+      source: filesOfLog(plain, published, readers),
+    });
+
+  async function damaged(damage: (chunk: Uint8Array) => Uint8Array, isRolledBack: boolean) {
+    const files = memoryFiles();
+    await from(files, 1).advance();
+    const older = files.content.get('checkpoint')!;
+    await from(files, 2).advance();
+    const intact = files.content.get(path)!;
+    if (isRolledBack) files.content.set('checkpoint', older);
+    files.content.set(path, damage(intact));
+    return { files, intact };
+  }
+  const truncate = (chunk: Uint8Array) => chunk.slice(0, -1);
+  const reorder =
+    (change: (items: readonly PayloadItem[]) => readonly PayloadItem[]) => (chunk: Uint8Array) =>
+      encodeChunk(PAYLOADS, change(decodeChunk(PAYLOADS, chunk)!));
+
+  it.each([
+    ['beyond the checkpoint', truncate, true],
+    ['shifted beyond the log', reorder((items) => [undefined, undefined, undefined, ...items]), false],
+    ['moved to another version', reorder(([one, two, three]) => [one, three, two]), false],
+    ['moved over an absent item', reorder(([one, , three]) => [one, three, undefined]), false],
+  ])('keeps a payload that is %s', async (_name, damage, isRolledBack) => {
+    const { files, intact } = await damaged(damage, isRolledBack);
+    expect(await codeOf(from(files, 2, lacksLast).repair())).toBe('payload-withheld');
+    expect(files.content.get(path)).toEqual(damage(intact));
+    const complete = from(files, 2);
+    await complete.repair();
+    await complete.advance();
+    expect(files.content.get(path)).toEqual(intact);
+  });
+
+  it.each([
+    ['busy', false],
+    ['archive-foreign', true],
+  ])(
+    'writes nothing from a source that lacks entries beyond the checkpoint: %s',
+    async (code, isNextCorrupt) => {
+      const { files } = await damaged(truncate, true);
+      if (isNextCorrupt) files.content.set('next', Uint8Array.of(1));
+      const before = new Map(files.content);
+      expect(await codeOf(from(files, 1).repair())).toBe(code);
+      expect(files.content).toEqual(before);
+    },
+  );
+});
+
 it('keeps a malformed chunk with expired payloads that the source lacks until their hold is lifted', async () => {
   const [files, held] = [memoryFiles(), logWith(4)];
   const readers = { ...readersOf(() => held), payloads: NO_PAYLOADS };
@@ -344,7 +408,7 @@ it('erases from the later chunks after the state and the first chunk were lost',
 describe('with a damaged chunk beyond the checkpoint', () => {
   const all = [secret, payloadRequest(['kept']), payloadRequest(['private']), erasureOf(2)];
   const archiverOf = (files: MemoryFiles, size: number) =>
-    archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size))) });
+    archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size), { timeOf: () => START })) });
 
   it.each([
     { damage: 'missing', repairs: false },
