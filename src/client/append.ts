@@ -120,7 +120,8 @@ export async function addDigests(
   options: BulkOptions = {},
 ): Promise<AddedBulk> {
   digests.forEach(checkDigest);
-  return append(session, itemsOf(session, digests, [], options), options);
+  const copies = digests.map((digest) => new Uint8Array(digest));
+  return append(session, itemsOf(session, copies, [], options), options);
 }
 
 function itemsOf(
@@ -158,7 +159,8 @@ function requestOf(items: readonly Item[], key: IdempotencyKey, itemsJson: () =>
     const first = items[0]!.payload;
     if (!first)
       return postBytes('/events/bulk/digests', concatAll(items.map((item) => item.payloadDigest)), key);
-    if (items.length === 1 && first.length > 0) return postBytes('/events', first, key);
+    // Copied, because the caller may reuse the event's buffer.
+    if (items.length === 1 && first.length > 0) return postBytes('/events', new Uint8Array(first), key);
   }
   return post('/events/bulk', 'application/json', encodeUtf8(`{"events":${itemsJson()}}`), key);
 }
@@ -209,7 +211,9 @@ function append(session: Session, items: readonly Item[], options: BulkOptions):
   const itemsJson = (): string => (json ??= JSON.stringify(items.map(formatItem)));
   const [request, until] = [requestOf(items, key, itemsJson), deadline(session)];
   const idempotencyKey =
-    typeof key === 'string' ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key)) : key;
+    typeof key === 'string'
+      ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key))
+      : new Uint8Array(key);
   // Encoded now, because the caller may reuse the event's buffer.
   const item =
     items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX

@@ -33,9 +33,10 @@ export async function membership(
   });
   if ('event' in target && 'eventDigest' in target)
     throw new QedError('bad-request', 'membership: specify an event or its digest, not both');
-  const eventDigest =
+  const given =
     'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.event)));
-  checkDigest(eventDigest);
+  checkDigest(given);
+  const eventDigest = new Uint8Array(given);
   const resolved = await session.resolveTenant(tenant);
   const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, resolved);
   const found = await lookUp(blind(hash, eventDigest, resolved));

@@ -293,8 +293,9 @@ export async function fetchMemberships(
       ? requested.eventDigests
       : requested.map((event) => hash.digest(checkLookupPayload(bytesOf(event))));
   checkEventsQuery(digests);
+  const copies = digests.map((digest) => new Uint8Array(digest));
   const tenant = await session.resolveTenant(options.tenant);
-  const eventDigests = digests.map((digest) => blind(hash, digest, tenant));
+  const eventDigests = copies.map((digest) => blind(hash, digest, tenant));
   const until = deadline(session);
   const query = postJson('/proofs/membership/bulk', { eventDigests: eventDigests.map(encodeHex) });
   return notRolledBack(session, async (fresh, since) => {

@@ -355,15 +355,18 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   async function take(request: SpoolRequest): Promise<GatewayReceipt> {
     const error = stopped();
     if (error) throw error;
+    // Copied, because the caller may reuse its buffers before the spool writes them.
+    const key = request.key && new Uint8Array(request.key);
     const events = request.events.map((event) => ({
-      ...event,
-      event: options.sendEvents === false ? undefined : event.event,
+      eventDigest: new Uint8Array(event.eventDigest),
+      labels: [...event.labels],
+      event: options.sendEvents === false ? undefined : event.event && new Uint8Array(event.event),
       tenant: selectTenant(event.tenant ?? defaultTenant),
     }));
     if (events.some(({ tenant }) => tenant !== undefined)) requireApiKey(options);
     pendingWrites += 1;
     try {
-      const receipt = await spool.append({ key: request.key, events });
+      const receipt = await spool.append({ key, events });
       return { ...receipt, range: ownRange(spool) };
     } finally {
       pendingWrites -= 1;

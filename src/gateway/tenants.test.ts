@@ -26,6 +26,47 @@ async function textsOf(api: TestApi, tenant?: string): Promise<unknown[]> {
   return texts;
 }
 
+it('gateway: copies a buffer and labels that the caller reuses', () =>
+  withBoundKey(async (api, _apiKey, spool) => {
+    const trust = api.node.identity.signer.vkey;
+    const transport = injectTransport(api.app);
+    const gateway = await createGateway({ to: ['http://log'], trust, apiKey: 'admin', spool, transport });
+    const [tenants, buffer, labels] = [['one', 'two', 'six'], Buffer.alloc(3), ['']];
+    try {
+      await Promise.all(
+        tenants.map((tenant) => {
+          buffer.write((labels[0] = tenant));
+          return gateway.add(buffer, { tenant, labels });
+        }),
+      );
+      await until('the events are proven', () => gateway.status().waiting === 0);
+    } finally {
+      await gateway.close();
+    }
+    for (const tenant of tenants) {
+      const texts = [];
+      for await (const { text } of clientOf(api, { apiKey: 'admin' }).find(tenant, { tenant }))
+        texts.push(text);
+      expect(texts).toEqual([tenant]);
+    }
+  }));
+
+it('client: copies a buffer that the caller reuses', () =>
+  withBoundKey(async (api) => {
+    const client = clientOf(api, { apiKey: 'admin' });
+    const buffer = Buffer.from('first');
+    const adding = client.add(buffer);
+    buffer.write('other');
+    const eventDigest = new Uint8Array((await adding).eventDigest);
+    const lookups = [
+      client.membership({ eventDigest }),
+      client.memberships({ eventDigests: [eventDigest] }),
+    ] as const;
+    eventDigest.fill(0);
+    expect(await textsOf(api)).toEqual(['first']);
+    expect(await Promise.all(lookups)).toMatchObject([{ exists: true }, { events: [{}] }]);
+  }));
+
 it('gateway: delivers with a bound key, rejects other tenants, and never sends the tenant key', () =>
   withBoundKey(async (api, apiKey, spool) => {
     let sent = '';
