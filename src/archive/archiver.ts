@@ -44,7 +44,7 @@ import {
 import { checkArchiveFormat } from './format-file.ts';
 import { claimArchive } from './owner-file.ts';
 import { createPrivateWriter, type PrivateWriterOptions } from './private-writer.ts';
-import { checkUnrecordedTiles } from './unrecorded-tiles.ts';
+import { checkUnrecordedHeaders, checkUnrecordedTiles } from './unrecorded-tiles.ts';
 
 export interface ArchiverOptions extends PrivateWriterOptions {
   readonly log: Verifier;
@@ -356,6 +356,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     if (current.size > 0 && !equalBytes(await latest.rootAt(current.size), current.root)) throw forkError();
     await checkRecords(files, records, log, latest);
     await checkUnrecordedTiles(files, log, source, latest);
+    await checkUnrecordedHeaders(files, log, source, latest);
     const repaired: string[] = [];
     isRepairing = true;
     const recordTarget = async (): Promise<Tree> => {

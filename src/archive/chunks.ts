@@ -156,8 +156,6 @@ export interface ChunkUpdate<Item> {
   readonly createFrom?: number | undefined;
   /** Enables the replacement of malformed chunks, and receives each written path. */
   readonly onRepair?: ((path: string) => void) | undefined;
-  /** True if a chunk that ends at this size is malformed, because the log is smaller. */
-  readonly exceedsLog?: (end: number) => Promise<boolean>;
   /** Throws if the malformed chunk that starts at this version must be kept. */
   readonly checkReplaceable?: (first: number) => Promise<void>;
   /** Throws if a stored chunk must not be rewritten with these items. */
@@ -179,8 +177,7 @@ export async function updateChunks<Item>(
     const path = chunkPath(type, first);
     const end = Math.min(bundleEnd(first), ...starts.filter((start) => start > first));
     const file = await files.get(path);
-    const decoded = file && decodeChunk(type, file.bytes, end - first);
-    const stored = decoded && (await update.exceedsLog?.(first + decoded.length)) ? undefined : decoded;
+    const stored = file && decodeChunk(type, file.bytes, end - first);
     if (file && !stored && !onRepair) throw corruptFile(files, path, 'malformed chunk');
     if (!stored && first < Math.max(from, createFrom)) throw missingFile(files, path);
     if (file && !stored) await checkReplaceable?.(first);

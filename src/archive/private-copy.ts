@@ -6,6 +6,7 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type Header } from '../protocol/header.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
+import { isClosed } from '../protocol/system-events/closing.ts';
 import { erasureCovers } from '../protocol/system-events/erasure.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { effectivePolicy, heldSince, outlivesExpiry } from '../protocol/system-events/retention.ts';
@@ -143,11 +144,17 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     );
   }
 
-  /** Reads the signed size after the chunk, because another archiver may be ahead. */
-  async function exceedsLog(end: number): Promise<boolean> {
-    if (!onRepair || end <= source.tree.size) return false;
+  /** Items beyond the log may be shifted payloads, which a later copy would overwrite. */
+  async function checkWithinLog(first: number, end: number): Promise<void> {
+    if (end <= source.tree.size) return;
     await source.newestTree?.();
-    return end > (await signedSize());
+    // Read after the chunk, because another archiver may be ahead.
+    if (end <= (await signedSize())) return;
+    throw new QedError(
+      'archive-foreign',
+      `cannot repair ${chunkPath(PAYLOADS, first)} of ${files.name}: it has more items than the log`,
+      { hint: 'Use a source that has more entries. Or move the file out of the archive, and retry.' },
+    );
   }
 
   /**
@@ -176,10 +183,11 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     // Later versions are verified with their own page.
     const checkKept = createRewriteCheck(context, from);
     async function checkRewrite(first: number, kept: readonly PayloadItem[]): Promise<void> {
+      if (onRepair) await checkWithinLog(first, first + kept.length);
       if (isDiscarding && (onRepair || state.withheld.size > 0)) await checkReplaceable(first);
       await checkKept(first, kept);
     }
-    const update = { from, to, createFrom, onRepair, exceedsLog, checkReplaceable, checkRewrite, itemAt };
+    const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
     const judge = createTombstoneCheck(source, isRepair ? signedSize : undefined);
@@ -225,8 +233,11 @@ function losesPayload(stored: PayloadItem, next: PayloadItem): boolean {
 }
 
 /** Reads the whole source, including its entries beyond the tree that is being copied. */
-async function hasAllPayloads({ source: part, config, now }: CopyContext): Promise<boolean> {
+async function hasAllPayloads({ source: part, config, now: clock }: CopyContext): Promise<boolean> {
   const source = { ...part, tree: (await part.newestTree?.()) ?? part.tree };
+  const last = (await eventsIn(source, source.tree.size - 1, source.tree.size))[0]!;
+  // As for a deletion, the local clock alone does not show that a payload has expired.
+  const now = (): number => (isClosed(last) ? clock() : Math.min(clock(), last.time));
   const counts = emptyCounts();
   const isHeld = async (header: Header): Promise<boolean> =>
     isHeldIn(await config.policiesBefore(source, source.tree.size), header, now());

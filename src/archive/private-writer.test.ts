@@ -219,6 +219,7 @@ it('finishes a repair although another archiver keeps advancing', async () => {
 it.each<Partial<ArchiverOptions>>([
   { scope: 'headers' },
   { source: filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS }), now: () => START },
+  { source: filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS }), now: () => DUE },
 ])('keeps a malformed chunk whose payloads a repair cannot fetch (%#)', async (more) => {
   const files = memoryFiles();
   await archiver(files, 3).advance();
@@ -264,11 +265,12 @@ describe('a repair of an archive that has the only copy of a payload', () => {
     });
 
   async function damaged(damage: (chunk: Uint8Array) => Uint8Array, isRolledBack: boolean) {
-    const files = memoryFiles();
-    await from(files, 1).advance();
-    const older = files.content.get('checkpoint')!;
+    const [files, other] = [memoryFiles(), memoryFiles()];
+    await from(other, 1).advance();
+    const older = other.content.get('checkpoint')!;
     await from(files, 2).advance();
     const intact = files.content.get(path)!;
+    expect(decodeChunk(PAYLOADS, intact)).toHaveLength(3);
     if (isRolledBack) files.content.set('checkpoint', older);
     files.content.set(path, damage(intact));
     return { files, intact };
@@ -280,7 +282,6 @@ describe('a repair of an archive that has the only copy of a payload', () => {
 
   it.each([
     ['beyond the checkpoint', truncate, true],
-    ['shifted beyond the log', reorder((items) => [undefined, undefined, undefined, ...items]), false],
     ['moved to another version', reorder(([one, two, three]) => [one, three, two]), false],
     ['moved over an absent item', reorder(([one, , three]) => [one, three, undefined]), false],
   ])('keeps a payload that is %s', async (_name, damage, isRolledBack) => {
@@ -290,8 +291,27 @@ describe('a repair of an archive that has the only copy of a payload', () => {
     const complete = from(files, 2);
     await complete.repair();
     await complete.advance();
-    expect(files.content.get(path)).toEqual(intact);
+    expect(await archivedPayloads(files, 3)).toEqual(decodeChunk(PAYLOADS, intact));
   });
+
+  it('keeps a payload that is shifted beyond the log', async () => {
+    const shift = reorder((items) => [undefined, undefined, undefined, ...items]);
+    const { files, intact } = await damaged(shift, false);
+    expect(await codeOf(from(files, 2).repair())).toBe('archive-foreign');
+    expect(files.content.get(path)).toEqual(shift(intact));
+  });
+
+  it.each([truncate, (chunk: Uint8Array) => chunk])(
+    'keeps private files that are newer than the public ones (%#)',
+    async (damage) => {
+      const [{ files: newer, intact }, files] = [await damaged(damage, false), memoryFiles()];
+      await from(files, 1).advance();
+      for (const [name, bytes] of newer.content)
+        if (name.startsWith('private/')) files.content.set(name, bytes);
+      expect(await codeOf(from(files, 1).repair())).toBe('archive-foreign');
+      expect(files.content.get(path)).toEqual(damage(intact));
+    },
+  );
 
   it.each([
     ['busy', false],
