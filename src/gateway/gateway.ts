@@ -217,6 +217,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   try {
+    if (options.forgetRotations) await spool.save(withoutLaterLogs(options, spool.state));
     const trust = trustOf(options, spool.state);
     rejectPredecessor(trust, spool.state);
     if (trust && !options.forgetRotations) checkSameLog(spool.state.followed, trust.log.name);
@@ -459,9 +460,25 @@ function rejectPredecessor(trust: Trust | undefined, { vkey, predecessors = [] }
     'node-mismatch',
     `cannot start the gateway: it left ${trust.log.name} under another vkey`,
     {
-      hint: `Pass the vkey of its current log: ${vkey}`,
+      hint: `If ${vkey} is the real successor, pass that vkey. If a stolen key named it, add --forget-rotations.`,
     },
   );
+}
+
+/** Undoes the switches since the configured log, whose closing a stolen key has forged. */
+function withoutLaterLogs(
+  { trust }: GatewayOptions,
+  { vkey, predecessors = [] }: SpoolState,
+): Partial<SpoolState> {
+  const log = typeof trust === 'string' ? parseVkey(trust) : trust?.log;
+  const at = predecessors.findIndex((one) => parseVkey(one).name === log?.name);
+  if (!log || at < 0) return {};
+  // This is the usual configuration, so it does not show which log the operator means.
+  if (predecessors[at] === formatVkey(log))
+    throw new QedError('node-mismatch', `cannot forget rotations: the gateway has left ${log.name}`, {
+      hint: `If ${vkey} is the real successor, pass that vkey. If a stolen key named it, pass the new vkey of ${log.name}.`,
+    });
+  return { vkey: formatVkey(log), predecessors: predecessors.slice(0, at), followed: undefined };
 }
 
 function policiesOf({ trust, policies }: GatewayOptions): readonly Policy[] {

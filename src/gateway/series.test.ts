@@ -99,6 +99,37 @@ it('does not deliver to a key that the successor retired before the switch', () 
     }
   }));
 
+it('returns from the successor of a stolen key, and reports the events that it delivered there', () =>
+  withTempDir(async (spool) => {
+    const [fork, real] = [await openTestSeries(), await openTestSeries()];
+    // The real log has a new key.
+    const log = await openTestApi({ disks: disksOf('example.org/1', 7), storeEvents: true });
+    real.hosts.set('log1.example.org', injectTransport(log.app));
+    await fork.rollOver();
+    async function deliver({ logs, transport }: TestSeries, trust: string, forgetRotations = false) {
+      const to = logs.map(({ url }) => url);
+      const gateway = await createGateway({ to, trust, spool, transport, follow: true, forgetRotations });
+      try {
+        await gateway.add('paid');
+        await until('it is delivered', () => gateway.status().waiting === 0, 20_000);
+        return gateway.status();
+      } finally {
+        await gateway.close();
+      }
+    }
+    try {
+      const [stolen, current] = [fork.logs[0]!.vkey, log.node.identity.signer.vkey];
+      await deliver(fork, stolen);
+      expect(await codeOfPromise(deliver(fork, stolen, true))).toBe('node-mismatch');
+      expect((await deliver(real, current, true)).lostAt).not.toBeNull();
+      await deliver(real, current);
+      // The claim and two events.
+      expect(log.node.reader.version).toBe(2);
+    } finally {
+      await Promise.all([fork.close(), real.close(), log.close()]);
+    }
+  }));
+
 it('does not follow the closing of a fork after it has verified the real one', () =>
   withTempDir(async (spool) => {
     const [real, fork] = [await openTestSeries(), await openTestSeries()];
