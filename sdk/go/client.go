@@ -17,6 +17,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -93,7 +94,7 @@ func New(config Config) (*Client, error) {
 	client := &Client{
 		policy:       policy,
 		clock:        clock{config.Now, config.PayloadsAsOf},
-		tenant:       config.Tenant,
+		tenant:       Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key)},
 		writer:       config.Writer,
 		digestsOnly:  config.DigestsOnly,
 		isLabelBound: isLabelBound(config.APIKey),

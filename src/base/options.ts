@@ -33,3 +33,18 @@ export function rejectUnknownOptions<Options extends object | undefined>(
   }
   return options;
 }
+
+/** Deeper than any valid argument. Ends the recursion for a cyclic one. */
+const COPY_DEPTH = 6;
+
+/** Copies plain objects, arrays, bytes and dates, which a caller may reuse after the call. */
+export function copyArgument<Value>(value: Value, depth = COPY_DEPTH): Value {
+  if (typeof value !== 'object' || value === null || depth === 0) return value;
+  if (value instanceof Uint8Array) return new Uint8Array(value) as Value;
+  if (value instanceof Date) return new Date(value) as Value;
+  const copy = (item: unknown): unknown => copyArgument(item, depth - 1);
+  if (Array.isArray(value)) return value.map(copy) as Value;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype !== Object.prototype && prototype !== null) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, copy(item)])) as Value;
+}

@@ -2,6 +2,7 @@
 // is logged once. The receipt in the response proves the events, their labels and tenants.
 import { readSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { concatAll, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { copyArgument } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
 import { isObject } from '../base/json.ts';
 import { COALESCED_BYTES_MAX } from './coalesce.ts';
@@ -120,8 +121,7 @@ export async function addDigests(
   options: BulkOptions = {},
 ): Promise<AddedBulk> {
   digests.forEach(checkDigest);
-  const copies = digests.map((digest) => new Uint8Array(digest));
-  return append(session, itemsOf(session, copies, [], options), options);
+  return append(session, itemsOf(session, copyArgument(digests), [], options), options);
 }
 
 function itemsOf(
@@ -211,9 +211,7 @@ function append(session: Session, items: readonly Item[], options: BulkOptions):
   const itemsJson = (): string => (json ??= JSON.stringify(items.map(formatItem)));
   const [request, until] = [requestOf(items, key, itemsJson), deadline(session)];
   const idempotencyKey =
-    typeof key === 'string'
-      ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key))
-      : new Uint8Array(key);
+    typeof key === 'string' ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key)) : key;
   // Encoded now, because the caller may reuse the event's buffer.
   const item =
     items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX

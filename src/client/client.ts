@@ -16,7 +16,7 @@ import { portableHash } from '../crypto/hash.ts';
 import { createLogKey } from '../crypto/log-key.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import {
   add,
   addBulk,
@@ -210,8 +210,11 @@ export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
 };
 
 export function createClient(options: ClientOptions): Client {
-  const known = rejectUnknownOptions;
-  const session = openSession(known('createClient', options, { ...SHARED_OPTIONS, headStore: true }));
+  const known: typeof rejectUnknownOptions = (subject, given, names) =>
+    copyArgument(rejectUnknownOptions(subject, given, names));
+  const session = openSession(
+    rejectUnknownOptions('createClient', options, { ...SHARED_OPTIONS, headStore: true }),
+  );
   const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
     linearizable ? linearizableSession(session) : session;
   return {
@@ -223,7 +226,7 @@ export function createClient(options: ClientOptions): Client {
       membership(reading(given), query, known('membership', given, NAMES.TENANT_READ)),
     memberships: async (events, given) =>
       memberships(reading(given), events, known('memberships', given, NAMES.TENANT_READ)),
-    find: (query, given) => find(reading(given), query, known('find', given, NAMES.FIND)),
+    find: (query, given) => find(reading(given), copyArgument(query), known('find', given, NAMES.FIND)),
     list: (given = {}) =>
       (isSelective(session, given) ? listSelected : list)(reading(given), known('list', given, NAMES.LIST)),
     export: (given = {}) =>
@@ -243,7 +246,10 @@ export function createClient(options: ClientOptions): Client {
         known('event', given, NAMES.EVENT),
       ),
     end: async (given) => fetchLogEnd(session, known('end', given, NAMES.END)),
-    tenantKey: async (name) => ({ name, key: (await session.resolveTenant(name, { refetch: true }))!.key }),
+    tenantKey: async (name) => ({
+      name,
+      key: copyArgument((await session.resolveTenant(name, { refetch: true }))!.key),
+    }),
     tenant: tenantName(session.tenant),
     suggestLabels: async (text, given) =>
       suggestLabels(session, text, known('suggestLabels', given, NAMES.SUGGEST_LABELS)),
@@ -272,7 +278,7 @@ export function openSession(options: ClientOptions): Session {
     throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
   const key = given && createLogKey(given.log);
   const trust = given && key && { ...given, log: key.verifier };
-  const { secret, tenant } = readCredential(options.apiKey, options.tenant);
+  const { secret, tenant } = readCredential(options.apiKey, copyArgument(options.tenant));
   const { transport: plain = fetchTransport(), coalesce = true, defer = queueMicrotask } = options;
   const transport = trust ? detectMissingSuffix(plain, secret, tenant) : plain;
   const caller = createCaller({

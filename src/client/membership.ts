@@ -36,13 +36,15 @@ export async function membership(
   const given =
     'eventDigest' in target ? target.eventDigest : hash.digest(checkLookupPayload(bytesOf(target.event)));
   checkDigest(given);
-  const eventDigest = new Uint8Array(given);
+  // Read now, because the caller may reuse the query.
+  const [eventDigest, { version }] = [new Uint8Array(given), target];
+  const orBlinded = 'orBlinded' in target && target.orBlinded === true;
   const resolved = await session.resolveTenant(tenant);
-  const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, target.version, resolved);
+  const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, version, resolved);
   const found = await lookUp(blind(hash, eventDigest, resolved));
   if (!resolved) return found;
   if (found.exists) return checkTenant(session, found, [found.version!], resolved);
-  if (!('orBlinded' in target) || target.orBlinded !== true) return found;
+  if (!orBlinded) return found;
   const logged = await lookUp(eventDigest);
   if (logged.version === null) return found;
   // The proof shows only the first occurrence, which may be in another tenant.

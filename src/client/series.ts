@@ -18,7 +18,9 @@ import { isOrSucceeds } from '../crypto/log-key.ts';
 import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { isObject } from '../base/json.ts';
+import { bytesOf } from './session.ts';
 import { type EventQuery, type Membership } from './proof-requests.ts';
 import {
   conclude,
@@ -169,7 +171,7 @@ function openPrefix(options: SeriesOptions, length: number): Series {
       `acceptLoss names the first log, ${first.name}: trust that key instead`,
     );
   /** Applies to every log, also to one that does not get the bound credential. */
-  const { tenant } = readCredential(shared.apiKey, shared.tenant);
+  const { tenant } = readCredential(shared.apiKey, copyArgument(shared.tenant));
   /** The verified part of the chain. Safe to cache, because closed logs are immutable. */
   const known: SeriesLog[] = [];
 
@@ -407,7 +409,11 @@ function openPrefix(options: SeriesOptions, length: number): Series {
     requirePassed([{ name: 'label', status: 'incomplete', message }]);
   }
 
-  return { logs, membership, find };
+  return {
+    logs,
+    membership: async (query, given?: object) => membership(copyEventQuery(query), given),
+    find: (label, given) => find(copyArgument(label), copyArgument(given)),
+  };
 }
 
 /**
@@ -498,6 +504,11 @@ async function checkPredecessor({ origin, client }: SeriesLog, old: Predecessor)
 }
 
 /** Throws verification failures. Returns other errors, which mean that the log is unavailable. */
+function copyEventQuery(query: EventQuery): EventQuery {
+  const hasEvent = isObject(query) && 'event' in query;
+  return copyArgument(hasEvent ? { ...query, event: bytesOf(query.event) } : query);
+}
+
 async function queryLog(
   { origin, client, end }: SeriesLog,
   query: EventQuery,

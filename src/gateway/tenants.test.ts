@@ -67,6 +67,24 @@ it('client: copies a buffer that the caller reuses', () =>
     expect(await Promise.all(lookups)).toMatchObject([{ exists: true }, { events: [{}] }]);
   }));
 
+it('client: copies tenant keys, labels and options', () =>
+  withBoundKey(async (api) => {
+    const client = clientOf(api, { apiKey: 'admin' });
+    await client.add('own', { tenant: 'acme', labels: ['label'] });
+    const tenant = await client.tenantKey('acme');
+    const [labels, options] = [[['label']], { tenant: 'acme' }];
+    const found = client.find(labels, options);
+    const bound = clientOf(api, { apiKey: 'admin', tenant });
+    const lookup = client.membership('own', { tenant });
+    [labels[0]![0], options.tenant] = ['other', 'globex'];
+    tenant.key.fill(0);
+    const lookups = [lookup, bound.membership('own'), client.membership('own', { tenant: 'acme' })];
+    expect((await Promise.all(lookups)).map(({ exists }) => exists)).toEqual([true, true, true]);
+    const texts = [];
+    for await (const { text } of found) texts.push(text);
+    expect(texts).toEqual(['own']);
+  }));
+
 it('gateway: delivers with a bound key, rejects other tenants, and never sends the tenant key', () =>
   withBoundKey(async (api, apiKey, spool) => {
     let sent = '';
