@@ -1,5 +1,5 @@
 // Helpers for long-running commands: process hardening, logging, listen addresses and signals.
-import pino, { type Logger } from 'pino';
+import pino, { type DestinationStream, type Logger } from 'pino';
 import pretty from 'pino-pretty';
 import { QedError } from '../../src/base/errors.ts';
 import { isLoopback, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
@@ -19,8 +19,24 @@ export function createLogger(level: string): Logger {
   // Standard output is reserved for the startup banner.
   const destination = process.stderr.isTTY
     ? pretty({ destination: 2, sync: true, ignore: 'pid,hostname' })
-    : pino.destination({ dest: 2, sync: true });
+    : lossyDestination(2);
   return pino({ level, base: null, serializers: { err: describeError } }, destination);
+}
+
+/** Drops a line that cannot be written: a full disk must not abort the work that logs it. */
+export function lossyDestination(descriptor: number): DestinationStream {
+  const open = (): DestinationStream => pino.destination({ dest: descriptor, sync: true });
+  let destination = open();
+  return {
+    write(line) {
+      try {
+        destination.write(line);
+      } catch {
+        // The failed one would buffer all later lines.
+        destination = open();
+      }
+    },
+  };
 }
 
 /** Only bugs are logged with their stack. */
