@@ -217,14 +217,14 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   try {
-    if (options.forgetRotations) await spool.save(withoutLaterLogs(options, spool.state));
+    if (options.forgetRotations)
+      await spool.save({ ...withoutLaterLogs(options, spool.state), followed: undefined });
     const trust = trustOf(options, spool.state);
     rejectPredecessor(trust, spool.state);
     if (trust && !options.forgetRotations) checkSameLog(spool.state.followed, trust.log.name);
     // Otherwise a later start without a vkey would trust any log on first use.
     if (trust && spool.state.vkey === undefined) await spool.save({ vkey: formatVkey(trust.log) });
     await chooseRange(spool, range);
-    if (options.forgetRotations) await spool.save({ followed: undefined });
   } catch (error) {
     await spool.close();
     throw error;
@@ -472,13 +472,15 @@ function withoutLaterLogs(
 ): Partial<SpoolState> {
   const log = typeof trust === 'string' ? parseVkey(trust) : trust?.log;
   const at = predecessors.findIndex((one) => parseVkey(one).name === log?.name);
-  if (!log || at < 0) return {};
+  if (!log || vkey === undefined || parseVkey(vkey).name === log.name) return {};
+  // A switch ends the search for lost events, but those before it may have gone to a fork.
+  if (at < 0) return { logStart: 0 };
   // This is the usual configuration, so it does not show which log the operator means.
   if (predecessors[at] === formatVkey(log))
     throw new QedError('node-mismatch', `cannot forget rotations: the gateway has left ${log.name}`, {
       hint: `If ${vkey} is the real successor, pass that vkey. If a stolen key named it, pass the new vkey of ${log.name}.`,
     });
-  return { vkey: formatVkey(log), predecessors: predecessors.slice(0, at), followed: undefined };
+  return { vkey: formatVkey(log), predecessors: predecessors.slice(0, at), logStart: 0 };
 }
 
 function policiesOf({ trust, policies }: GatewayOptions): readonly Policy[] {

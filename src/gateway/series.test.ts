@@ -3,6 +3,7 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { disksOf, openTestSeries, type TestSeries } from '../../testutils/fixtures/series.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { type Transport } from '../client/transport.ts';
 import { parsePolicy, type Policy } from '../crypto/policy.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
@@ -99,36 +100,50 @@ it('does not deliver to a key that the successor retired before the switch', () 
     }
   }));
 
-it('returns from the successor of a stolen key, and reports the events that it delivered there', () =>
-  withTempDir(async (spool) => {
-    const [fork, real] = [await openTestSeries(), await openTestSeries()];
-    // The real log has a new key.
-    const log = await openTestApi({ disks: disksOf('example.org/1', 7), storeEvents: true });
-    real.hosts.set('log1.example.org', injectTransport(log.app));
-    await fork.rollOver();
-    async function deliver({ logs, transport }: TestSeries, trust: string, forgetRotations = false) {
-      const to = logs.map(({ url }) => url);
-      const gateway = await createGateway({ to, trust, spool, transport, follow: true, forgetRotations });
-      try {
-        await gateway.add('paid');
-        await until('it is delivered', () => gateway.status().waiting === 0, 20_000);
-        return gateway.status();
-      } finally {
-        await gateway.close();
+it.each([false, true])(
+  'returns from the successor of a stolen key, and reports a loss (in the fork: %s)',
+  (isInFork) =>
+    withTempDir(async (spool) => {
+      const [fork, real] = [await openTestSeries(), await openTestSeries()];
+      // The real log has a new key.
+      const log = await openTestApi({ disks: disksOf('example.org/1', 7), storeEvents: true });
+      real.hosts.set('log1.example.org', injectTransport(log.app));
+      let isBlocked = false;
+      let wasBlocked = false;
+      async function deliver(series: TestSeries, trust: string, forgetRotations = false) {
+        const to = series.logs.map(({ url }) => url);
+        const transport: Transport = (method, url, ...rest) => {
+          if (!isBlocked || !url.includes('log2.example.org/events'))
+            return series.transport(method, url, ...rest);
+          wasBlocked = true;
+          return Promise.reject(new Error('dropped'));
+        };
+        const gateway = await createGateway({ to, trust, spool, transport, follow: true, forgetRotations });
+        try {
+          await gateway.add('paid');
+          await until('it is sent', () => (isBlocked ? wasBlocked : gateway.status().waiting === 0), 20_000);
+          return gateway.status();
+        } finally {
+          await gateway.close();
+        }
       }
-    }
-    try {
-      const [stolen, current] = [fork.logs[0]!.vkey, log.node.identity.signer.vkey];
-      await deliver(fork, stolen);
-      expect(await codeOfPromise(deliver(fork, stolen, true))).toBe('node-mismatch');
-      expect((await deliver(real, current, true)).lostAt).not.toBeNull();
-      await deliver(real, current);
-      // The claim and two events.
-      expect(log.node.reader.version).toBe(2);
-    } finally {
-      await Promise.all([fork.close(), real.close(), log.close()]);
-    }
-  }));
+      try {
+        const [stolen, current] = [fork.logs[0]!.vkey, log.node.identity.signer.vkey];
+        if (isInFork) await deliver(fork, stolen);
+        await fork.rollOver();
+        isBlocked = isInFork;
+        await deliver(fork, stolen);
+        isBlocked = false;
+        expect(await codeOfPromise(deliver(fork, stolen, true))).toBe('node-mismatch');
+        expect((await deliver(real, current, true)).lostAt).not.toBeNull();
+        await deliver(real, current);
+        // The claim, two events, and the one that was blocked.
+        expect(log.node.reader.version).toBe(isInFork ? 3 : 2);
+      } finally {
+        await Promise.all([fork.close(), real.close(), log.close()]);
+      }
+    }),
+);
 
 it('does not follow the closing of a fork after it has verified the real one', () =>
   withTempDir(async (spool) => {
