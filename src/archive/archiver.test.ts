@@ -298,7 +298,12 @@ describe(`an archiver, seed ${seed}`, () => {
       corrupted[random.below(corrupted.length)]! ^= 1 << random.below(8);
       files.content.set(path, corrupted);
       // If the flip drops items from the chunk, they go into a new one.
-      const repaired = await one.repair();
+      const repaired = await one.repair().catch((error: unknown) => {
+        expect(error).toMatchObject({ hint: expect.stringMatching(/out of the archive/) as string });
+        expect(files.content.get(path)).toEqual(corrupted);
+        files.content.delete(path);
+        return one.repair();
+      });
       expect(repaired.filter((written) => before.has(written))).toEqual([path]);
       expect(await eventsIn(files)).toEqual(await eventsIn(memoryFiles({ content: before })));
       // A flip can also add items beyond the end of the log, which the next test covers.

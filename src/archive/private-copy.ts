@@ -4,9 +4,7 @@ import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { type Header } from '../protocol/header.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
-import { isClosed } from '../protocol/system-events/closing.ts';
 import { erasureCovers } from '../protocol/system-events/erasure.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { effectivePolicy, heldSince, outlivesExpiry } from '../protocol/system-events/retention.ts';
@@ -26,7 +24,6 @@ import {
   updateChunks,
   type ChunkUpdate,
 } from './chunks.ts';
-import { isHeldIn } from './holds.ts';
 import { policyOf, type LoggedConfig } from './logged-config.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import {
@@ -101,7 +98,6 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
   const { files, source, state, now, createFrom, onRepair, signedSize, isRepair } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
-  let isSourceComplete: Promise<boolean> | undefined;
 
   function merge(event: ReplayedEvent, stored: PayloadItem, offered: PayloadItem): PayloadItem {
     if (!stored) return offered;
@@ -130,18 +126,6 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const isSkipped = status === 'expired' && source.payloads === NO_PAYLOADS;
     if (status === 'withheld' || isHeld || isSkipped) state.withheld.add(groupOf(version));
     if (status === 'present') scheduleExpiry(state, event);
-  }
-
-  /** Corruption can move a payload, so any corrupt chunk may hold the only copy of any payload. */
-  async function checkReplaceable(first: number): Promise<void> {
-    if (await (isSourceComplete ??= hasAllPayloads(context))) return;
-    throw new QedError(
-      'payload-withheld',
-      `cannot replace the corrupt ${chunkPath(PAYLOADS, first)} of ${files.name}: it may hold a payload that the source lacks`,
-      {
-        hint: 'Use a source that has all payloads, without --no-events. Or move the file out of the archive, and retry.',
-      },
-    );
   }
 
   /** Items beyond the log may be shifted payloads, which a later copy would overwrite. */
@@ -184,9 +168,10 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const checkKept = createRewriteCheck(context, from);
     async function checkRewrite(first: number, kept: readonly PayloadItem[]): Promise<void> {
       if (onRepair) await checkWithinLog(first, first + kept.length);
-      if (isDiscarding && (onRepair || state.withheld.size > 0)) await checkReplaceable(first);
+      if (isDiscarding && (onRepair || state.withheld.size > 0)) throw keptChunk(files, first);
       await checkKept(first, kept);
     }
+    const checkReplaceable = (first: number): Promise<void> => Promise.reject(keptChunk(files, first));
     const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
@@ -232,22 +217,15 @@ function losesPayload(stored: PayloadItem, next: PayloadItem): boolean {
   return !next || ('payload' in next && !equalBytes(stored.payload, next.payload));
 }
 
-/** Reads the whole source, including its entries beyond the tree that is being copied. */
-async function hasAllPayloads({ source: part, config, now: clock }: CopyContext): Promise<boolean> {
-  const source = { ...part, tree: (await part.newestTree?.()) ?? part.tree };
-  const last = (await eventsIn(source, source.tree.size - 1, source.tree.size))[0]!;
-  // As for a deletion, the local clock alone does not show that a payload has expired.
-  const now = (): number => (isClosed(last) ? clock() : Math.min(clock(), last.time));
-  const counts = emptyCounts();
-  const isHeld = async (header: Header): Promise<boolean> =>
-    isHeldIn(await config.policiesBefore(source, source.tree.size), header, now());
-  const count = createAccounting(source, { counts, now, isHeld });
-  let secret: Uint8Array | undefined;
-  for await (const events of bundlesIn(source, 0)) {
-    await count(events, (secret ??= tenantSecretIn(events)));
-    if (counts.withheld > 0 || (counts.expired > 0 && source.payloads === NO_PAYLOADS)) return false;
-  }
-  return true;
+/** Corruption can move a payload, so a corrupt chunk may hold the only copy of any payload. */
+function keptChunk({ name }: WritableFiles, first: number): QedError {
+  return new QedError(
+    'archive-damaged',
+    `cannot replace the corrupt ${chunkPath(PAYLOADS, first)} of ${name}: it may hold the only copy of a payload`,
+    {
+      hint: 'Move that file out of the archive, and run qed archive sync --repair. Delete it once you have checked that no payload is missing.',
+    },
+  );
 }
 
 function erasureIn(item: PayloadItem): number | undefined {

@@ -193,7 +193,7 @@ it('expires the payloads that an interrupted repair has copied again', async () 
 it('restores held payloads after a repair', async () => {
   const files = memoryFiles();
   await archiver(files, 4).advance();
-  files.content.set(chunkPath(PAYLOADS, 0), Uint8Array.of(0));
+  files.content.delete(chunkPath(PAYLOADS, 0));
   const one = archiver(files, 4);
   await one.repair();
   expect(await one.advance()).toMatchObject({ payloads: { withheld: 0 } });
@@ -216,20 +216,16 @@ it('finishes a repair although another archiver keeps advancing', async () => {
   expect(published).toBe(4);
 });
 
-it.each<Partial<ArchiverOptions>>([
-  { scope: 'headers' },
-  { source: filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS }), now: () => START },
-  { source: filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS }), now: () => DUE },
-])('keeps a malformed chunk whose payloads a repair cannot fetch (%#)', async (more) => {
+it('keeps a malformed payload chunk until it is moved away', async () => {
   const files = memoryFiles();
   await archiver(files, 3).advance();
   const path = chunkPath(PAYLOADS, 0);
   const truncated = files.content.get(path)!.slice(0, -1);
   files.content.set(path, truncated);
-  expect(await codeOf(archiver(files, 3, more).repair())).toBe('payload-withheld');
+  expect(await codeOf(archiver(files, 3).repair())).toBe('archive-damaged');
   expect(files.content.get(path)).toEqual(truncated);
   files.content.delete(path);
-  expect(await archiver(files, 3, more).repair()).toEqual([path]);
+  expect(await archiver(files, 3).repair()).toEqual([path]);
 });
 
 it('keeps an intact payload with a corrupt label name that a repair cannot fetch', async () => {
@@ -240,9 +236,9 @@ it('keeps an intact payload with a corrupt label name that a repair cannot fetch
   corrupt.write('user:2', corrupt.lastIndexOf('user:1'));
   files.content.set(path, corrupt);
   const source = filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS });
-  expect(await codeOf(archiver(files, 3, { source, now: () => START }).repair())).toBe('payload-withheld');
+  expect(await codeOf(archiver(files, 3, { source, now: () => START }).repair())).toBe('archive-damaged');
   expect(files.content.get(path)).toEqual(corrupt);
-  expect(await archiver(files, 3).repair()).toEqual([path]);
+  expect(await archiver(files, 3, { now: () => START }).repair()).toEqual([path]);
 });
 
 describe('a repair of an archive that has the only copy of a payload', () => {
@@ -286,8 +282,9 @@ describe('a repair of an archive that has the only copy of a payload', () => {
     ['moved over an absent item', reorder(([one, , three]) => [one, three, undefined]), false],
   ])('keeps a payload that is %s', async (_name, damage, isRolledBack) => {
     const { files, intact } = await damaged(damage, isRolledBack);
-    expect(await codeOf(from(files, 2, lacksLast).repair())).toBe('payload-withheld');
+    expect(await codeOf(from(files, 2, lacksLast).repair())).toBe('archive-damaged');
     expect(files.content.get(path)).toEqual(damage(intact));
+    files.content.delete(path);
     const complete = from(files, 2);
     await complete.repair();
     await complete.advance();
@@ -326,24 +323,6 @@ describe('a repair of an archive that has the only copy of a payload', () => {
       expect(files.content).toEqual(before);
     },
   );
-});
-
-it('keeps a malformed chunk with expired payloads that the source lacks until their hold is lifted', async () => {
-  const [files, held] = [memoryFiles(), logWith(4)];
-  const readers = { ...readersOf(() => held), payloads: NO_PAYLOADS };
-  const repair = (published: number) =>
-    archiver(files, 0, { source: filesOfLog(held, published, readers) }).repair();
-  const path = chunkPath(PAYLOADS, 0);
-  await archiver(files, 0, { source: filesOfLog(held, 4) }).advance();
-  const intact = files.content.get(path)!;
-  const truncated = intact.slice(0, -2);
-  files.content.set(path, truncated);
-  expect(await codeOf(repair(4))).toBe('payload-withheld');
-  expect(files.content.get(path)).toEqual(truncated);
-  files.content.set(path, intact);
-  await archiver(files, 0, { source: filesOfLog(held, 6) }).advance();
-  files.content.set(path, truncated);
-  expect(await repair(6)).toEqual([path]);
 });
 
 it('advances past withheld payloads, reports them on every run, and fills them later', async () => {
@@ -425,23 +404,18 @@ it('erases from the later chunks after the state and the first chunk were lost',
   expect(['kept', 'private'].filter((text) => stored.includes(text))).toEqual(['kept']);
 });
 
-describe('with a damaged chunk beyond the checkpoint', () => {
+describe('with a missing chunk beyond the checkpoint', () => {
   const all = [secret, payloadRequest(['kept']), payloadRequest(['private']), erasureOf(2)];
   const archiverOf = (files: MemoryFiles, size: number) =>
     archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size), { timeOf: () => START })) });
 
-  it.each([
-    { damage: 'missing', repairs: false },
-    { damage: 'missing', repairs: true },
-    { damage: 'corrupt', repairs: true },
-  ])('an erasure reaches the later chunks ($damage, repair: $repairs)', async ({ damage, repairs }) => {
+  it.each([false, true])('an erasure reaches the later chunks (repair: %s)', async (repairs) => {
     const files = memoryFiles();
     await archiverOf(files, 1).advance();
     const early = files.content.get('checkpoint')!;
     for (const size of [2, 3]) await archiverOf(files, size).advance();
     files.content.set('checkpoint', early);
-    if (damage === 'missing') files.content.delete(chunkPath(PAYLOADS, 1));
-    else files.content.set(chunkPath(PAYLOADS, 1), Uint8Array.of(0));
+    files.content.delete(chunkPath(PAYLOADS, 1));
     const one = archiverOf(files, 4);
     if (repairs) await one.repair();
     await one.advance();
@@ -492,7 +466,7 @@ describe('an erasure after the copied checkpoint', () => {
   it('is recorded in next before a repair writes its tombstone', async () => {
     const files = memoryFiles();
     await archiver(files, 0, { source: honest }).advance();
-    files.content.set(chunkPath(PAYLOADS, 0), Uint8Array.of(0));
+    files.content.delete(chunkPath(PAYLOADS, 0));
     await archiver(files, 0, { source: erased }).repair();
     expect((await archivedPayloads(files, 3))[2]).toEqual({ erasedBy: 3 });
     expect((await archiver(files, 0, { source: honest }).advance())?.shortfall).toContain('signed 4 entries');
@@ -585,7 +559,7 @@ describe.each(['erasure', 'expiry'])('a chunk that is rewritten for an %s', (cau
     ['a false tombstone', changed(3, { erasedBy: 6 })],
     ['a tombstone beyond the log', changed(2, { erasedBy: 99 })],
     ['a missing last item', (items: readonly PayloadItem[]) => items.slice(0, 5)],
-  ])('with %s', (_, damage) => {
+  ])('with %s', (kind, damage) => {
     it('is kept if only the response was corrupt', async () => {
       const { files, intact, bytes } = await archivedWith(damage);
       async function get(name: string) {
@@ -603,6 +577,10 @@ describe.each(['erasure', 'expiry'])('a chunk that is rewritten for an %s', (cau
       files.content.set(path, bytes);
       const one = later(files);
       expect(await codeOf(one.advance())).toBe('archive-damaged');
+      if (kind === 'a wrong payload') {
+        expect(await codeOf(one.repair())).toBe('archive-damaged');
+        files.content.delete(path);
+      }
       await one.repair();
       await one.advance();
       const { payloads } = await verifyBackup(location(files), undefined, () => undefined);
