@@ -31,6 +31,13 @@ export function rejectUnknownOptions<Options extends object | undefined>(
     if (accepted !== true && value !== undefined && !accepted.includes(value))
       throw new QedError('bad-request', `${subject}: "${name}" must be ${accepted.join(' or ')}`);
   }
+  // A copy of the options would lose an inherited or hidden one.
+  for (const name in names)
+    if (
+      Reflect.get(options, name) !== undefined &&
+      !Object.prototype.propertyIsEnumerable.call(options, name)
+    )
+      throw invalid(`"${name}" must be an own, enumerable property`);
   return options;
 }
 
@@ -46,5 +53,7 @@ export function copyArgument<Value>(value: Value, depth = COPY_DEPTH): Value {
   if (Array.isArray(value)) return value.map(copy) as Value;
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype !== Object.prototype && prototype !== null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, copy(item)])) as Value;
+  return Object.fromEntries(
+    Object.getOwnPropertyNames(value).map((name) => [name, copy(Reflect.get(value, name))]),
+  ) as Value;
 }

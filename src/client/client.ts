@@ -209,12 +209,12 @@ export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
   sleep: true,
 };
 
+export const CLIENT_OPTIONS: OptionNames<ClientOptions> = { ...SHARED_OPTIONS, headStore: true };
+
 export function createClient(options: ClientOptions): Client {
   const known: typeof rejectUnknownOptions = (subject, given, names) =>
     copyArgument(rejectUnknownOptions(subject, given, names));
-  const session = openSession(
-    rejectUnknownOptions('createClient', options, { ...SHARED_OPTIONS, headStore: true }),
-  );
+  const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
   const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
     linearizable ? linearizableSession(session) : session;
   return {

@@ -120,7 +120,7 @@ export interface Series {
 const LOGS_MAX = 100;
 /** `confirm` applies `acceptLoss`, after it has compared the notes of all endpoints. */
 const ANY_END = { acceptNote: true };
-const OPTIONS: OptionNames<SeriesOptions> = {
+export const SERIES_OPTIONS: OptionNames<SeriesOptions> = {
   ...SHARED_OPTIONS,
   policies: true,
   acceptLoss: true,
@@ -153,14 +153,15 @@ export function readAcceptLoss(vkeys: readonly string[] = []): readonly Verifier
 /** The first `length` logs of a series. */
 function openPrefix(options: SeriesOptions, length: number): Series {
   const {
-    endpoints,
+    endpoints: givenEndpoints,
     trust,
-    policies = [],
+    policies: givenPolicies = [],
     headStoreOf,
     acceptLoss,
     findByName = false,
     ...shared
-  } = rejectUnknownOptions('openSeries', options, OPTIONS);
+  } = rejectUnknownOptions('openSeries', options, SERIES_OPTIONS);
+  const [endpoints, policies] = [copyArgument(givenEndpoints), [...givenPolicies]];
   const transport = options.transport ?? fetchTransport();
   const first = typeof trust === 'object' ? trust : parseVkey(trust);
   const accepted = readAcceptLoss(acceptLoss);

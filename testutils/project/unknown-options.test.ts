@@ -17,6 +17,7 @@ const wrong = { ...trust, ...extra };
 const path = '/dev/null/unused';
 
 const untyped = (value: unknown): never => value as never;
+const inheriting = (parent: object, own: object): never => untyped(Object.assign(Object.create(parent), own));
 
 beforeAll(() => client.add('event'));
 
@@ -105,6 +106,12 @@ it.each<[string, () => unknown]>([
   ['an unknown format', () => client.export({ format: untyped('CSV') })],
   ['an unknown order', () => client.export({ order: untyped('DESC') })],
   ['an unknown detail', () => client.list({ label: 'label', detail: untyped('payload') })],
+  [
+    'a hidden option',
+    () => client.membership('event', Object.defineProperty({}, 'tenant', { value: 'acme' })),
+  ],
+  ['an inherited option of a client', () => qed.createClient(inheriting({ maxAgeMs: 1 }, options))],
+  ['an inherited option of a series', () => qed.openSeries(inheriting({ policies: [] }, options))],
   ['an empty path', () => openLog({ path: '', origin: '' })],
 ])('rejects %s', async (_, call) => {
   await expect(Promise.resolve().then(call)).rejects.toMatchObject({ code: 'bad-request' });
