@@ -223,7 +223,7 @@ function keptChunk({ name }: WritableFiles, first: number): QedError {
     'archive-damaged',
     `cannot replace the corrupt ${chunkPath(PAYLOADS, first)} of ${name}: it may hold the only copy of a payload`,
     {
-      hint: 'Move that file out of the archive, and run qed archive sync --repair. Delete it once you have checked that no payload is missing.',
+      hint: 'Move that file out of the archive, and run qed archive sync --repair. Before you delete it, see docs/guides/archive.md.',
     },
   );
 }
