@@ -504,12 +504,12 @@ async function checkPredecessor({ origin, client }: SeriesLog, old: Predecessor)
   throw new QedError('query-mismatch', `${origin} does not start from the final state of ${old.origin}`);
 }
 
-/** Throws verification failures. Returns other errors, which mean that the log is unavailable. */
 function copyEventQuery(query: EventQuery): EventQuery {
   const hasEvent = isObject(query) && 'event' in query;
   return copyArgument(hasEvent ? { ...query, event: bytesOf(query.event) } : query);
 }
 
+/** Throws verification failures. Returns other errors, which mean that the log is unavailable. */
 async function queryLog(
   { origin, client, end }: SeriesLog,
   query: EventQuery,
