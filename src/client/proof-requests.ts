@@ -58,7 +58,8 @@ export type EventQuery =
     };
 
 /**
- * The event as passed to `add`, or an object with the event or its digest and an optional version.
+ * A string or bytes, or an object with the event or its digest and an optional version. An object
+ * that was passed to `add` must be wrapped: `{ event: object }`.
  */
 export type MembershipQuery =
   | Event
