@@ -174,7 +174,7 @@ async function verifyCopy(
   const counts = emptyCounts();
   const newestTree = (version?: number) => openNewestTree({ files, log, hash }, tree, version);
   const source = { ...openPrivateReaders(files), hash, tree, newestTree };
-  const account = createAccounting(source, { counts, now });
+  const account = createAccounting(source, { counts, now, rejectsExtraItems: true });
   const checkRotations = createRotationCheck(files, await readRotations(files), hash);
   for await (const bundle of verifyTiles(tree)) {
     checkRotations(bundle);

@@ -424,6 +424,21 @@ describe('with a missing chunk beyond the checkpoint', () => {
   });
 });
 
+it.each<PayloadItem>([{ erasedBy: 1 }, { payload: encodeUtf8('forged'), labels: [] }])(
+  'rejects an item at a version that stores no payload (%#)',
+  async (item) => {
+    const files = memoryFiles();
+    const source = filesOfLog(signedLog([secret]));
+    await archiver(files, 0, { source }).advance();
+    const verify = () => verifyBackup(location(files), undefined, () => undefined);
+    files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, [item]));
+    await expect(verify()).rejects.toThrow('stores none');
+    files.content.delete(chunkPath(PAYLOADS, 0));
+    await archiver(files, 0, { source }).repair();
+    await verify();
+  },
+);
+
 it('detects an erased payload although an overlapping chunk has its tombstone', async () => {
   const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
   const files = memoryFiles();

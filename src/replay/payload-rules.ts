@@ -53,6 +53,8 @@ export interface AccountingOptions {
   readonly now?: (() => number) | undefined;
   /** Makes a withheld payload a violation. Otherwise it is only counted. */
   readonly requiresPayloads?: boolean | undefined;
+  /** Rejects an item at a version that stores no payload. A copy ignores it instead. */
+  readonly rejectsExtraItems?: boolean | undefined;
   /** True if an expired payload is still owed. Without it, the caller must apply the holds. */
   readonly isHeld?: ((header: Header) => Promise<boolean>) | undefined;
 }
@@ -111,7 +113,7 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
   };
 
   async function readPage(events: readonly ReplayedEvent[]): Promise<readonly PayloadItem[]> {
-    if (!events.some(isOwed)) return events.map(() => undefined);
+    if (!options.rejectsExtraItems && !events.some(isOwed)) return events.map(() => undefined);
     const from = events[0]!.version;
     const items = await reader!.items(from, from + events.length);
     if (items.length > 0) return items.slice(0, events.length);
@@ -127,6 +129,10 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
       for (const item of await readPage(events.slice(at))) {
         const event = events[at + accepted.length]!;
         if (!isOwed(event)) {
+          if (item && options.rejectsExtraItems) {
+            const reason = `version ${event.version} has a payload or tombstone, but its event stores none`;
+            throw await invalidItem(reader, event.version, 'payload-mismatch', reason);
+          }
           accepted.push(undefined);
           continue;
         }

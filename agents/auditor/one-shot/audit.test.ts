@@ -129,7 +129,7 @@ describe('an audit', () => {
     const all = [payloadRequest(['private']), erasureOf(0)];
     const [early, late] = [filesOfLog(signedLog(all.slice(0, 1))), filesOfLog(signedLog(all))];
     expect(await auditFiles(late, { isArchive })).toMatchObject({ status: 'verified' });
-    const get = (path: string) => (path.startsWith('private/payloads/') ? early : late).get(path);
+    const get = (path: string) => (path === 'private/payloads/000/0' ? early : late).get(path);
     expect(await auditFiles({ ...late, get }, { isArchive })).toMatchObject({ status });
   });
 

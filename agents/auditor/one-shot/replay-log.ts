@@ -104,7 +104,7 @@ export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult
 
   const invalid = await rereadFiles(options, source, counts, record);
   if (invalid) return failed(invalid);
-  const settings = { counts, now, segmentEntries: AUDIT_ENTRIES, evidence: { log } };
+  const settings = { counts, now, rejectsExtraItems: true, segmentEntries: AUDIT_ENTRIES, evidence: { log } };
   for (let extensions = 0; ; extensions++) {
     const { hash, tree } = options;
     for await (const event of checksMap ? replay(source, replica, settings) : []) {
@@ -161,7 +161,7 @@ async function rereadFiles(
   onEntry: (run: Run) => void,
 ): Promise<Violation | undefined> {
   const end = checksMap ? replica.size : tree.size;
-  const checkPayloads = createPayloadCheck({ hash, source, counts, now });
+  const checkPayloads = createPayloadCheck({ hash, source, counts, now, rejectsExtraItems: true });
   const configAt = configLookup(EMPTY_VIEW, await replica.configChanges());
   for await (const bundle of verifyTiles(tree, Math.floor(first / TILE_WIDTH), end)) {
     const start = bundle.name.index * TILE_WIDTH;
