@@ -4,13 +4,15 @@ import { parseTlogProof } from '../../src/client/tlog-proof.ts';
 import { readSaved } from '../../src/client/verified-head.ts';
 import { type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
 import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
+import { type Verify } from '../../src/crypto/ed25519.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
+import { decodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parseNote } from '../../src/crypto/note.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
+import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { checkLinked, type Pins } from '../../src/tools/pinned-keys.ts';
 
@@ -20,10 +22,40 @@ interface Tree {
   readonly isFinal: boolean;
 }
 
+/**
+ * Returns primitives that record each checkpoint that they verify. Besides its main one, a file can
+ * have checkpoints for erasures, rules and cosignatures.
+ */
+export function recordCheckpoints(): {
+  readonly primitives: Primitives;
+  readonly signed: ReadonlySet<string>;
+} {
+  const signed = new Set<string>();
+  const verify: Verify = (publicKey, message, signature) => {
+    const isValid = nativeVerify(publicKey, message, signature);
+    if (isValid) signed.add(decodeUtf8(message) ?? '');
+    return isValid;
+  };
+  return { primitives: { hash: nativeHash, verify }, signed };
+}
+
+/** Ignores other signed texts, such as rotations and cosignatures. */
+function checkpointsIn(signed: ReadonlySet<string>, log: Verifier): readonly Tree[] {
+  return [...signed].flatMap((text) => {
+    try {
+      const { origin, size, root } = parseCheckpoint(text);
+      return origin === log.name ? { size, root, isFinal: false } : [];
+    } catch {
+      return [];
+    }
+  });
+}
+
 /** Throws if the file contradicts a head. Returns what could not be checked. */
 export async function compareWithHeads(
   file: ProofFile,
   content: FileContent,
+  signed: ReadonlySet<string>,
   log: Verifier,
   pins: Pins,
 ): Promise<readonly string[]> {
@@ -33,12 +65,13 @@ export async function compareWithHeads(
     pins.unlinkedKeys(vkey).filter((one) => !own.includes(one)),
   );
   const trees = treesOf(file, content);
+  const all = [...trees, ...checkpointsIn(signed, log)];
   let isCompared = true;
   for (const key of own) {
     const saved = await pins.headStore(key).load();
     if (saved === undefined) continue;
     const head = treeOf(readSaved(saved, { hash: nativeHash, verify: nativeVerify }).signed);
-    const conflict = trees.find((tree) => contradicts(tree, head));
+    const conflict = all.find((tree) => contradicts(tree, head));
     if (conflict)
       throw new QedError(
         'consistency-mismatch',

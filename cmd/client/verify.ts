@@ -7,15 +7,13 @@ import { declaredVkey } from '../../src/client/saved-proof.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { TLOG_PROOF_MARK } from '../../src/client/tlog-proof.ts';
 import { verifyFile, type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeJson, decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { confirmOptions, verifyConfirmed } from '../archive/confirm-with.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes, usage } from '../cli/flags.ts';
 import { readTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
-import { compareWithHeads } from './compare-heads.ts';
+import { compareWithHeads, recordCheckpoints } from './compare-heads.ts';
 import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { printVerdict } from './print.ts';
@@ -52,7 +50,6 @@ const options = {
 } as const;
 
 const EXPORT_START = /^(?:\{"version":|\{"proof":\{"format":"qed-export|version,time,)/;
-const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
 
 export const verify: Command<typeof options> = {
   command: 'verify <proof>',
@@ -88,6 +85,7 @@ export const verify: Command<typeof options> = {
       context,
       file.kind === 'proof' ? declaredVkey(file.json) : undefined,
     );
+    const { primitives, signed } = recordCheckpoints();
     const {
       content,
       verified,
@@ -96,10 +94,10 @@ export const verify: Command<typeof options> = {
     } = await verifyConfirmed(
       flags,
       trust.log,
-      async (log) => ({ log, ...(await verifyFile(file, request, { ...trust, log }, PRIMITIVES)) }),
+      async (log) => ({ log, ...(await verifyFile(file, request, { ...trust, log }, primitives)) }),
       context.network,
     );
-    const notChecked = [...own.notChecked, ...(await compareWithHeads(file, content, signer, pins))];
+    const notChecked = [...own.notChecked, ...(await compareWithHeads(file, content, signed, signer, pins))];
     // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
     const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
     if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
