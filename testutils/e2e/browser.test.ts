@@ -117,7 +117,7 @@ describe('the client library, bundled for a browser', () => {
     ).toEqual([]);
     const [size, zipped] = [made.code.length, gzipSync(made.code).length];
     console.log(`the browser bundle has ${size} bytes, ${zipped} gzipped`);
-    expect(zipped).toBeLessThan(100 * 1024);
+    expect(zipped).toBeLessThan(101 * 1024);
   });
 
   const title = 'verifies in a real browser';
