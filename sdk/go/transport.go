@@ -235,6 +235,9 @@ func parseResponse(node string, response *http.Response, body []byte, bytesMax i
 	}
 	serverErr := serverError(node, status, json)
 	switch status {
+	case http.StatusRequestTimeout:
+		// The timeout of an unused connection can overlap the request, so the outcome is unknown.
+		return nil, &failure{kind: failedTransient, err: serverErr, maybeDone: true}
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		// Other qed codes mean nothing was applied. A proxy error gives no such guarantee.
 		maybeDone := serverErr.Code == "outcome-unknown" || serverErr.Code == "server-failed"

@@ -35,6 +35,13 @@ func TestAGatewayResponseIsNotAVerificationFailure(t *testing.T) {
 	}
 }
 
+func TestARequestTimeoutIsRetried(t *testing.T) {
+	_, failed := parseResponse("http://a.example", &http.Response{StatusCode: http.StatusRequestTimeout}, nil, 0)
+	if failed.kind != failedTransient || !failed.maybeDone {
+		t.Errorf("%+v", failed)
+	}
+}
+
 const someVKey = "qed.local/a71d6964+7dffcf69+AacdaWSKspoSCYEgzKUcjgc4n0F5YN6cBJSDQ2oeqC8q"
 
 func TestMalformedEndpointsAndKeysAreRejected(t *testing.T) {

@@ -4,7 +4,7 @@ import { AwsV4Signer } from 'aws4fetch';
 import { hash } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import { Agent, type Dispatcher } from 'undici';
-import { backoffMs } from '../base/retry.ts';
+import { backoffMs, isTransientStatus } from '../base/retry.ts';
 import { readLimited } from '../base/read-limited.ts';
 import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
@@ -86,7 +86,7 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
       });
       const hasResponse = isS3Response(result);
       // 409: another conditional write of the same object is in flight.
-      const isOver = hasResponse && result.status < 500 && result.status !== 429 && result.status !== 409;
+      const isOver = hasResponse && !isTransientStatus(result.status) && result.status !== 409;
       if (hasResponse && (isOver || result.status === 501)) return result;
       if (tries === TRIES) {
         const reason = hasResponse ? `status ${result.status}${reasonIn(result)}` : reasonOf(result);

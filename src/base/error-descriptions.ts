@@ -100,7 +100,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'archive-damaged':
     'A file of an archive or external log is missing or does not match the signed checkpoint. The message names it.',
   'archive-foreign':
-    'The archive contains data that does not belong to this log, so nothing was written. Use another directory or prefix.',
+    'The archive contains data that the source lacks or contradicts. Keep it, and follow the hint of the error.',
   'backup-exists': 'A backup with that name already exists. Choose another name, or delete it first.',
   'payloads-unavailable':
     'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-events`.',
@@ -142,8 +142,10 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'To prevent DNS rebinding, requests without an API key must use a loopback host name. Use localhost, send a key, or set --allowed-host.',
   'rate-limited':
     'Too many requests from this address, or events for a tenant. Retry after the delay in Retry-After.',
+  'request-timeout': 'The request did not arrive in time, or the connection was never used. Retry.',
   'option-malformed': 'A flag, environment variable or configuration file entry is invalid.',
-  'node-mismatch': 'The data belongs to a log or node with a different origin, key or id.',
+  'node-mismatch':
+    'The data belongs to a log or node with a different origin, key or id. A gateway may have switched to a successor.',
   'address-taken': 'The address is in use or is not local. Choose another one.',
   bug: 'An internal invariant is violated. Please report it with the message.',
 };

@@ -128,6 +128,7 @@ const rows = {
   forbidden: { kind: 'caller', status: 403 },
   'host-unknown': { kind: 'caller', status: 421 },
   'rate-limited': { kind: 'unavailable', status: 429 },
+  'request-timeout': { kind: 'unavailable', status: 408 },
   'option-malformed': { kind: 'caller', status: 400 },
   'node-mismatch': { kind: 'caller', status: 409 },
   'address-taken': { kind: 'unavailable', status: 503 },

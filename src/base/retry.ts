@@ -1,4 +1,9 @@
-// Exponential backoff.
+// When to retry, and exponential backoff.
+
+/** True if an HTTP status does not reject the request itself, so that a retry may succeed. */
+export function isTransientStatus(status: number): boolean {
+  return status >= 500 || status === 408 || status === 429;
+}
 
 export interface Backoff {
   readonly initialMs: number;

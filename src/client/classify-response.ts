@@ -23,7 +23,7 @@ export interface AttemptSuccess {
 export interface Failure {
   /**
    * - `invalid`: every node would reject the request.
-   * - `lost`: no complete response was received.
+   * - `lost`: the request or its response did not arrive completely.
    * - `unavailable`: the node cannot serve the request now.
    * - `broken`: the node has a fault that is unlikely to clear soon.
    */
@@ -54,6 +54,8 @@ export function classifyResponse(response: ParsedResponse, url: string, isJson: 
     return { kind: 'success', response, json };
   }
   const error = serverError(response, url);
+  // The timeout of an unused connection can overlap the request, so the outcome is unknown.
+  if (status === 408) return { kind: 'lost', error, maybeDone: true };
   if (status === 429 || status === 502 || status === 503 || status === 504) {
     // All other qed codes guarantee that the request had no effect. A proxy error does not.
     const maybeDone = error.code === 'outcome-unknown' || error.code === 'server-failed';

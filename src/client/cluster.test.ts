@@ -49,6 +49,8 @@ const fates = {
   unknownAfter: after(responding(rejection(503, 'outcome-unknown'))),
   brokenBefore: responding(rejection(500, 'bug')),
   brokenAfter: after(responding(rejection(500, 'bug'))),
+  timedOutBefore: responding(rejection(408, 'request-timeout')),
+  timedOutAfter: after(responding(rejection(408, 'request-timeout'))),
   proxyAfter: after(responding({ status: 502, headers: {}, bytes: encodeUtf8('<p>') })),
   pageAfter: after(responding({ status: 200, headers: {}, bytes: encodeUtf8('<p>') })),
 } as const satisfies Record<string, Fate>;

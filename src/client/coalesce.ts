@@ -5,6 +5,7 @@
 // for another request.
 import { QedError } from '../base/errors.ts';
 import { fieldOf, itemsOf } from '../base/json.ts';
+import { isTransientStatus } from '../base/retry.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { readJson, type ParsedResponse } from './classify-response.ts';
 import { type Transport, type TransportResponse } from './transport.ts';
@@ -67,7 +68,7 @@ export function createCoalescer(transport: Transport, defer: (task: () => void) 
     const { status } = response;
     if (status === 404 || status === 405) isRouted = false;
     // A proxy may reject the body for its size, or because of one event in it.
-    if (status >= 400 && status < 500 && status !== 429) {
+    if (status >= 400 && !isTransientStatus(status)) {
       await sendEach(group);
       return;
     }

@@ -10,7 +10,7 @@ import Fastify, {
 import { createServer, STATUS_CODES, type RequestListener, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type Socket } from 'node:net';
-import { errorTable, QedError } from '../base/errors.ts';
+import { errorTable, QedError, type ErrorCode } from '../base/errors.ts';
 import { limitUnauthenticated } from './unauthenticated-connections.ts';
 import {
   ANONYMOUS,
@@ -402,16 +402,19 @@ function fieldsOf(error: unknown): { code: unknown; statusCode: number | undefin
   };
 }
 
-const connectionErrors: ReadonlyMap<string, readonly [status: number, message: string]> = new Map([
-  ['ERR_HTTP_REQUEST_TIMEOUT', [408, 'the request took too long to arrive']],
-  ['HPE_HEADER_OVERFLOW', [431, 'the headers are too large']],
+type ConnectionError = readonly [status: number, code: ErrorCode, message: string];
+
+const INVALID_HTTP: ConnectionError = [400, 'bad-request', 'this is not valid HTTP'];
+const connectionErrors: ReadonlyMap<string, ConnectionError> = new Map([
+  ['ERR_HTTP_REQUEST_TIMEOUT', [408, 'request-timeout', 'the request took too long to arrive']],
+  ['HPE_HEADER_OVERFLOW', [431, 'bad-request', 'the headers are too large']],
 ]);
 
 /** Responds to errors from Node's HTTP parser: timeout, oversized headers or invalid HTTP. */
 function rejectConnection(error: { readonly code?: string }, socket: Socket): void {
   if (error.code === 'ECONNRESET' || !socket.writable) return void socket.destroy();
-  const [status, message] = connectionErrors.get(error.code ?? '') ?? [400, 'this is not valid HTTP'];
-  const body = JSON.stringify(errorBody(new QedError('bad-request', message)));
+  const [status, code, message] = connectionErrors.get(error.code ?? '') ?? INVALID_HTTP;
+  const body = JSON.stringify(errorBody(new QedError(code, message)));
   const head = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}`,
     'content-type: application/json; charset=utf-8',
@@ -419,4 +422,6 @@ function rejectConnection(error: { readonly code?: string }, socket: Socket): vo
   socket.end(
     [...head, `content-length: ${Buffer.byteLength(body)}`, 'connection: close', '', body].join('\r\n'),
   );
+  // A timeout fires once, so a client could keep the connection open, and complete the request later.
+  if (code === 'request-timeout') socket.destroy();
 }

@@ -196,8 +196,23 @@ describe('client limits', () => {
         'POST /events HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 100\r\n\r\n{',
       );
       const response = (await once(socket, 'data'))[0] as Buffer;
-      expect(response.toString()).toMatch(/^HTTP\/1\.1 408 .*"code":"bad-request"/s);
+      expect(response.toString()).toMatch(/^HTTP\/1\.1 408 .*"code":"request-timeout"/s);
       socket.destroy();
+    }));
+
+  it('closes a connection after its timeout, even if the client does not', () =>
+    withServer({ httpLimits: { headersMs: 100, requestMs: 200 } }, async ({ addresses }) => {
+      const socket = net.connect({
+        port: portOf(addresses.httpAddr),
+        host: '127.0.0.1',
+        allowHalfOpen: true,
+      });
+      await once(socket.resume(), 'end');
+      // Only a write reveals that the peer has closed its socket.
+      socket.write('GET /info HTTP/1.1\r\nx: ');
+      const writer = setInterval(() => socket.write('a'), 50).unref();
+      await once(socket, 'error');
+      clearInterval(writer);
     }));
 
   it('rejects oversized headers and invalid HTTP', () =>

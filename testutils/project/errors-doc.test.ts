@@ -30,7 +30,7 @@ it('descriptions are sentences that fit a table cell', () => {
 });
 
 it('each error kind maps to its own HTTP statuses', () => {
-  const fits = { caller: /^4/, verification: /^(422|500)$/, unavailable: /^(429|5..)$/, bug: /^500$/ };
+  const fits = { caller: /^4/, verification: /^(422|500)$/, unavailable: /^(408|429|5..)$/, bug: /^500$/ };
   for (const [code, { kind, status }] of Object.entries(errorTable)) {
     expect(`${code} ${fits[kind].test(String(status))}`).toBe(`${code} true`);
   }

@@ -306,6 +306,9 @@ def _parse_response(endpoint: str, status: int, headers: Mapping[str, str], body
         error = QedError("server-failed", f"{endpoint} did not return JSON", hint)
         raise _Failure(error, again=False, maybe_done=True)
     error = _server_error(endpoint, status, response)
+    if status == 408:
+        # The timeout of an unused connection can overlap the request, so the outcome is unknown.
+        raise _Failure(error, again=True, maybe_done=True)
     if status in (429, 502, 503, 504):
         # Other qed codes mean nothing was applied. A proxy error gives no such guarantee.
         maybe_done = error.code in ("outcome-unknown", "server-failed")

@@ -52,6 +52,11 @@ class TransportTest(unittest.TestCase):
                 pool.call(post("/events", {}, "k"), time.monotonic() + 60)
         self.assertEqual(caught.exception.code, "outcome-unknown")
 
+    def test_retries_a_request_timeout(self) -> None:
+        pool = NodePool(["http://a.example"], None, None)
+        with patch.object(Node, "send", side_effect=[(408, {}, b""), (201, {}, b"{}")]):
+            self.assertEqual(pool.call(post("/events", {}, "k"), time.monotonic() + 60), {})
+
     def test_connects_to_the_default_port_of_an_ipv6_address(self) -> None:
         for scheme, port in (("http", 80), ("https", 443)):
             connection = Node(f"{scheme}://[2001:db8::10]", None)._connection()

@@ -12,7 +12,7 @@
 // or fork. That response is not signed by the log, so it stops signing only if the remaining
 // witnesses cannot form a quorum. A malicious witness thus gains nothing over not responding.
 import { sleep } from '../../base/sleep.ts';
-import { backoffMs } from '../../base/retry.ts';
+import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { type IncrementalProof, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeDecimal, decodeUtf8, encodeBase64, encodeUtf8 } from '../../crypto/encoding.ts';
@@ -296,7 +296,7 @@ function responseError({ name }: Verifier, status: number, text: string): QedErr
     .replace(/\p{Control}/gu, ' ')
     .trim();
   const message = `the witness ${name} returned ${status}: ${detail}`;
-  return status >= 500 || status === 429
+  return isTransientStatus(status)
     ? new QedError('unreachable', message)
     : new QedError('server-failed', message);
 }

@@ -2,7 +2,7 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { QedError, usage } from '../../base/errors.ts';
 import { directTransport, httpRequest, requireSuccess, type HttpTransport } from '../../base/http-client.ts';
-import { backoffMs } from '../../base/retry.ts';
+import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type Deliver } from './feed.ts';
 
@@ -53,7 +53,7 @@ async function readFirstPart(body: AsyncIterable<unknown>): Promise<Uint8Array> 
 }
 
 function isTemporary(status: number | undefined): boolean {
-  return status === undefined || status >= 500 || status === 408 || status === 429;
+  return status === undefined || isTransientStatus(status);
 }
 
 function parseHeader(text: string, index: number): [string, string] {
