@@ -19,6 +19,11 @@ function equalBytes(a, b) {
   return areBytes && Buffer.compare(a, b) === 0 ? true : undefined;
 }
 
+/** Keeps pins out of the user's home, and apart: tests reuse log keys for different histories. */
+function isolatePins() {
+  process.env['XDG_CONFIG_HOME'] = join(process.env['TEST_PROGRAMS'], `config-${randomUUID()}`);
+}
+
 /** Jest's list of equality testers outlives a test file. */
 let hasTester = false;
 
@@ -35,6 +40,8 @@ export default class ProcessEnvironment {
   }
 
   async setup() {
+    // A test file can copy the environment while it loads.
+    isolatePins();
     // Node's default. With Jest's 100, tests of invalid input mostly collect stack frames.
     Error.stackTraceLimit = 10;
     // The standard streams open on first use, which must not count as a leak.
@@ -45,9 +52,7 @@ export default class ProcessEnvironment {
   }
 
   handleTestEvent({ name }) {
-    // Keeps pins out of the user's home, and apart: tests reuse log keys for different histories.
-    if (name === 'run_start' || name === 'test_start')
-      process.env['XDG_CONFIG_HOME'] = join(process.env['TEST_PROGRAMS'], `config-${randomUUID()}`);
+    if (name === 'test_start') isolatePins();
     if (name !== 'run_start' || hasTester) return;
     globalThis.expect.addEqualityTesters([equalBytes]);
     hasTester = true;
