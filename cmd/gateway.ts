@@ -164,7 +164,7 @@ const drain: Command<typeof drainOptions> = {
     try {
       json = await gatewayRequest(flags, context, '/drain', {});
     } catch (error) {
-      if (!(error instanceof QedError) || error.code !== 'unreachable') throw error;
+      if (!(error instanceof QedError) || error.code !== 'outcome-unknown') throw error;
       // The response comes only once the spool is empty, so a running gateway can time out.
       const timeout = Math.min(flags.timeout, adminOptions.timeout.default);
       json = await gatewayRequest({ ...flags, timeout }, context, '/status').catch(() => undefined);

@@ -4,6 +4,7 @@ import { type z } from 'zod';
 import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
+import { classifyFailure } from '../../src/client/classify-response.ts';
 import { urlOf } from '../../src/http/listen.ts';
 import { print } from './command.ts';
 import { listOption, readCa, readSeconds, splitList } from './flags.ts';
@@ -57,17 +58,29 @@ export function requestVia<Flag extends string>(name: Flag, hint?: string) {
       insecure: flags.insecure,
       timeoutMs: readSeconds(flags.timeout, '--timeout'),
     };
-    let last: unknown;
+    let last: QedError | undefined;
+    let maybeDone = false;
     for (const url of urls) {
       try {
         return (await requestManagement(url + path, body, settings)).json;
       } catch (error) {
-        if (!(error instanceof QedError) || error.code !== 'unreachable') throw error;
+        if (!(error instanceof QedError)) throw error;
         last = error;
+        if (error.code !== 'unreachable' && error.code !== 'request-timeout') break;
+        maybeDone ||= body !== undefined && classifyFailure(error.cause, url, false).maybeDone;
       }
     }
-    throw last;
+    throw maybeDone ? changeUnknown(last!) : last;
   };
+}
+
+/** A change has no idempotency key, so a retry may conflict with its own first attempt. */
+export function changeUnknown(error: QedError): QedError {
+  const check = 'Check the current state before you repeat the command.';
+  return new QedError('outcome-unknown', `${error.message}; the request may or may not have taken effect`, {
+    cause: error,
+    hint: error.hint === undefined ? check : `${error.hint} ${check}`,
+  });
 }
 
 export const mgmtRequest = requestVia('mgmt-endpoint');

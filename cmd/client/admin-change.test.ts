@@ -17,12 +17,15 @@ interface Proxy {
   /** Overrides fields in the response to a change. */
   response?: object;
   isDropping?: boolean;
+  /** Replaces the response to the first change, which takes effect. */
+  loss?: 'timeout' | 'reset';
   /** Replaces the list of keys. */
   keys?: object[];
 }
 
 /** Runs a command through a proxy that tampers only with changes. */
 async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOptions = {}) {
+  let changes = 0;
   const server = createServer((request, reply) => {
     void text(request).then(async (body) => {
       const { url = '', headers } = request;
@@ -34,6 +37,10 @@ async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOp
       const payload = isChange && proxy.request ? JSON.stringify(proxy.request) : body;
       const { 'content-length': _, ...rest } = headers;
       const response = await api.app.inject({ method, url, headers: rest, payload });
+      if (isChange && proxy.loss && changes++ === 0) {
+        const timeout = JSON.stringify({ code: 'request-timeout', message: 'too slow' });
+        return proxy.loss === 'reset' ? reply.destroy() : reply.writeHead(408).end(timeout);
+      }
       reply.statusCode = response.statusCode;
       return reply.end(
         isChange ? JSON.stringify({ ...response.json<object>(), ...proxy.response }) : response.body,
@@ -91,6 +98,20 @@ it.each([
     expect([exitCode, JSON.parse(out)]).toMatchObject([0, { verified: true }]);
   }),
 );
+
+describe.each(['timeout', 'reset'] as const)('after a %s', (loss) => {
+  it.each([
+    'key create new --scope read',
+    'key revoke app',
+    'retention set --hold',
+    'erase --version 0 --reason r',
+  ])('%s reports an unknown outcome', (line) =>
+    withLog(async (api) => {
+      const { exitCode, err } = await qed(api, line, { loss });
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('have taken effect (outcome-unknown)')]);
+    }),
+  );
+});
 
 it.each<[string, Proxy]>([
   ['retention set --hold', { request: { hold: false }, response: { policy } }],

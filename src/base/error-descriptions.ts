@@ -105,8 +105,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'payloads-unavailable':
     'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-events`.',
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
-  'outcome-unknown':
-    'The record was proposed and may or may not be committed. Check the log before retrying.',
+  'outcome-unknown': 'The request may or may not have taken effect. Check the log before retrying.',
   'key-unconfirmed':
     'The key is suspended after a restore, or the node cannot check it without a leader. Retry later.',
   'no-leader':

@@ -422,6 +422,6 @@ function rejectConnection(error: { readonly code?: string }, socket: Socket): vo
   socket.end(
     [...head, `content-length: ${Buffer.byteLength(body)}`, 'connection: close', '', body].join('\r\n'),
   );
-  // A timeout fires once, so a client could keep the connection open, and complete the request later.
+  // The timeout fires once, so a client could keep the connection and finish the request later.
   if (code === 'request-timeout') socket.destroy();
 }
