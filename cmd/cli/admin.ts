@@ -70,7 +70,7 @@ export function requestVia<Flag extends string>(name: Flag, hint?: string) {
         maybeDone ||= body !== undefined && classifyFailure(error.cause, url, false).maybeDone;
       }
     }
-    throw maybeDone ? changeUnknown(last!) : last;
+    throw maybeDone ? changeUnknown(last!) : last!;
   };
 }
 

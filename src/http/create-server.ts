@@ -7,10 +7,17 @@ import Fastify, {
   type FastifyReply,
   type FastifyRequest,
 } from 'fastify';
-import { createServer, STATUS_CODES, type RequestListener, type Server } from 'node:http';
+import {
+  createServer,
+  STATUS_CODES,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type Socket } from 'node:net';
 import { errorTable, QedError, type ErrorCode } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { limitUnauthenticated } from './unauthenticated-connections.ts';
 import {
   ANONYMOUS,
@@ -410,18 +417,27 @@ const connectionErrors: ReadonlyMap<string, ConnectionError> = new Map([
   ['HPE_HEADER_OVERFLOW', [431, 'bad-request', 'the headers are too large']],
 ]);
 
-/** Responds to errors from Node's HTTP parser: timeout, oversized headers or invalid HTTP. */
+/**
+ * Handles a timeout, oversized headers or invalid HTTP. Always destroys the socket: after `end`, a
+ * client could keep the connection, and finish its request or TLS handshake at any later time.
+ */
 function rejectConnection(error: { readonly code?: string }, socket: Socket): void {
-  if (error.code === 'ECONNRESET' || !socket.writable) return void socket.destroy();
-  const [status, code, message] = connectionErrors.get(error.code ?? '') ?? INVALID_HTTP;
-  const body = JSON.stringify(errorBody(new QedError(code, message)));
-  const head = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}`,
-    'content-type: application/json; charset=utf-8',
-  ];
-  socket.end(
-    [...head, `content-length: ${Buffer.byteLength(body)}`, 'connection: close', '', body].join('\r\n'),
-  );
-  // The timeout fires once, so a client could keep the connection and finish the request later.
-  if (code === 'request-timeout') socket.destroy();
+  if (error.code !== 'ECONNRESET' && socket.writable && !owesResponse(socket)) {
+    const [status, code, message] = connectionErrors.get(error.code ?? '') ?? INVALID_HTTP;
+    const body = JSON.stringify(errorBody(new QedError(code, message)));
+    const head = [
+      `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}`,
+      'content-type: application/json; charset=utf-8',
+      `content-length: ${Buffer.byteLength(body)}`,
+      'connection: close',
+    ];
+    socket.write([...head, '', body].join('\r\n'));
+  }
+  socket.destroy();
+}
+
+/** The client would take an error for the response to an earlier request, which may succeed. */
+function owesResponse(socket: Socket): boolean {
+  const response = fieldOf(socket, '_httpMessage') as ServerResponse | null | undefined;
+  return response ? response.req.complete || response.headersSent : false;
 }

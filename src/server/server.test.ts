@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
+import { text } from 'node:stream/consumers';
 import tls from 'node:tls';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { anyPort, serverOptions } from '../../testutils/fixtures/servers.ts';
@@ -173,6 +174,13 @@ describe('TLS', () => {
     return end;
   };
 
+  it('closes a connection without a handshake', async () => {
+    const options = { tls: (await certificate(10)).pem, httpLimits: { headersMs: 100 } };
+    await withServer(options, async ({ addresses }) => {
+      await once(net.connect(portOf(addresses.httpAddr), '127.0.0.1').resume(), 'close');
+    });
+  });
+
   it('renews the certificate at runtime', async () => {
     const [first, second] = [await certificate(10), await certificate(20)];
     await withServer({ tls: first.pem }, async ({ addresses, renewTls }) => {
@@ -230,6 +238,13 @@ describe('client limits', () => {
         expect(response.toString()).toMatch(new RegExp(`^HTTP/1\\.1 ${status} .*"code":"bad-request"`, 's'));
         socket.destroy();
       }
+    }));
+
+  it('does not reject a valid append because of the bytes that follow it', () =>
+    withServer({}, async ({ addresses }) => {
+      const socket = net.connect(portOf(addresses.httpAddr), '127.0.0.1');
+      socket.write('POST /add HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\nanot HTTP\r\n\r\n');
+      expect(await text(socket)).toBe('');
     }));
 
   it('serves 1,000 concurrent clients', () =>
