@@ -128,8 +128,11 @@ it(
         const headers = { 'api-key': 'my-key', 'content-type': 'application/json' };
         await fetch(`${url}/events`, { method: 'POST', headers, body: JSON.stringify({ event: url }) });
       }
-      for (const url of agents)
-        await waitForResponse(url, (json) => anyStatus.parse(json).health === 'tampering');
+      // Not every agent: one that receives the other fork first alerts, but has no head to send.
+      await until('an agent reports tampering', async () => {
+        const statuses = await Promise.all(agents.map(async (url) => (await fetch(url)).json()));
+        return statuses.some((json) => anyStatus.parse(json).health === 'tampering');
+      });
     }),
   120_000,
 );
