@@ -8,6 +8,7 @@ import fs, {
   mkdirSync,
   openSync,
   readdirSync,
+  readFileSync,
   statSync,
   symlinkSync,
   utimesSync,
@@ -68,6 +69,13 @@ const filesIn = (directory: string) =>
     ? readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ndjson'))
     : [];
 
+/** A file exists before its first line is written, so counting files is not enough. */
+const countLinesIn = (directory: string) =>
+  filesIn(directory)
+    .map((name) => readFileSync(join(directory, name), 'utf8'))
+    .join('')
+    .split('\n').length - 1;
+
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
 
 it('logs each line once and in order, though the log is killed while pino writes', async () => {
@@ -99,20 +107,19 @@ it('delivers the spool of a killed process before new lines', async () => {
     const spool = join(directory, 'spool');
     const options = JSON.stringify({ endpoints: [log.url], trust: 'none', directory: spool });
     const first = processes.start([options, '0'], { program: 'pino-child' });
-    await first.waitForOutput(/(it has begun)/);
-    await until('lines are spooled', () => filesIn(spool).length > 0);
+    await until('lines are spooled', () => countLinesIn(spool) > 0);
     await first.kill('SIGKILL');
+    const spooled = countLinesIn(spool);
     await log.start();
     const second = processes.start([options, '1000000'], { program: 'pino-child' });
-    await second.waitForOutput(/(it has begun)/);
+    await until('new lines are in the log', async () => (await log.size().catch(() => 0)) > spooled + 50);
     await second.kill('SIGTERM');
     const numbers = await log.numbers();
-    const left = numbers.filter((number) => number < 1_000_000);
-    expect(left.length).toBeGreaterThan(0);
-    expect(numbers.slice(0, left.length)).toEqual(upTo(left.length));
-    expect(numbers.slice(left.length)).toEqual(
-      upTo(numbers.length - left.length).map((at) => at + 1_000_000),
-    );
+    expect(numbers.length).toBeGreaterThan(spooled);
+    expect(numbers).toEqual([
+      ...upTo(spooled),
+      ...upTo(numbers.length - spooled).map((at) => at + 1_000_000),
+    ]);
   });
 });
 

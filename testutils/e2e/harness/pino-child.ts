@@ -17,7 +17,6 @@ function logNumbers(target: string, options: unknown, first: number, label?: str
     if (number >= first + 1_000 && ++ticks % 50 !== 0) return;
     for (const end = number + 5; number < end; number++)
       logger.info({ number, labels: [label ?? `digit:${number % 10}`] }, 'counted');
-    if (number === first + 50) console.log('it has begun');
   }, 2);
   process.once('SIGTERM', () => {
     clearInterval(timer);
