@@ -156,7 +156,9 @@ export function evidenceTarget(
     weight: 8,
     kinds: ['verification'],
     run(random) {
-      const candidate = input(random, random.pick(documents), [...documents, ...others]);
+      const document = random.pick(documents);
+      // Each document is a forgery as it is, and few mutations of it pass the signature checks.
+      const candidate = random.chance(0.3) ? document : input(random, document, [...documents, ...others]);
       assertSound(!verifyEvidence(candidate, trust, NATIVE).conclusive, 'evidence against an honest log');
     },
   };
