@@ -9,7 +9,7 @@ import {
   startObjectStore,
   type ObjectStore,
 } from '../../testutils/e2e/harness/object-store.ts';
-import { seededRandom } from '../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
@@ -23,7 +23,7 @@ import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
 /** Enough to keep the log growing until an archiver is killed. */
 const BATCHES_PER_RUN = 20;
 
-const seed = Math.floor(Math.random() * 2 ** 32);
+const seed = testSeed();
 const random = seededRandom(seed);
 const processes = qedProcesses();
 afterEach(() => processes.killAll());

@@ -1,4 +1,4 @@
-import { seededRandom } from '../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { filesOfLog, memoryFiles, type MemoryFilesOptions } from '../../testutils/fakes/memory-files.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
@@ -19,7 +19,7 @@ import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { systemRequest } from '../state/request.ts';
 import { erasureEvent } from '../protocol/system-events/erasure.ts';
 
-const seed = Math.floor(Math.random() * 2 ** 32);
+const seed = testSeed();
 const random = seededRandom(seed);
 
 /** Sizes around tile boundaries, up to just past the first full level-1 tile. */

@@ -1,10 +1,10 @@
 import { memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-files.ts';
-import { seededRandom } from '../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { archivedPayloads, itemOf } from '../../testutils/fixtures/archived-payloads.ts';
 import { bundleEnd, decodeChunk, encodeChunk, PAYLOADS, updateChunks } from './chunks.ts';
 
-const seed = Math.floor(Math.random() * 2 ** 32);
+const seed = testSeed();
 const random = seededRandom(seed);
 const events: readonly PayloadItem[] = Array.from({ length: 1_000 }, (_, version) =>
   version % 7 === 3 ? undefined : itemOf(`event ${version} ${'x'.repeat(version % 50)}`),

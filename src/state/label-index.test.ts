@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { seededRandom } from '../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { runOf, unlinkedHeader } from '../../testutils/fixtures/unlinked-headers.ts';
 import { ReferenceHyper } from '../../testutils/reference/hyper.ts';
 import { decodeHex, encodeHex } from '../crypto/encoding.ts';
@@ -7,7 +7,7 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { type Header, type LabelLink } from '../protocol/header.ts';
 import { LabelIndex } from './label-index.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Date.now() % 1e6);
+const seed = testSeed();
 
 /** Links a header by the definition: `chains` lists the versions of each key. */
 function linkByList(chains: Map<string, number[]>, header: Header, kind: number, version: number): Header {

@@ -1,5 +1,5 @@
 // Merging traces from nodes with skewed clocks.
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { type MessageEvent, type Trace, type TraceEvent } from './format.ts';
 import { mergeTraces } from './merge.ts';
 
@@ -34,7 +34,7 @@ it('preserves timestamps when clocks agree', () => {
 });
 
 it('orders every receive after its send despite clock skew', () => {
-  const seed = Date.now() % 1_000_000;
+  const seed = testSeed();
   const random = seededRandom(seed);
   const names = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const events = new Map(names.map((name) => [name, [] as TraceEvent[]]));

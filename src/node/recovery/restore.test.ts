@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { codeOf as codeOfCall } from '../../../testutils/fixtures/error-code.ts';
 import { filesOfLog, memoryFiles, type MemoryFiles } from '../../../testutils/fakes/memory-files.ts';
 import { rotatedLog, retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { keyOfSeed, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { erasureOf, secret } from '../../../testutils/fixtures/replay-inputs.ts';
@@ -32,7 +32,7 @@ import { TABLES } from '../../features/tables.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 
-const seed = Math.floor(Math.random() * 2 ** 32);
+const seed = testSeed();
 const random = seededRandom(seed);
 const digests = (count: number): Uint8Array[] => Array.from({ length: count }, () => random.bytes(32));
 const first = digests(300);

@@ -1,8 +1,8 @@
 import { derivedNames, fuzzLabelRules } from '../../../testutils/chaos/fuzz/label-rules.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { type LabelRule } from './rule.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Math.floor(Math.random() * 2 ** 32));
+const seed = testSeed();
 const rule = (pointer: string, type: LabelRule['type'] = 'value'): LabelRule => ({
   name: 'r',
   pointer,

@@ -1,6 +1,6 @@
 // Forgeries with fixed error codes are in the vectors: see event-vectors.test.ts.
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import {
@@ -15,7 +15,7 @@ import { sampleLog, tenantJson } from '../../../testutils/vectors/cases.ts';
 import { tenantOf, TRUST } from '../../../testutils/vectors/queries.ts';
 import { chainRequest, pinnedQuery, verifyChain, type ChainQuery } from './chain-verify.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Math.floor(Math.random() * 2 ** 32));
+const seed = testSeed();
 const verify = (json: unknown, query: ChainQuery) => verifyChain(json, query, TRUST, NATIVE);
 
 it(`the prover matches the reference, and its pages list exactly the interval, seed ${seed}`, () => {

@@ -2,11 +2,11 @@
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { labelledLog } from '../../../testutils/fixtures/labelled-log.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { digestNear, NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { MEMBERSHIPS_MAX, verifyMemberships } from './multiproof.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Math.floor(Math.random() * 2 ** 32));
+const seed = testSeed();
 
 describe('bulk membership', () => {
   const log = signedLog([['a', 'x', 'b'].map(digestOf), ['a', 'c'].map(digestOf)]);

@@ -1,13 +1,13 @@
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { decodeHex, encodeHex, encodeU64 } from '../../crypto/encoding.ts';
 import { digestNear } from '../../../testutils/fixtures/signed-log.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { ReferenceHyper } from '../../../testutils/reference/hyper.ts';
 import { MemoryLeafFiles } from '../../../testutils/fakes/leaf-files.ts';
 import { type Eviction } from './evict.ts';
 import { HyperTree } from './tree.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Date.now() % 1e6);
+const seed = testSeed();
 
 it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED repeats it)`, () => {
   let [moves, copies] = [0, 0];

@@ -1,5 +1,5 @@
 import { MemoryLeafFiles } from '../../../testutils/fakes/leaf-files.ts';
-import { type Random, seededRandom } from '../../../testutils/fixtures/random.ts';
+import { type Random, seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { ReferenceHyper } from '../../../testutils/reference/hyper.ts';
 import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
@@ -10,7 +10,7 @@ import { type Latest } from './sorted-leaves.ts';
 import { HyperTree } from './tree.ts';
 import { checkMember } from './verify.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Date.now() % 1e6);
+const seed = testSeed();
 
 /** A known key, a new key, or a key that shares a prefix with a known one. */
 function anyKey(random: Random, known: readonly string[]): string {

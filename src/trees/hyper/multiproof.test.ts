@@ -2,7 +2,7 @@
 import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { bitsOf, ReferenceHyper } from '../../../testutils/reference/hyper.ts';
-import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, type Random, testSeed } from '../../../testutils/fixtures/random.ts';
 import { digestNear } from '../../../testutils/fixtures/signed-log.ts';
 import { EMPTY_ROOT } from './verify.ts';
 import {
@@ -15,7 +15,7 @@ import {
 } from './multiproof.ts';
 import { HyperTree } from './tree.ts';
 
-const seed = Number(process.env['QED_SEED'] ?? Math.floor(Math.random() * 2 ** 32));
+const seed = testSeed();
 
 interface Query {
   readonly requested: KeyQuery;

@@ -1,7 +1,7 @@
 // The view at any time must equal a replay of all earlier events, regardless of query order.
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { parseTrace, type MessageEvent, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
 import { emptyView, fold, linkName, type Change } from './cluster-view.ts';
 import { Timeline } from './timeline.ts';
@@ -20,7 +20,7 @@ const isChange = (event: TraceEvent): event is Change =>
   ['state', 'life', 'link', 'note'].includes(event.kind);
 
 it('shows the same state at a time, however it was reached', () => {
-  const seed = Date.now() % 1_000_000;
+  const seed = testSeed();
   const random = seededRandom(seed);
   const [first] = scenarios;
   const { head, events } = first!;

@@ -1,8 +1,9 @@
 // A short fuzz run. Run the long one with `npm run chaos fuzz`.
+import { testSeed } from '../../fixtures/random.ts';
 import { fuzzVerifier } from './run.ts';
 
 const inputs = 10_000;
-const seed = Number(process.env['QED_SEED'] ?? Math.floor(Math.random() * 2 ** 32));
+const seed = testSeed();
 
 it(`${inputs} mutated and random inputs yield a correct result or a typed error, seed ${seed} (QED_SEED repeats it)`, () => {
   const counts = [...fuzzVerifier(seed, inputs)];
