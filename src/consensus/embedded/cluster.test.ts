@@ -340,6 +340,27 @@ describe('members', () => {
     await stopAll([a, nodes[1]!, late, d]);
   });
 
+  it('follow a leader that joined while they were a lagging learner', async () => {
+    const [a, b, c] = [await createTestNode('a'), await createTestNode('b'), await createTestNode('c')];
+    const first = await startNode(a);
+    const joined = await join(a, b);
+    // b receives heartbeats, but no entries, because its responses are lost.
+    first.setFault('b', { cutFrom: true });
+    const learner = await startNode(b, joined);
+    await until(() => learner.leader()?.nodeId === 'a', 'b follows a');
+    const second = await startNode(c, await join(a, c));
+    await until(() => second.members().some(({ nodeId, isVoter }) => nodeId === 'c' && isVoter), 'c votes');
+    await second.transferLeadership('c');
+    await append(c, 'x');
+    first.setFault('b', { cutFrom: false });
+    // Until b knows c, it sends this request to a, which must not relay it under the id of b.
+    const read = learner.readIndex();
+    await until(() => b.records.includes('x'), 'b catches up');
+    expect(await read).toBeGreaterThan(0);
+    expect(c.events).not.toContainEqual(expect.objectContaining({ why: 'malformed peer message' }));
+    await stopAll([a, b, c]);
+  });
+
   it('rejoin with a new id after WAL loss; the last voter cannot be removed', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;

@@ -69,6 +69,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     self,
     network: {
       send(m) {
+        // The core relays requests under their sender's id, which `receive` rejects. Senders retry.
+        if (m.from !== ownId) return false;
         const bytes = encodeMessage(m);
         return bytes !== undefined && canParticipate() && transport?.send(m.to, bytes) === true;
       },
@@ -79,7 +81,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       announce();
       if (driver.ticks % pingTicks !== 0) return;
       transport?.ping();
-      if (driver.leader === NONE) discoverMembers();
+      // Only a voter has an election timeout. Other members never forget their last leader.
+      if (driver.leader === NONE || !memberState().membership.voters.includes(ownId)) discoverMembers();
     },
     onMembers,
     logger: (level, line) => onEvent({ kind: 'raft', level, line }),
