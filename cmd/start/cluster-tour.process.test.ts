@@ -21,11 +21,11 @@ interface TourNode {
   process: RunningProcess;
 }
 
-async function startNode(path: string, name: string, first = '', level = 'error'): Promise<TourNode> {
+async function startNode(path: string, name: string, first = ''): Promise<TourNode> {
   const [http, raft, management] = [await freePort(), await freePort(), await freePort()];
   const flags =
     `-k my-key -p ${join(path, name)} --raftpath ${join(path, `${name}-raft`)} -y ${join(path, 'key')} ` +
-    `--http-addr :${http} --raft-addr :${raft} --mgmt-addr :${management} -l ${level}`;
+    `--http-addr :${http} --raft-addr :${raft} --mgmt-addr :${management} -l info`;
   return { http, management, flags, process: processes.start(`start ${flags} ${first}`) };
 }
 
@@ -57,7 +57,9 @@ async function untilReady(nodes: readonly TourNode[]): Promise<void> {
   };
   await until('all nodes are ready voters', async () =>
     (await Promise.all(nodes.map(isSettled))).every((settled) => settled),
-  );
+  ).catch((cause: unknown) => {
+    throw new Error(`${String(cause)}\n${processes.outputs()}`, { cause });
+  });
 }
 
 /** Finds the leader among the reachable nodes. */
@@ -154,7 +156,7 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
 it('exits with 0 when stopped while waiting to join', () =>
   withTempDir(async (path) => {
     createKeyFiles(join(path, 'key'), { name: 'log', type: LOG_KEY });
-    const node = await startNode(path, 'node0', `--join-addr :${await freePort()}`, 'warn');
+    const node = await startNode(path, 'node0', `--join-addr :${await freePort()}`);
     await until('the first attempt', () => node.process.output().includes('could not join (attempt 2)'));
     await node.process.kill('SIGTERM');
     expect(node.process.exitCode()).toBe(0);
