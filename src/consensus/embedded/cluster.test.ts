@@ -357,6 +357,7 @@ describe('members', () => {
     const read = learner.readIndex();
     await until(() => b.records.includes('x'), 'b catches up');
     expect(await read).toBeGreaterThan(0);
+    await until(() => second.members().every(({ isVoter }) => isVoter), 'b votes');
     expect(c.events).not.toContainEqual(expect.objectContaining({ why: 'malformed peer message' }));
     await stopAll([a, b, c]);
   });
