@@ -5,13 +5,10 @@ import { z } from 'zod';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
-import { qedProcesses, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
+import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
 import { runClient, runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { addMember } from '../member.ts';
-
-const processes = qedProcesses();
-afterEach(() => processes.killAll());
 
 interface TourNode {
   readonly http: number;
@@ -21,7 +18,7 @@ interface TourNode {
   process: RunningProcess;
 }
 
-async function startNode(path: string, name: string, first = ''): Promise<TourNode> {
+async function startNode(processes: Processes, path: string, name: string, first = ''): Promise<TourNode> {
   const [http, raft, management] = [await freePort(), await freePort(), await freePort()];
   const flags =
     `-k my-key -p ${join(path, name)} --raftpath ${join(path, `${name}-raft`)} -y ${join(path, 'key')} ` +
@@ -57,9 +54,7 @@ async function untilReady(nodes: readonly TourNode[]): Promise<void> {
   };
   await until('all nodes are ready voters', async () =>
     (await Promise.all(nodes.map(isSettled))).every((settled) => settled),
-  ).catch((cause: unknown) => {
-    throw new Error(`${String(cause)}\n${processes.outputs()}`, { cause });
-  });
+  );
 }
 
 /** Finds the leader among the reachable nodes. */
@@ -101,13 +96,13 @@ async function expectVerified(event: string, nodes: readonly TourNode[]): Promis
 }
 
 it('starts in any order, survives leader failure and readmits returning nodes', () =>
-  withTempDir(async (path) => {
+  withProcesses(async (processes, path) => {
     createKeyFiles(join(path, 'key'), { name: 'log', type: LOG_KEY });
-    const leader = await startNode(path, 'node0', '--node-id node0');
+    const leader = await startNode(processes, path, 'node0', '--node-id node0');
     const join0 = `--join-addr :${leader.management}`;
     const others = [
-      await startNode(path, 'node1', `${join0} --node-id node1`),
-      await startNode(path, 'node2', `${join0} --node-id node2`),
+      await startNode(processes, path, 'node1', `${join0} --node-id node1`),
+      await startNode(processes, path, 'node2', `${join0} --node-id node2`),
     ];
     const nodes = [leader, ...others];
     await untilReady(nodes);
@@ -154,9 +149,9 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
   }));
 
 it('exits with 0 when stopped while waiting to join', () =>
-  withTempDir(async (path) => {
+  withProcesses(async (processes, path) => {
     createKeyFiles(join(path, 'key'), { name: 'log', type: LOG_KEY });
-    const node = await startNode(path, 'node0', `--join-addr :${await freePort()}`);
+    const node = await startNode(processes, path, 'node0', `--join-addr :${await freePort()}`);
     await until('the first attempt', () => node.process.output().includes('could not join (attempt 2)'));
     await node.process.kill('SIGTERM');
     expect(node.process.exitCode()).toBe(0);
