@@ -8,7 +8,7 @@ import { MEMBERSHIPS_MAX, verifyMemberships } from './multiproof.ts';
 
 const seed = testSeed();
 
-describe('bulk membership', () => {
+describe(`bulk membership, seed ${seed}`, () => {
   const log = signedLog([['a', 'x', 'b'].map(digestOf), ['a', 'c'].map(digestOf)]);
   const requested = ['c', 'z', 'a', 'b', 'a', 'y'].map(digestOf);
   const honest = log.memberships(requested);
