@@ -315,7 +315,7 @@ describe(`an archiver, seed ${seed}`, () => {
     }
   });
 
-  it('overwrites items beyond the end of the log when the log grows', async () => {
+  it('overwrites items beyond the end of the log when the log grows, except payloads', async () => {
     const files = memoryFiles();
     const options = { files, log: keeping.trust.log, hash };
     await createArchiver({ ...options, source: serving(events, 2) }).advance();
@@ -324,7 +324,17 @@ describe(`an archiver, seed ${seed}`, () => {
     const headersOf = () => decodeChunk(HEADERS, files.content.get(chunkPath(HEADERS, 0))!)!;
     const extra = headersOf()[0]!;
     files.content.set(chunkPath(HEADERS, 0), encodeChunk(HEADERS, [...headersOf(), extra]));
-    await createArchiver({ ...options, source: serving(events, 7) }).advance();
+    const advance = () => createArchiver({ ...options, source: serving(events, 7) }).advance();
+    expect(await codeOf(advance())).toBe('archive-damaged');
+    expect(files.content.get(chunkPath(PAYLOADS, 0))).toEqual(encodeChunk(PAYLOADS, forged));
+    const repaired = memoryFiles({ content: new Map(files.content) });
+    repaired.content.delete(chunkPath(PAYLOADS, 0));
+    const repairer = createArchiver({ ...options, files: repaired, source: serving(events, 7) });
+    await repairer.repair();
+    await repairer.advance();
+    expect(await eventsIn(repaired)).toEqual(events);
+    files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, forged.with(254, undefined)));
+    await advance();
     expect(await eventsIn(files)).toEqual(events);
     expect(headersOf()[253]).not.toEqual(extra);
   });

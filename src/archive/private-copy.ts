@@ -168,7 +168,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const checkKept = createRewriteCheck(context, from);
     async function checkRewrite(first: number, kept: readonly PayloadItem[]): Promise<void> {
       if (onRepair) await checkWithinLog(first, first + kept.length);
-      if (isDiscarding && (onRepair || state.withheld.size > 0)) throw keptChunk(files, first);
+      if (isDiscarding) throw keptChunk(files, first);
       await checkKept(first, kept);
     }
     const checkReplaceable = (first: number): Promise<void> => Promise.reject(keptChunk(files, first));
