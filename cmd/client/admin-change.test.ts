@@ -19,6 +19,8 @@ interface Proxy {
   isDropping?: boolean;
   /** Replaces the response to the first change, which takes effect. */
   loss?: 'timeout' | 'reset';
+  /** Another attempt of the change arrives before or after the one that gets the response. */
+  duplicate?: 'before' | 'after';
   /** Replaces the list of keys. */
   keys?: object[];
 }
@@ -36,7 +38,10 @@ async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOp
       if (url.startsWith('/keys?') && proxy.keys) return reply.end(JSON.stringify({ keys: proxy.keys }));
       const payload = isChange && proxy.request ? JSON.stringify(proxy.request) : body;
       const { 'content-length': _, ...rest } = headers;
-      const response = await api.app.inject({ method, url, headers: rest, payload });
+      const forward = () => api.app.inject({ method, url, headers: rest, payload });
+      if (isChange && proxy.duplicate === 'before') await forward();
+      const response = await forward();
+      if (isChange && proxy.duplicate === 'after') await forward();
       if (isChange && proxy.loss && changes++ === 0) {
         const timeout = JSON.stringify({ code: 'request-timeout', message: 'too slow' });
         return proxy.loss === 'reset' ? reply.destroy() : reply.writeHead(408).end(timeout);
@@ -131,6 +136,25 @@ it.each<[string, Proxy]>([
     );
     expect([exitCode, out + err]).toEqual([2, expect.stringContaining('does not have this change')]);
   }),
+);
+
+it('does not confirm a secret that a delayed attempt has replaced', () =>
+  withLog(async (api) => {
+    const { exitCode, err } = await qed(api, 'key rotate app', { duplicate: 'after' });
+    expect([exitCode, err]).toEqual([2, expect.stringContaining('another attempt of this request')]);
+    const retried = await qed(api, 'key rotate app', { duplicate: 'before' });
+    const headers = { 'api-key': retried.out.trim() };
+    expect([retried.exitCode, (await api.app.inject({ url: '/whoami', headers })).statusCode]).toEqual([
+      0, 200,
+    ]);
+  }));
+
+it.each(['retention set --hold', 'rules set a=/a', 'erase --version 0 --reason r'])(
+  'confirms %s if it is logged twice',
+  (line) =>
+    withLog(async (api) => {
+      expect(await qed(api, line, { duplicate: 'after' })).toMatchObject({ exitCode: 0 });
+    }),
 );
 
 it('confirms that omitted settings keep their inherited values', () =>

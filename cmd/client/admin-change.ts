@@ -155,21 +155,23 @@ async function confirmChange<Value, Response extends { readonly version: number 
   nonce: string,
 ): Promise<readonly CheckResult[]> {
   const { version } = response;
-  const found = client.find(`qed:${type.name}`, {
-    tenant,
-    since: version,
-    until: version,
-    linearizable: true,
-  });
-  const events = [];
-  for await (const one of found) events.push(one);
-  const logged = events.find((one) => one.version === version);
-  const value = logged?.event && type.decode(logged.event);
-  if (!logged || value === undefined || !(await matches(value, response, client)))
+  const found = client.find(`qed:${type.name}`, { tenant, since: version, linearizable: true });
+  let logged: Value | undefined;
+  const attempts = new Map<number, Value>();
+  for await (const one of found) {
+    const value = one.event && type.decode(one.event);
+    if (one.version === version) logged = value;
+    if (value && encodeHex(value.salt).startsWith(nonce)) attempts.set(one.version, value);
+  }
+  if (logged === undefined || !(await matches(logged, response, client)))
     return [incomplete(`the log does not have this change at version ${version}`)];
   // An identical earlier change may have been reverted since.
-  if (!encodeHex(value.salt).startsWith(nonce))
+  if (!attempts.delete(version))
     return [incomplete(`event ${version} precedes this request, or the request was altered`)];
+  // A delayed attempt can overtake its retry. Each attempt of a key rotation has its own secret.
+  for (const [later, value] of attempts)
+    if (!(await matches(value, response, client)))
+      return [incomplete(`event ${later}, another attempt of this request, replaces event ${version}`)];
   const message = `event ${version} records this change`;
   return [...found.verdict.checks, { name: 'change', status: 'verified', message }];
 }
