@@ -297,6 +297,14 @@ describe('an audit', () => {
     }),
   );
 
+  it('does not list a comparison with its own checkpoints as verified', async () => {
+    const served = filesOfLog(log);
+    const files: Files = { ...served, get: (path) => served.get(path === 'next' ? 'checkpoint' : path) };
+    const audited = await auditFiles(files, { others: [{ files, paths: ['next'], publishes: false }] });
+    expect(audited).toMatchObject({ status: 'verified', heads: [{ relation: 'same' }] });
+    expect(audited.checks.filter(({ name }) => name === 'compare')).toEqual([]);
+  });
+
   it('compares external checkpoints', async () => {
     const fork = signedLog([...content.slice(0, 3), ...batches(400)]);
     const longer = signedLog([...content, ...batches(9)]);

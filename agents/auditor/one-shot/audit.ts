@@ -257,7 +257,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
     const tree = await openTree({ files, hash, checkpoint: target });
     const adopted = { log, foreign, policy, hash, target, tree };
-    const compared = await compareCheckpoints(observations, adopted);
+    const compared = await compareCheckpoints(observations, { ...adopted, files });
     found.heads = compared.heads;
     checks.push(...compared.checks, ...kept);
     return adopted;

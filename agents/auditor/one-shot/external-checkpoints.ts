@@ -98,12 +98,14 @@ function compareEnd(from: string, { size, root }: LogEnd, target: Target): reado
   return [{ name: 'compare', status: 'incomplete', message }];
 }
 
+/** The checkpoints of `options.files` can contradict the audited one, but cannot confirm it. */
 export async function compareCheckpoints(
   observations: readonly Observation[],
-  options: CompareOptions,
+  options: CompareOptions & { readonly files: Files },
 ): Promise<{ readonly heads: readonly ComparedCheckpoint[]; readonly checks: readonly Check[] }> {
   const heads: ComparedCheckpoint[] = [];
   const checks: Check[] = [];
+  let agreeing = 0;
   for (const observation of observations) {
     const { files, from } = observation;
     if ('problem' in observation) {
@@ -119,8 +121,8 @@ export async function compareCheckpoints(
     const relation = !check ? 'same' : check.code === 'head-rollback' ? 'ahead' : 'other';
     heads.push({ from, size: observation.checkpoint.size, relation });
     if (check) checks.push(check);
+    else if (files !== options.files) agreeing += 1;
   }
-  const agreeing = heads.filter(({ relation }) => relation === 'same').length;
   if (agreeing > 0) {
     const message = `The audited history includes ${count(agreeing, 'compared checkpoint')}.`;
     checks.push({ name: 'compare', status: 'verified', message });
