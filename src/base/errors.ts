@@ -163,7 +163,7 @@ export class QedError extends Error {
     options: {
       readonly hint?: string | undefined;
       readonly cause?: unknown;
-      readonly retryAfterSeconds?: number;
+      readonly retryAfterSeconds?: number | undefined;
     } = {},
   ) {
     super(message, 'cause' in options ? { cause: options.cause } : undefined);

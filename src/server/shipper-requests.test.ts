@@ -1,4 +1,5 @@
 import { type FastifyRequest } from 'fastify';
+import { QedError } from '../base/errors.ts';
 import { createAppendRecords } from './shipper-requests.ts';
 
 it('lets other work run while it decodes the records of one part', async () => {
@@ -14,4 +15,22 @@ it('lets other work run while it decodes the records of one part', async () => {
   const append = createAppendRecords(() => Promise.resolve());
   await append(request, { body: new Uint8Array(0), format: undefined, records: records() });
   expect(hasRun).toBe(true);
+});
+
+it.each([
+  [0, 'nothing was appended'],
+  [2, 'the first 20000 records were accepted; for the rest: nothing was appended'],
+])('reports the accepted records if part %d fails', async (failing, message) => {
+  let parts = 0;
+  const error = new QedError('rate-limited', 'nothing was appended', { retryAfterSeconds: 7 });
+  const append = createAppendRecords(() => (parts++ === failing ? Promise.reject(error) : Promise.resolve()));
+  const request = { credential: { name: 'writer' }, headers: {}, query: {} } as unknown as FastifyRequest;
+  const records = Array.from({ length: 25_000 }, () => 'record');
+  await expect(
+    append(request, { body: new Uint8Array(0), format: undefined, records }),
+  ).rejects.toMatchObject({
+    code: 'rate-limited',
+    message,
+    retryAfterSeconds: 7,
+  });
 });

@@ -142,6 +142,7 @@ async function addInParts(
   payloads: Iterable<Payload>,
 ): Promise<void> {
   let number = 0;
+  let logged = 0;
   for await (const part of partsOf(payloads)) {
     const key = nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
     const eventAt = (at: number) => ({ event: part[at]!, tenant });
@@ -149,8 +150,21 @@ async function addInParts(
       key.slice(0, REQUEST_KEY_BYTES),
       (options) => bindEvents(credential, readAll(part.length, options, eventAt)),
       credential.name,
-    );
+    ).catch((error: unknown) => {
+      throw logged > 0 && error instanceof QedError ? afterPrefix(error, logged) : error;
+    });
+    logged += part.length;
   }
+}
+
+/** The error of a part, such as "nothing was appended", does not apply to the parts before it. */
+function afterPrefix(cause: QedError, logged: number): QedError {
+  const { code, message, hint, retryAfterSeconds } = cause;
+  return new QedError(code, `the first ${logged} records were accepted; for the rest: ${message}`, {
+    hint,
+    cause,
+    retryAfterSeconds,
+  });
 }
 
 /** Records are decoded on demand, and one request can take seconds, so other work runs between. */
