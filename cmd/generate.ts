@@ -1,9 +1,8 @@
 // qed generate: creates a log key or TLS certificates. Never overwrites a file.
-import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { makeDirectorySync } from '../src/base/make-directory.ts';
-import { createKeyFiles } from '../src/crypto/keys.ts';
+import { createKeyFiles, writeNewFiles } from '../src/crypto/keys.ts';
 import { LOG_KEY } from '../src/crypto/vkey.ts';
 import { QedError, reasonOf } from '../src/base/errors.ts';
 import { defaultOrigin } from '../src/node/startup/identity.ts';
@@ -68,27 +67,11 @@ function generateKeypair({ out, origin }: InferredOptionTypes<typeof keypairOpti
 
 async function generateCerts({ out, host, days }: InferredOptionTypes<typeof certsOptions>): Promise<void> {
   if (!Number.isInteger(days) || days < 1) throw usage('--days is not a number of days');
-  const names = ['ca', 'server', 'client'] as const;
-  const paths = names.flatMap((name) => [join(out, `${name}.pem`), join(out, `${name}_key.pem`)]);
-  const there = paths.find((path) => existsSync(path));
-  if (there !== undefined) {
-    throw new QedError('key-exists', `${there} exists and is not overwritten`, {
-      hint: 'Specify another directory with --out.',
-    });
-  }
   // Imported lazily: it is slow to load and only this command needs it.
   const { makeCertificates } = await import('../src/http/certificates.ts');
   const { authority, server, client } = await makeCertificates({ hosts: host, days, now: Date.now() });
   try {
     makeDirectorySync(out);
-    for (const [name, { key, certificate }] of [
-      ['ca', authority],
-      ['server', server],
-      ['client', client],
-    ] as const) {
-      writeFileSync(join(out, `${name}_key.pem`), `${key}\n`, { flag: 'wx', mode: 0o600 });
-      writeFileSync(join(out, `${name}.pem`), `${certificate}\n`, { flag: 'wx', mode: 0o644 });
-    }
   } catch (cause) {
     throw new QedError(
       'key-file-failed',
@@ -98,6 +81,12 @@ async function generateCerts({ out, host, days }: InferredOptionTypes<typeof cer
       },
     );
   }
+  writeNewFiles(
+    Object.entries({ ca: authority, server, client }).flatMap(([name, { key, certificate }]) => [
+      { path: join(out, `${name}.pem`), content: `${certificate}\n`, mode: 0o644 },
+      { path: join(out, `${name}_key.pem`), content: `${key}\n`, mode: 0o600 },
+    ]),
+  );
   console.log(
     `${out}: ca.pem, server.pem, client.pem, each with its _key.pem; valid for ${days} days, for ${host.join(', ')}`,
   );

@@ -388,6 +388,13 @@ describe('key generation', () => {
     expect(readdirSync(folder)).toEqual(['new']);
   });
 
+  it('removes the private key if its vkey cannot be written', () => {
+    // Only the name with ".pub" exceeds the limit of 255 bytes.
+    const path = join(folder, 'k'.repeat(253));
+    expect(codeOf(() => createKeyFiles(path, { name: 'n', type: LOG_KEY }))).toBe('key-file-failed');
+    expect(readdirSync(folder)).toEqual([]);
+  });
+
   it('reports a missing directory, and writes nothing for an invalid name', () => {
     expect(codeOf(() => createKeyFiles(join(folder, 'no/new'), { name: 'n', type: LOG_KEY }))).toBe(
       'key-file-failed',

@@ -1,7 +1,16 @@
 // Reads and writes key files. No other file of src/crypto touches a disk.
 //
 // Private key files must be accessible only to their owner. Existing files are never overwritten.
-import { closeSync, existsSync, fstatSync, fsyncSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { fieldOf } from '../base/json.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
@@ -52,10 +61,10 @@ export function createKeyFiles(
   const publicKey = publicKeyOf(privateKey);
   const verifier = createVerifier(typeof name === 'string' ? name : name(publicKey), type, publicKey);
   const vkey = formatVkey(verifier);
-  // Check both paths first, so that a conflict leaves no partial output.
-  for (const file of [path, vkeyPath]) if (existsSync(file)) throw exists(file);
-  writeNewFile(path, formatPrivateKey(privateKey, passphrase), 0o600);
-  writeNewFile(vkeyPath, `${vkey}\n`, 0o644);
+  writeNewFiles([
+    { path, content: formatPrivateKey(privateKey, passphrase), mode: 0o600 },
+    { path: vkeyPath, content: `${vkey}\n`, mode: 0o644 },
+  ]);
   return { privateKey, verifier, vkey, vkeyPath };
 }
 
@@ -107,16 +116,28 @@ export function isShared(
   return (mode & others) !== 0;
 }
 
-function writeNewFile(path: string, content: string, mode: number): void {
-  attempt(path, 'written', () => {
-    const file = openSync(path, 'wx', mode);
-    try {
-      writeFileSync(file, content);
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
-  });
+/** After an error, removes the files that it has created, because they would block a retry. */
+export function writeNewFiles(
+  files: readonly { readonly path: string; readonly content: string; readonly mode: number }[],
+): void {
+  for (const { path } of files) if (existsSync(path)) throw exists(path);
+  const created: string[] = [];
+  try {
+    for (const { path, content, mode } of files)
+      attempt(path, 'written', () => {
+        const file = openSync(path, 'wx', mode);
+        created.push(path);
+        try {
+          writeFileSync(file, content);
+          fsyncSync(file);
+        } finally {
+          closeSync(file);
+        }
+      });
+  } catch (error) {
+    for (const path of created) rmSync(path, { force: true });
+    throw error;
+  }
 }
 
 /** Maps file system errors to qed error codes. */
