@@ -159,7 +159,7 @@ export interface ChunkUpdate<Item> {
   /** Throws if the malformed chunk that starts at this version must be kept. */
   readonly checkReplaceable?: (first: number) => Promise<void>;
   /** Throws if a stored chunk must not be rewritten with these items. */
-  readonly checkRewrite?: (first: number, items: readonly Item[]) => Promise<void>;
+  readonly checkRewrite?: (first: number, items: readonly Item[], stored: readonly Item[]) => Promise<void>;
 }
 
 /** Appends or changes items, with conditional writes. Unchanged chunks are not written. */
@@ -186,7 +186,7 @@ export async function updateChunks<Item>(
       Array.from({ length: Math.min(to, end) - first }, (_, i) => itemAt(first + i, undefined));
     const bytes = first + items.length > from ? encodeChunk(type, items) : undefined;
     if (bytes && !(file && equalBytes(bytes, file.bytes))) {
-      if (stored) await checkRewrite?.(first, items);
+      if (stored) await checkRewrite?.(first, items, stored);
       if (!(await files.put(path, bytes, file ? { tag: file.tag } : 'new'))) continue;
       onRepair?.(path);
     }
@@ -194,8 +194,25 @@ export async function updateChunks<Item>(
   }
 }
 
+/** The files in the folder of a version's chunk that a scan from the first chunk does not reach. */
+export async function strayFiles<Item>(
+  files: Files,
+  type: ChunkType<Item>,
+  version: number,
+): Promise<string[]> {
+  // Listed first, so that a chunk that is added meanwhile is not reported.
+  const paths = new Set(await listFolder(files, type, version));
+  for (let at = bundleStart(version); at < bundleEnd(version) && paths.has(chunkPath(type, at));) {
+    const { path, first, items } = await findChunk(files, type, at);
+    if (!items) break;
+    paths.delete(path);
+    at = first + items.length;
+  }
+  return [...paths];
+}
+
 /** The files in the folder of a version's chunk. Empty for an HTTP location, which has no lists. */
-export async function listFolder<Item>(
+async function listFolder<Item>(
   files: Files & Partial<Pick<WritableFiles, 'list'>>,
   type: ChunkType<Item>,
   version: number,

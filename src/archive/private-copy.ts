@@ -10,7 +10,7 @@ import { type LogView } from '../protocol/system-events/index.ts';
 import { effectivePolicy, heldSince, outlivesExpiry } from '../protocol/system-events/retention.ts';
 import { isDefaultTenant, isTenantName } from '../protocol/tenant.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
-import { type PayloadItem } from '../replay/log-source.ts';
+import { type NamedPayload, type PayloadItem } from '../replay/log-source.ts';
 import { emptyCounts, payloadProblem, type PayloadCounts } from '../replay/payload-rules.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { corruptFile, type WritableFiles } from '../storage/archive-files.ts';
@@ -50,6 +50,8 @@ export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | '
   readonly signedSize: () => Promise<number>;
   readonly isRepair?: boolean;
 }
+
+type RewriteCheck = NonNullable<ChunkUpdate<PayloadItem>['checkRewrite']>;
 
 /** Bundles written concurrently. */
 const CONCURRENCY = 8;
@@ -156,21 +158,18 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const items = isRepair ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
     const merged: PayloadItem[] = [];
     const dropped = new Map<number, number>();
-    let isDiscarding = false;
     function itemAt(version: number, stored: PayloadItem): PayloadItem {
       const isDropped = dropped.has(version) && dropped.get(version) === erasureIn(stored);
       const i = version - from;
       merged[i] = merge(events[i]!, isDropped ? undefined : stored, items[i]);
-      isDiscarding ||= losesPayload(stored, merged[i]);
       return merged[i];
     }
     // Later versions are verified with their own page.
     const checkKept = createRewriteCheck(context, from);
-    async function checkRewrite(first: number, kept: readonly PayloadItem[]): Promise<void> {
+    const checkRewrite: RewriteCheck = async (first, kept, stored) => {
       if (onRepair) await checkWithinLog(first, first + kept.length);
-      if (isDiscarding) throw keptChunk(files, first);
-      await checkKept(first, kept);
-    }
+      await checkKept(first, kept, stored);
+    };
     const checkReplaceable = (first: number): Promise<void> => Promise.reject(keptChunk(files, first));
     const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
@@ -211,10 +210,10 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
 
 const headerItem = ({ headerBytes: header, payload }: ReplayedEvent) => ({ header, payload });
 
-/** True if the stored bytes are discarded for another reason than an erasure. */
-function losesPayload(stored: PayloadItem, next: PayloadItem): boolean {
-  if (!stored || 'erasedBy' in stored || stored === next) return false;
-  return !next || ('payload' in next && !equalBytes(stored.payload, next.payload));
+/** The stored item, if `next` replaces its payload bytes. */
+function discarded(stored: PayloadItem, next: PayloadItem): NamedPayload | undefined {
+  if (!stored || 'erasedBy' in stored || stored === next) return undefined;
+  return next && 'payload' in next && equalBytes(stored.payload, next.payload) ? undefined : stored;
 }
 
 /** Corruption can move a payload, so a corrupt chunk may hold the only copy of any payload. */
@@ -252,8 +251,9 @@ function createTombstoneCheck(source: PrivateSource, signedSize?: CopyContext['s
 /**
  * Verifies the items before `to` that a rewrite keeps, because it would make a corrupt response
  * permanent. Items beyond the source's tree are verified by the copy that reaches them.
+ * Discarded bytes must be the payload of their version, which is then erased or expired.
  */
-function createRewriteCheck(context: CopyContext, to = Infinity) {
+function createRewriteCheck(context: CopyContext, to = Infinity): RewriteCheck {
   const { files, source, state, config, now, createFrom = state.size } = context;
   const judge = createTombstoneCheck(source, context.signedSize);
 
@@ -269,25 +269,29 @@ function createRewriteCheck(context: CopyContext, to = Infinity) {
     return status === 'withheld' && !state.withheld.has(groupOf(version));
   }
 
-  return async (first: number, items: readonly PayloadItem[]): Promise<void> => {
+  return async (first, items, stored) => {
     const end = first + items.length;
     if (end < Math.min(bundleEnd(first), createFrom) && !(await files.get(chunkPath(PAYLOADS, end))))
       throw corruptFile(files, chunkPath(PAYLOADS, first), 'it is truncated, or the next chunk is missing');
-    if (first >= to) return;
-    const events = await eventsIn(source, first, Math.min(end, to));
+    const dropped = stored.map((item, i) => discarded(item, items[i]));
+    const isDropping = dropped.some(Boolean);
+    if (first >= to && !isDropping) return;
+    const events = await eventsIn(source, first, isDropping ? end : Math.min(end, to));
     const hasTenants = events.some(({ header }) => !isDefaultTenant(header.tenantId));
     const secret = hasTenants ? await config.secretBefore(source, first + events.length) : undefined;
     const tenantOf = createTenantCache(source.hash, () => secret);
+    const problemOf = (event: ReplayedEvent, item: NamedPayload) =>
+      payloadProblem(source.hash, event, item, isTenantName(item.tenant) ? tenantOf(item.tenant) : undefined);
+    for (const [i, item] of dropped.entries())
+      if (item && problemOf(events[i]!, item) !== undefined) throw keptChunk(files, first);
     for (const event of events) {
+      if (event.version >= to) break;
       const item = items[event.version - first];
       let problem: string | undefined;
       if (!item) problem = isLost(event) ? 'is missing' : undefined;
       else if ('erasedBy' in item)
         problem = (await judge(event, item.erasedBy)) === 'false' ? 'has a false tombstone' : undefined;
-      else {
-        const tenant = isTenantName(item.tenant) ? tenantOf(item.tenant) : undefined;
-        problem = payloadProblem(source.hash, event, item, tenant);
-      }
+      else problem = problemOf(event, item);
       if (problem !== undefined) throw corruptPayload(files, event.version, problem);
     }
   };

@@ -9,9 +9,9 @@ import {
   encodeChunk,
   findChunk,
   HEADERS,
-  listFolder,
   parseChunkPath,
   PAYLOADS,
+  strayFiles,
   type ChunkType,
 } from './chunks.ts';
 
@@ -55,7 +55,7 @@ export function openPrivateReaders(files: Files, scan?: Scan): PrivateReaders {
     }),
     payloads: {
       ...readerOf(PAYLOADS, NO_PAYLOADS.items),
-      filesNear: (version) => listFolder(files, PAYLOADS, version),
+      strayFiles: (version) => strayFiles(files, PAYLOADS, version),
     },
   };
 }

@@ -123,18 +123,17 @@ export async function checkErased(source: PrivateSource, event: ReplayedEvent): 
       const reason = `the payload at version ${found} is still stored, although version ${event.version} erases it`;
       throw await invalidItem(payloads, from, 'erasure-mismatch', reason);
     }
-    const paths = (await payloads.filesNear?.(first)) ?? [];
+    const paths = (await payloads.strayFiles?.(first)) ?? [];
     const starts = new Set([first, ...paths.map((path) => parseChunkPath(PAYLOADS, path) ?? first)]);
     for (let at = bundleStart(first); at < to; at = await checkFrom(at)) starts.delete(at);
     // A scan misses chunks that overlap others. Without a list, only a direct read finds one.
     for (const start of starts) if (start < to) await checkFrom(start);
-    const unknown = paths.find((path) => parseChunkPath(PAYLOADS, path) === undefined);
-    if (unknown !== undefined)
+    if (paths.length > 0)
       throw new QedError(
         'busy',
-        `cannot confirm the erasure at version ${event.version}: ${JSON.stringify(unknown)} is not a chunk`,
+        `cannot confirm the erasure at version ${event.version}: ${JSON.stringify(paths[0])} is not in the sequence of chunks`,
         {
-          hint: 'It may be a copy of one. Delete it, then retry.',
+          hint: 'If a chunk is missing, run qed archive sync --repair. Otherwise move this file out of the archive.',
         },
       );
   }

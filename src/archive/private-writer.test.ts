@@ -453,6 +453,8 @@ it('detects an erased payload although an overlapping chunk has its tombstone', 
 it.each([
   { name: '1', code: 'archive-damaged' },
   { name: '0.orig', code: 'busy' },
+  { name: '3', code: 'busy' },
+  { name: '200', code: 'busy' },
 ])('searches for an erased payload in the unreferenced file $name', async ({ name, code }) => {
   const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
   const [files, source] = [memoryFiles(), filesOfLog(signedLog(all.slice(0, 2)))];
@@ -460,6 +462,26 @@ it.each([
   files.content.set(`private/payloads/000/${name}`, (await source.get(chunkPath(PAYLOADS, 1)))!.bytes);
   expect(await codeOf(verifyBackup(location(files), undefined, () => undefined))).toBe(code);
 });
+
+it.each(['repair', 'advance'] as const)(
+  '%s keeps another payload that is at an erased version',
+  async (run) => {
+    const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
+    const [files, path] = [memoryFiles(), chunkPath(PAYLOADS, 0)];
+    const syncing = (size: number) =>
+      archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size))) });
+    await syncing(run === 'repair' ? 3 : 2).advance();
+    const items = decodeChunk(PAYLOADS, files.content.get(path)!)!;
+    const moved = encodeChunk(PAYLOADS, items.with(2, { payload: encodeUtf8('only copy'), labels: [] }));
+    files.content.set(path, moved);
+    expect(await codeOf(syncing(3)[run]())).toBe('archive-damaged');
+    expect(files.content.get(path)).toEqual(moved);
+    files.content.delete(path);
+    await syncing(3).repair();
+    await syncing(3).advance();
+    expect(await archivedPayloads(files, 3)).toEqual([undefined, items[1], { erasedBy: 3 }]);
+  },
+);
 
 describe('an erasure after the copied checkpoint', () => {
   const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];

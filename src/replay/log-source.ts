@@ -52,8 +52,8 @@ export interface PayloadReader {
   readonly items: (from: number, to: number) => Promise<readonly PayloadItem[]>;
   /** The error for an invalid payload, if the source can name the file. */
   readonly corruptionError?: (version: number, reason: string) => Promise<QedError>;
-  /** The paths of the files in the folder of a version, if the source can list them. */
-  readonly filesNear?: (version: number) => Promise<readonly string[]>;
+  /** The files in the folder of a version that a scan does not reach, if the source can list them. */
+  readonly strayFiles?: (version: number) => Promise<readonly string[]>;
 }
 
 /** Everything except the heads, `tree` and `provenEntry` is untrusted. */
