@@ -47,6 +47,8 @@ declare module 'fastify' {
   }
   interface FastifyRequest {
     credential: Credential;
+    /** Rejects if the credential has been revoked since the request began. */
+    reauthorize: () => Promise<void>;
   }
   interface FastifyContextConfig {
     /** The permission that a caller needs. `anyone` needs no key. */
@@ -202,20 +204,15 @@ export async function createApp(options: AppOptions) {
   }
   const { allowedHosts = [] } = options;
   app.decorateRequest('credential');
+  app.decorateRequest('reauthorize', async function () {
+    const scope = scopeOf(this);
+    this.credential = await credentialOf(options.access(), this.headers, isAdministrative(scope));
+    checkAccess(options.access(), scope, this.credential);
+  });
   /** A revoked key must not act by delaying its body, nor administer through a lagging node. */
   function reauthorize(request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void {
-    const scope = scopeOf(request);
-    const isLinearizable = isAdministrative(scope);
-    if (!isLinearizable && reply.elapsedTime < REAUTHORIZE_AFTER_MS) {
-      done();
-      return;
-    }
-    Promise.resolve(credentialOf(options.access(), request.headers, isLinearizable))
-      .then((credential) => {
-        request.credential = credential;
-        checkAccess(options.access(), scope, credential);
-      })
-      .then(() => done(), done);
+    if (!isAdministrative(scopeOf(request)) && reply.elapsedTime < REAUTHORIZE_AFTER_MS) done();
+    else request.reauthorize().then(() => done(), done);
   }
   // Rejects unauthorized requests before reading their body.
   app.addHook('onRequest', (request, reply, done) => {

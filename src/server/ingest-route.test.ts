@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { administrators } from '../../testutils/fixtures/api-client.ts';
+import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { QedError } from '../base/errors.ts';
@@ -145,3 +145,22 @@ it('fits the largest part in one record', async () => {
   );
   expect(response.json()).toEqual({ accepted: 10_001 });
 }, 30_000);
+
+it('appends no further part once the key is revoked', async () => {
+  const { key } = (await postAs(api, 'admin', '/keys', { name: 'w', scopes: ['append'] })).json<{
+    key: string;
+  }>();
+  const { writer } = api.node;
+  const { add } = writer;
+  const revoking: typeof add = async (request) => {
+    Object.assign(writer, { add });
+    const added = await add(request);
+    await postAs(api, 'admin', '/keys/w/revoke', {});
+    return added;
+  };
+  Object.assign(writer, { add: revoking });
+  const before = size();
+  const response = await post(LARGE, { authorization: `Bearer ${key}` });
+  expect([response.statusCode, response.body]).toEqual([401, expect.stringContaining('the first 2 records')]);
+  expect(size() - before).toBe(3);
+});

@@ -24,7 +24,12 @@ it.each([
   let parts = 0;
   const error = new QedError('rate-limited', 'nothing was appended', { retryAfterSeconds: 7 });
   const append = createAppendRecords(() => (parts++ === failing ? Promise.reject(error) : Promise.resolve()));
-  const request = { credential: { name: 'writer' }, headers: {}, query: {} } as unknown as FastifyRequest;
+  const request = {
+    credential: { name: 'writer' },
+    headers: {},
+    query: {},
+    reauthorize: () => undefined,
+  } as unknown as FastifyRequest;
   const records = Array.from({ length: 25_000 }, () => 'record');
   await expect(
     append(request, { body: new Uint8Array(0), format: undefined, records }),

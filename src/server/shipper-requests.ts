@@ -9,7 +9,6 @@ import { fieldOf } from '../base/json.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
-import { type Credential } from '../http/auth.ts';
 import { bodyBytesOf, createBodyMemoryLimit } from '../http/body-memory-limit.ts';
 import { toPublicError, type App } from '../http/create-server.ts';
 import { bindEvents, tenantFor } from '../http/tenant-access.ts';
@@ -93,7 +92,7 @@ export function createAppendRecords(add: AddPart): AppendRecords {
     const { credential } = request;
     const tenant = tenantFor(credential, requestedTenant(request));
     const key = requestKey(request);
-    const append = (id: Uint8Array) => addInParts(add, { id, credential, tenant }, records);
+    const append = (id: Uint8Array) => addInParts(add, { id, request, tenant }, records);
     const fingerprint = () =>
       JSON.stringify([credential.name, tenant, format, encodeHex(nativeDigest(body))]);
     // A gateway's spool does not scope keys by credential.
@@ -131,40 +130,38 @@ function createRandomIds() {
 interface Shipment {
   /** A retry with the same id and tenant appends only the missing parts. */
   readonly id: Uint8Array;
-  readonly credential: Credential;
+  readonly request: FastifyRequest;
   readonly tenant: string | undefined;
 }
 
 /** Appends in order, and stops at the first error. Each part is atomic. */
 async function addInParts(
   add: AddPart,
-  { id, credential, tenant }: Shipment,
+  { id, request, tenant }: Shipment,
   payloads: Iterable<Payload>,
 ): Promise<void> {
+  const { credential } = request;
   let number = 0;
-  let logged = 0;
-  for await (const part of partsOf(payloads)) {
-    const key = nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
-    const eventAt = (at: number) => ({ event: part[at]!, tenant });
-    await add(
-      key.slice(0, REQUEST_KEY_BYTES),
-      (options) => bindEvents(credential, readAll(part.length, options, eventAt)),
-      credential.name,
-    ).catch((error: unknown) => {
-      throw logged > 0 && error instanceof QedError ? afterPrefix(error, logged) : error;
-    });
-    logged += part.length;
+  let accepted = 0;
+  try {
+    for await (const part of partsOf(payloads)) {
+      // A request can take seconds, and must not outlast its key.
+      if (number > 0) await request.reauthorize();
+      const key = nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
+      const eventAt = (at: number) => ({ event: part[at]!, tenant });
+      await add(
+        key.slice(0, REQUEST_KEY_BYTES),
+        (options) => bindEvents(credential, readAll(part.length, options, eventAt)),
+        credential.name,
+      );
+      accepted += part.length;
+    }
+  } catch (cause) {
+    if (accepted === 0 || !(cause instanceof QedError)) throw cause;
+    // Without the hint, which may claim that the request appended nothing.
+    const message = `the first ${accepted} records were accepted; for the rest: ${cause.message}`;
+    throw new QedError(cause.code, message, { cause, retryAfterSeconds: cause.retryAfterSeconds });
   }
-}
-
-/** The error of a part, such as "nothing was appended", does not apply to the parts before it. */
-function afterPrefix(cause: QedError, logged: number): QedError {
-  const { code, message, hint, retryAfterSeconds } = cause;
-  return new QedError(code, `the first ${logged} records were accepted; for the rest: ${message}`, {
-    hint,
-    cause,
-    retryAfterSeconds,
-  });
 }
 
 /** Records are decoded on demand, and one request can take seconds, so other work runs between. */
