@@ -190,7 +190,7 @@ async function verifyCopy(
       onEvent(event);
       if (event.kind !== KIND.erasure) continue;
       await checkErasure(source, event, view, now());
-      if (scope === 'payloads') await checkErased(source, event);
+      if (scope === 'payloads') await checkErased(source, event, counts.withheld);
     }
     onProgress?.(from + bundle.entries.length, tree.size);
   }
@@ -212,7 +212,7 @@ async function verifyCopy(
   for await (const [newest, event] of eventsAfter(source, laterSize, kinds, tree.size, checkRotations)) {
     onEvent(event);
     if (event.kind === KIND.erasure) await checkErasure(newest, event, view, now());
-    await checkErased(newest, event);
+    await checkErased(newest, event, counts.withheld);
   }
   if (end?.size === laterSize && laterSize > tree.size) await checkEnd(files, end, await newestTree());
   // Nothing can follow a closing entry, so a corrupt `next` then hides nothing.

@@ -111,8 +111,11 @@ export async function* erasedBy(
   }
 }
 
-/** Throws if the source still has a payload that this event erases, or may have one. */
-export async function checkErased(source: PrivateSource, event: ReplayedEvent): Promise<void> {
+/**
+ * Throws if the source still has a payload that this event erases, or may have one. `withheld` is
+ * the count that the caller will report.
+ */
+export async function checkErased(source: PrivateSource, event: ReplayedEvent, withheld = 0): Promise<void> {
   const { payloads } = source;
   for await (const versions of erasedBy(source, event)) {
     const [first, to] = [versions[0]!, versions.at(-1)! + 1];
@@ -128,7 +131,8 @@ export async function checkErased(source: PrivateSource, event: ReplayedEvent): 
     for (let at = bundleStart(first); at < to; at = await checkFrom(at)) starts.delete(at);
     // A scan misses chunks that overlap others. Without a list, only a direct read finds one.
     for (const start of starts) if (start < to) await checkFrom(start);
-    if (paths.length > 0)
+    // A missing chunk makes the later ones stray. The withheld count then names the cause.
+    if (paths.length > 0 && withheld === 0)
       throw new QedError(
         'busy',
         `cannot confirm the erasure at version ${event.version}: ${JSON.stringify(paths[0])} is not in the sequence of chunks`,

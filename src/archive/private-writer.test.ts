@@ -458,9 +458,11 @@ it.each([
 ])('searches for an erased payload in the unreferenced file $name', async ({ name, code }) => {
   const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
   const [files, source] = [memoryFiles(), filesOfLog(signedLog(all.slice(0, 2)))];
-  await archiver(files, 0, { source: filesOfLog(signedLog(all)) }).advance();
+  await archiver(files, 0, { source: filesOfLog(signedLog(all, { timeOf: () => START })) }).advance();
+  const verify = () => verifyBackup(location(files), undefined, () => undefined);
+  expect((await verify()).payloads).toMatchObject({ erased: 1, withheld: 0 });
   files.content.set(`private/payloads/000/${name}`, (await source.get(chunkPath(PAYLOADS, 1)))!.bytes);
-  expect(await codeOf(verifyBackup(location(files), undefined, () => undefined))).toBe(code);
+  expect(await codeOf(verify())).toBe(code);
 });
 
 it.each(['repair', 'advance'] as const)(

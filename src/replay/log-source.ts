@@ -52,7 +52,7 @@ export interface PayloadReader {
   readonly items: (from: number, to: number) => Promise<readonly PayloadItem[]>;
   /** The error for an invalid payload, if the source can name the file. */
   readonly corruptionError?: (version: number, reason: string) => Promise<QedError>;
-  /** The files in the folder of a version that a scan does not reach, if the source can list them. */
+  /** The files in a version's folder that a scan does not reach, if the source can list them. */
   readonly strayFiles?: (version: number) => Promise<readonly string[]>;
 }
 

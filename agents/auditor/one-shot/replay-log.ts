@@ -129,7 +129,7 @@ export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult
   checks.push({ name: 'map', status: 'verified', message: MAP_VERIFIED });
   if (source.headers) checks.push({ name: 'headers', status: 'verified', message: HEADERS_VERIFIED });
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
-  if (payloads) checks.push((await findUnerased(options, erasures)) ?? payloadsCheck(payloads));
+  if (payloads) checks.push((await findUnerased(options, erasures, payloads)) ?? payloadsCheck(payloads));
   if (options.rotations.length > 0) checks.push(await rotationsCheck(options));
   return { checks, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
 }
@@ -187,12 +187,13 @@ async function rereadFiles(
 async function findUnerased(
   { isArchive, hash, tree, privateSource: { headers, payloads } }: ReplayLogOptions,
   erasures: readonly number[],
+  { withheld }: PayloadCounts,
 ): Promise<Check | undefined> {
   if (!headers || !payloads) return undefined;
   const source = { hash, tree, headers, payloads };
   try {
     for (const version of erasures)
-      await checkErased(source, (await eventsIn(source, version, version + 1))[0]!);
+      await checkErased(source, (await eventsIn(source, version, version + 1))[0]!, withheld);
     return undefined;
   } catch (error) {
     const check = errorCheck('payloads', error);
