@@ -25,7 +25,7 @@ export default {
   ],
   globalSetup: './testutils/jest/global-setup.js',
   testSequencer: './testutils/jest/slowest-first.js',
-  reporters: ['default', 'summary', './testutils/jest/skipped-reporter.js'],
+  reporters: ['default', './testutils/jest/cpu-time.js', 'summary', './testutils/jest/skipped-reporter.js'],
   coverageProvider: 'v8',
   collectCoverageFrom: ['{agents,cmd,src}/**/*.ts', '!**/*.{test,suite}.ts'],
   coverageReporters: ['text-summary', 'lcov'],

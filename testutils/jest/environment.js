@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import process from 'node:process';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { measureCpuTime } from './cpu-time.js';
 
 /** Handles close asynchronously, and libp2p leaves a one-second debounce timer after it stops. */
 const CLOSE_TIMEOUT_MS = 2000;
@@ -34,12 +35,14 @@ export default class ProcessEnvironment {
   #exit = process.exit;
   #initialHandles;
   #testPath;
+  #recordCpuTime;
 
   constructor(_config, { testPath }) {
     this.#testPath = testPath;
   }
 
   async setup() {
+    this.#recordCpuTime = measureCpuTime(this.#testPath);
     // A test file can copy the environment while it loads.
     isolatePins();
     // Node's default. With Jest's 100, tests of invalid input mostly collect stack frames.
@@ -60,6 +63,7 @@ export default class ProcessEnvironment {
 
   async teardown() {
     process.emit('testFileEnd');
+    this.#recordCpuTime();
     globalThis.console = this.#console;
     process.exit = this.#exit;
     for (let waited = 0; waited < CLOSE_TIMEOUT_MS; waited += POLL_MS) {
