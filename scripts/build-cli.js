@@ -17,7 +17,6 @@ const { metafile } = await bundlePrograms(PROGRAMS, [
   // The package's exports share chunks with the command, and one QedError class with each other.
   { in: 'src/index.ts', out: 'library' },
   { in: 'src/client/index-node.ts', out: 'library-client' },
-  { in: 'src/pino/index.ts', out: 'library-pino' },
 ]);
 writeFileSync(join(PROGRAMS, 'LICENSES'), bundledLicenses(metafile.inputs).join('\n\n'));
 writeFileSync(join(PROGRAMS, 'qed'), "#!/usr/bin/env node\nimport './qed.js';\n", { mode: 0o755 });

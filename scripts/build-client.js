@@ -16,16 +16,12 @@ const write = (name, text) => {
   writeFileSync(path, text);
 };
 
-/** Writes the declarations of both entry points, and their transitive imports into types/. */
+/** Writes the declarations of the entry point, and its transitive imports into types/. */
 function writeTypes() {
-  rmSync(join(PACKAGE, 'types'), { recursive: true, force: true });
-  const entries = new Map([
-    [join(COMPILED, 'client/index.d.ts'), 'index.d.ts'],
-    [join(COMPILED, 'pino/index.d.ts'), 'pino.d.ts'],
-  ]);
-  const outputPath = (path) => entries.get(path) ?? join('types', relative(COMPILED, path));
+  const entry = join(COMPILED, 'client/index.d.ts');
+  const outputPath = (path) => (path === entry ? 'index.d.ts' : join('types', relative(COMPILED, path)));
   // The loop also visits paths that are added during iteration.
-  const paths = new Set(entries.keys());
+  const paths = new Set([entry]);
   for (const path of paths) {
     const text = readFileSync(path, 'utf8').replace(
       /(?<=\b(?:from |import\()['"])(\.[^'"]+)\.ts(?=['"])/g,
@@ -41,18 +37,16 @@ function writeTypes() {
   }
 }
 
-rmSync(join(PACKAGE, 'chunks'), { recursive: true, force: true });
+rmSync(PACKAGE, { recursive: true, force: true });
 const options = { ...JSON.parse(read('scripts/client-bundle.json')), absWorkingDir: ROOT, metafile: true };
 const bundles = await Promise.all([
   build({ ...options, outfile: join(PACKAGE, 'index.js') }),
   build({
     ...options,
-    entryPoints: { node: 'src/client/index-node.ts', pino: 'src/pino/index.ts' },
+    entryPoints: ['src/client/index-node.ts'],
     platform: 'node',
     target: 'node20',
-    splitting: true,
-    chunkNames: 'chunks/[hash]',
-    outdir: PACKAGE,
+    outfile: join(PACKAGE, 'node.js'),
   }),
 ]);
 const licenses = bundledLicenses(Object.assign({}, ...bundles.map(({ metafile }) => metafile.inputs)));
@@ -75,7 +69,6 @@ const manifest = {
       default: './index.js',
     },
     './browser': { types: './index.d.ts', default: './index.js' },
-    './pino': { types: './pino.d.ts', default: './pino.js' },
   },
   types: './index.d.ts',
   sideEffects: false,

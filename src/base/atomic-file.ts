@@ -95,7 +95,7 @@ function hasOtherWriter(path: string, own: string): boolean {
   });
 }
 
-export function syncDirectorySync(path: string): void {
+function syncDirectorySync(path: string): void {
   if (!CAN_SYNC_DIRECTORY) return;
   const directory = openSync(path, 'r');
   try {

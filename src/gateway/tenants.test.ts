@@ -1,6 +1,4 @@
-// Tenant selection by the gateway, the pino transport and the OTLP receiver.
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+// Tenant selection by the gateway and the OTLP receiver.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
@@ -8,7 +6,6 @@ import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type Transport } from '../client/transport.ts';
-import pinoTransport from '../pino/index.ts';
 import { createGateway } from './gateway.ts';
 
 function withBoundKey(
@@ -111,7 +108,6 @@ it('spools nothing for the default tenant with a bound key that lacks its suffix
     const rotated = await postAs(api, 'admin', '/keys/acme-append/rotate', {});
     for (const apiKey of [bound.split('~')[0]!, rotated.json<{ key: string }>().key]) {
       const endpoints = ['http://log'];
-      expect(() => pinoTransport({ endpoints, trust: 'none', apiKey, directory })).toThrow('suffix');
       await expect(createGateway({ to: endpoints, apiKey, spool: directory })).rejects.toThrow('suffix');
     }
   }));
@@ -150,46 +146,6 @@ it('gateway: keeps the events of one bound key from the tenant of another', () =
     const unbound = await createGateway({ ...online, apiKey: 'admin', tenant: 'globex' });
     await until('the event is proven', () => unbound.status().waiting === 0).finally(unbound.close);
     expect([await textsOf(api, 'acme'), await textsOf(api, 'globex')]).toEqual([['own'], []]);
-  }));
-
-it.each([
-  ['globex', 'acme'],
-  [undefined, 'acme'],
-  ['globex', undefined],
-])('gateway: after a loss, does not deliver events of %s from the spool of %s', (tenant, owner) =>
-  withBoundKey(async (api, _bound, spool) => {
-    const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, spool };
-    const offline = await createGateway({
-      ...options,
-      apiKey: 'invented',
-      transport: () => Promise.reject(new Error('offline')),
-    });
-    await offline.add('forged', { tenant }).finally(offline.close);
-    const recovery = { ...options, apiKey: 'admin', follow: true, transport: injectTransport(api.app) };
-    const gateway = await createGateway({ ...recovery, acceptLoss: [options.trust], tenant: owner });
-    await until(
-      'delivery ends',
-      () => gateway.status().waiting === 0 || gateway.status().trouble !== null,
-    ).finally(gateway.close);
-    expect(gateway.status().trouble).toContain('another tenant');
-    expect(await textsOf(api, tenant)).toEqual([]);
-
-    const trusting = await createGateway({ ...recovery, tenant: 'acme' });
-    await until('the event is proven', () => trusting.status().waiting === 0).finally(trusting.close);
-    expect(await textsOf(api, tenant)).toEqual(['forged']);
-  }),
-);
-
-it('pino: logs only lines of the bound tenant', () =>
-  withBoundKey(async (api, apiKey, directory) => {
-    const endpoints = [await api.app.listen({ host: '127.0.0.1', port: 0 })];
-    const options = { endpoints, trust: api.node.identity.signer.vkey, apiKey, directory, closeMs: 20_000 };
-    const run = (text: string, tenant?: { field: string }) =>
-      new Promise<void>((resolve) => void pinoTransport({ ...options, tenant }).end(text, resolve));
-    writeFileSync(join(directory, '00000000000000-00000000-4194304999-ab.ndjson'), 'of the default tenant\n');
-    await run('own\n');
-    await run('{"org":"globex"}\n{}\n', { field: 'org' });
-    expect(await textsOf(api, 'acme')).toEqual(['own', expect.stringContaining('was rejected'), '{}']);
   }));
 
 it('OTLP: takes the tenant from a bound key or a header, and deduplicates per tenant', () =>

@@ -23,7 +23,7 @@ import {
   readRegistration,
   readRestored,
   writeRegistration,
-} from '../node/startup/engine-migration.ts';
+} from '../node/startup/data-directory.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
 import { isOwed } from '../node/read/withheld-payloads.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
@@ -31,8 +31,7 @@ import { decodeHeader } from '../protocol/header.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
-import { createByteMac } from '../node/startup/join-mac.ts';
-import { clearMarkers, hasMarker, setMarker } from '../node/safety/marker-files.ts';
+import { clearMarkers, setMarker } from '../node/safety/marker-files.ts';
 import { idOf, resolveEtcdTarget } from '../node/startup/open-etcd.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { type StateMachine } from '../state/state-machine.ts';
@@ -52,7 +51,7 @@ import {
 import { type ServerOptions } from './server.ts';
 import { TABLES } from '../features/tables.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
-import { suspendKeys } from '../node/recovery/post-backup-events.ts';
+import { suspendKeys } from '../node/recovery/suspend-keys.ts';
 
 type NodeSettings = 'path' | 'raftPath' | 'logKeyPath' | 'passphrase' | 'origin' | 'nodeId' | 'memory';
 
@@ -105,14 +104,6 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
   const restored = await readRestored(path);
   if (engineOf(path) === undefined && restored === undefined)
     throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`);
-  if (hasMarker(path, 'superseded'))
-    throw new QedError(
-      'head-rollback',
-      `cannot recover ${path}: the log has ended, or has continued after the restored backup`,
-      {
-        hint: 'Use this directory for reads only. If the log is open, qed archive restore --accept-fork continues it from a backup.',
-      },
-    );
   const store = await openLevelStore(join(path, 'db'));
   const opened: { readonly close: () => Promise<void> }[] = [store];
   try {
@@ -125,8 +116,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
       throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
         hint: 'Recover another node, or restore the archive.',
       });
-    const identity = openIdentity({ ...options, restored, rotations: state.view.rotations });
-    identity.signer.follow(() => state.view.rotations);
+    const identity = openIdentity({ ...options, restored });
     if (engineOf(path) !== 'embedded')
       return await recoverNode(
         { identity, state, engine: await withoutWal(identity, state, options) },
@@ -360,15 +350,13 @@ async function withoutWal(
   if (!etcd) throw new QedError('option-malformed', `cannot recover ${path}: --etcd-endpoints is required`);
   const place = await resolveEtcdTarget(etcd, identity, AbortSignal.timeout(TIMEOUT_MS));
   const found = await inspectEtcd(place);
-  // A retired key may be stolen, so it must not authenticate the new cluster.
-  const renewed = { ...place, mac: createByteMac(identity.signer.currentKey()) };
   function objection(): string | undefined {
     if (!found?.life) return undefined;
     const { life, members, last } = found;
     // An interrupted recovery leaves a new cluster without members, which begins at this position.
     const isInterrupted = members.length === 0 && life.base === position;
     if (!life.isOpen || (life.id !== entered?.life.id && !isInterrupted))
-      return 'holds another cluster of this log: the log was already recovered or moved';
+      return 'holds another cluster of this log: the log was already recovered';
     if (life.base + last <= position) return undefined;
     return `has records up to index ${life.base + last}: start this node once so that it applies them`;
   }
@@ -390,7 +378,7 @@ async function withoutWal(
     checks: [check],
     // The node registers at its next start. Old members cannot write under the new id.
     forceNewCluster: async (base) =>
-      writeRegistration(path, { life: await replaceEpoch(renewed, found, base), id: 0 }),
+      writeRegistration(path, { life: await replaceEpoch(place, found, base), id: 0 }),
   };
 }
 

@@ -91,7 +91,7 @@ describeUnless(!built && 'there is no dist; run npm run build')('the package qed
     ['browser', 'index.js'],
     ['deno', 'index.js'],
   ])('resolves for %s to %s', async (condition, file) => {
-    const program = "console.log(import.meta.resolve('qed-client')); await import('qed-client/pino');";
+    const program = "console.log(import.meta.resolve('qed-client')); await import('qed-client');";
     const args = ['--conditions', condition, '--input-type=module', '--eval', program];
     const { stdout } = await run(process.execPath, args, { cwd: project });
     expect(stdout.trim().split('/').at(-1)).toBe(file);

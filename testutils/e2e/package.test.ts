@@ -48,7 +48,6 @@ const READER = `
 const IMPORTER = `
   import { QedError } from 'qed';
   import * as client from 'qed/client';
-  import 'qed/pino';
   if (client.QedError !== QedError) throw new Error('the exports have different error classes');`;
 
 it('runs the program of the embedding guide twice on one directory', () =>

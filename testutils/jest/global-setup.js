@@ -7,7 +7,7 @@ import { bundlePrograms } from '../../scripts/bundle-programs.js';
 /** This is inside the project, so that the programs find their packages. */
 const CACHE = join(import.meta.dirname, '..', '..', 'node_modules', '.cache');
 
-const children = ['log-child', 'store-child', 'balloon-child', 'pino-child'];
+const children = ['log-child', 'store-child', 'balloon-child'];
 
 export default async function bundleForTests() {
   mkdirSync(CACHE, { recursive: true });

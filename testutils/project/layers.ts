@@ -20,7 +20,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['node'],
   ['features'],
   ['server', 'client'],
-  ['gateway', 'pino', 'embed'],
+  ['gateway', 'embed'],
   ['web', 'index'],
   ['tools'],
   ['agents'],

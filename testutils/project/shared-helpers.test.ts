@@ -13,7 +13,6 @@ const RULES = [
       'src/consensus/trace/trace-file.ts',
       'src/node/recovery/rebuild.ts',
       'src/node/startup/engine-migration.ts',
-      'src/pino/spool.ts',
       'src/state/hyper-disk/tree-store.ts',
     ],
   },

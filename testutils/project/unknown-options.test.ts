@@ -1,7 +1,6 @@
 // Every public entry point must reject an option that it would otherwise ignore.
 import * as qed from '../../src/client/index-node.ts';
 import { createGateway, openLog } from '../../src/index.ts';
-import pinoTransport from '../../src/pino/index.ts';
 import { logTransport } from '../fakes/log-transport.ts';
 
 const { trust, transport } = logTransport();
@@ -51,7 +50,6 @@ it.each<[string, () => unknown]>([
   ['openLog', () => openLog({ path, ...extra })],
   ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
   ['the trust of createGateway', () => createGateway({ to: endpoints, spool: path, trust: wrong })],
-  ['the pino transport', () => pinoTransport({ ...options, directory: path, ...extra })],
   ['verifyMembership', () => qed.verifyMembership({}, { eventDigest, ...extra }, trust)],
   ['verifyMemberships', () => qed.verifyMemberships({}, { eventDigests: [eventDigest], ...extra }, trust)],
   ['verifyList', () => qed.verifyList({}, { from: 0, ...extra }, trust)],
@@ -90,7 +88,6 @@ describe.each(['false', '', 0, null])('the switch value %j', (value) => {
     ['find', () => client.find('label', untyped({ digestsOnly: value }))],
     ['list', () => client.list(untyped({ byField: value }))],
     ['find in a series', () => series.find('label', untyped({ byField: value })).next()],
-    ['the pino transport', () => pinoTransport({ ...options, directory: path, ...send })],
   ])('is rejected by %s', async (_, call) => {
     await expect(Promise.resolve().then(call)).rejects.toThrow('must be true or false');
   });

@@ -1,7 +1,7 @@
 // Programs that tests and benchmarks spawn as child processes.
 import { join } from 'node:path';
 
-export type ProgramName = 'qed' | 'log-child' | 'store-child' | 'balloon-child' | 'pino-child';
+export type ProgramName = 'qed' | 'log-child' | 'store-child' | 'balloon-child';
 
 /** Node arguments for a program. Tests use bundles from bundle-programs.js; benchmarks use dist. */
 export function programArgs(name: ProgramName): readonly string[] {
