@@ -42,7 +42,6 @@ export const modules: readonly Module[] = [
   { names: ['lab'], load: async () => (await import('./lab.ts')).addLab },
   { names: ['cluster'], load: async () => (await import('./cluster.ts')).addCluster },
   { names: ['notifierstore'], load: async () => (await import('./notifierstore.ts')).addNotifierstore },
-  { names: ['workload'], load: async () => (await import('./workload.ts')).addWorkload },
   {
     names: ['completion'],
     load: async () => (await import('./completion.ts')).completionAdder(describeCommands),
@@ -69,7 +68,7 @@ export const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'successor',
     'generate',
   ],
-  'Learn and test': ['demo', 'lab', 'cluster', 'notifierstore', 'workload'],
+  'Learn and test': ['demo', 'lab', 'cluster', 'notifierstore'],
   Other: ['completion', 'version'],
 };
 

@@ -49,8 +49,7 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
 };
 
 /** These do not use the shared connection flags with one log, and have their own tests. */
-const OTHERS =
-  /^(?:gateway|agent|store|sink|audit|archive|successor|notifierstore|workload|client verify-evidence)\b/;
+const OTHERS = /^(?:gateway|agent|store|sink|audit|archive|successor|notifierstore|client verify-evidence)\b/;
 
 async function qed(log: TestServer, line: string, options: RunOptions = {}) {
   const args = line

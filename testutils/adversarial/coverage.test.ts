@@ -62,7 +62,6 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     'sink',
     'lab',
     'demo',
-    'workload',
   ),
 };
 

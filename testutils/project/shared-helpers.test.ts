@@ -29,7 +29,6 @@ const RULES = [
       'src/archive/s3.ts',
       'src/consensus/etcd/client.ts',
       'src/consensus/peers/',
-      'src/tools/workload/connection.ts',
     ],
   },
   {
