@@ -1,10 +1,9 @@
-// Part of `npm run build`: bundles the console and the lab into dist/web and prints their sizes.
+// Part of `npm run build`: bundles the console and the lab into dist/web.
 // src/server/console-routes.ts serves them. watch.html and verifier.html need no server.
 import { createHash } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, join, relative, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import process from 'node:process';
-import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { bundledLicenses } from './licenses.js';
 
@@ -32,7 +31,6 @@ const { metafile } = await build({
   entryPoints: [
     { in: 'src/web/console/main.tsx', out: 'console' },
     { in: 'src/web/console/console.css', out: 'console' },
-    { in: 'src/web/watch/live.tsx', out: 'watch' },
     { in: 'src/web/docs/main.tsx', out: 'docs' },
   ],
   metafile: true,
@@ -56,7 +54,7 @@ const licenses = bundledLicenses({ ...metafile.inputs, ...lab.metafile.inputs })
 writeFileSync(join(OUT, 'LICENSES'), licenses.join('\n\n'));
 const scenarios = readdirSync(SCENARIOS).map((name) => readFileSync(join(SCENARIOS, name), 'utf8'));
 await writeStandalone('watch/watch.html', {
-  entryPoints: ['src/web/watch/standalone.tsx', 'src/web/console/console.css'],
+  entryPoints: ['src/web/watch/standalone.tsx', 'src/web/watch/watch.css'],
   rules: "connect-src 'self'",
   data: scenarios,
 });
@@ -91,20 +89,3 @@ async function writeStandalone(template, { entryPoints, rules, data = [] }) {
     .replace('</body>', () => `${body}\n</body>`);
   writeFileSync(join(OUT, basename(template)), page);
 }
-
-const sizeOf = (paths) =>
-  (paths.reduce((sum, path) => sum + gzipSync(readFileSync(path), { level: 9 }).length, 0) / 1000).toFixed(1);
-const files = [
-  ...Object.keys(metafile.outputs).map((path) => join(ROOT, path)),
-  ...COPIED.map((name) => join(OUT, name)),
-];
-/** Loaded on demand, so not counted in the console's size. */
-const isDiagram = (path) => path.endsWith('watch.js');
-const isConsole = (path) => !isDiagram(path) && !path.endsWith('docs.js');
-process.stdout.write(
-  `${relative(ROOT, OUT)}: the console has ${sizeOf(files.filter(isConsole))} kB, compressed, ` +
-    `and ${sizeOf(files.filter(isDiagram))} kB more to watch a cluster\n`,
-);
-
-const labFiles = Object.keys(lab.metafile.outputs).map((path) => join(ROOT, path));
-process.stdout.write(`${relative(ROOT, OUT)}/lab: the lab has ${sizeOf(labFiles)} kB, compressed\n`);

@@ -249,16 +249,13 @@ async function checkTheJudge(): Promise<void> {
   });
 }
 
-/** The nodes have traced the failover, and each also serves the traces of its peers. */
+/** The nodes have traced the failover. */
 async function checkTraces(): Promise<void> {
   const running = openCluster(directory);
   const live = liveTraceSource(running);
   expect(parseTrace(await live(undefined, '0')).head.nodes).toEqual(['node1', 'node2', 'node3']);
   const { head } = parseTrace(await live('node2', '0'));
   expect(head).toMatchObject({ by: 'node2', nodes: ['node1', 'node2', 'node3'] });
-  const headers = { 'api-key': running.apiKey };
-  const relayed = await fetch(`${urlOf(running.nodes[0]!)}/trace?node=node2&since=0`, { headers });
-  expect(parseTrace(await relayed.text()).head).toMatchObject({ by: 'node2', start: head.start });
 
   const files = running.nodes.map((node) => tracePath(running, node));
   const merged = parseTrace(await fileTraceSource(files)(undefined, '0'));

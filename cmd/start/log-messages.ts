@@ -61,9 +61,6 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
     case 'join-ignored':
       logger.info('--join-addr is not needed: this node is a member of its cluster already');
       return;
-    case 'migration-ignored':
-      logger.warn('--move-log is no longer needed: remove it to prevent an accidental migration');
-      return;
     case 'data-moved-aside':
       logger.warn(`the data of this node was set aside: ${event.places.join(', ') || 'there was none'}`);
       return;
@@ -75,7 +72,7 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
       return;
     case 'raft':
       // Important Raft transitions are logged through other events.
-      logger.debug(event.line);
+      logger.debug({ raft: event.event }, `raft: ${event.event.type}`);
       return;
     case 'stall':
       if (event.error) logger.warn(`appends are stalled: ${event.error.message}. ${event.error.hint ?? ''}`);
@@ -143,7 +140,7 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
       return;
     case 'future-timestamp':
       logger.warn(
-        `the last entry is dated ${formatTime(event.time)}, in the future; timestamps are monotonic, so new entries will be too. Create a successor log for accurate timestamps`,
+        `the last entry is dated ${formatTime(event.time)}, in the future; timestamps are monotonic, so new entries will be too`,
       );
       return;
     case 'clock-skew':
@@ -190,7 +187,6 @@ export function formatBanner(
   const rows = [
     ['api', `${api}   (${api}/docs)`],
     ...(hasConsole ? [['console', `${api}/   (open it in a browser)`] as const] : []),
-    ...(hasConsole && flags.trace !== undefined ? [['watch', `${api}/#/watch`] as const] : []),
     ['management', url(addresses.mgmtAddr, isTls ? 'https' : 'http')],
     ['metrics', `${url(addresses.metricsAddr, 'http')}/metrics`],
     ['raft', addresses.raftAddr ?? ''],

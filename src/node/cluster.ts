@@ -9,9 +9,14 @@ const GOSSIP_LIMITS = { bytesMax: 300, timeoutMs: 2_000 } as const;
 
 export function createCluster(context: NodeContext, isReadOnly = false): Cluster {
   const { identity, log, state, tracing } = context;
+  const nodeIds = () =>
+    log
+      .members()
+      .map(({ nodeId }) => nodeId)
+      .sort();
   let gossipAddr: Uint8Array | undefined;
   context.services.push({
-    handle: (path) => (path === GOSSIP_PATH ? gossipAddr : tracing?.handle(log, path)),
+    handle: (path) => (path === GOSSIP_PATH ? gossipAddr : undefined),
   });
   return {
     ...log,
@@ -21,7 +26,7 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
       matchIndex === 0 ? undefined : state.balloon.size - (await state.eventsBy(matchIndex)),
     setGossipAddr: (address) => void (gossipAddr = encodeUtf8(address)),
     gossipOfPeers: () => gossipOfPeers(identity.nodeId, log),
-    trace: tracing && ((nodeId, since) => tracing.fetch(log, nodeId, since)),
+    trace: tracing && ((since) => tracing.recorder.since(since, nodeIds())),
   };
 }
 

@@ -8,7 +8,6 @@
 // it rejects both.
 import { type ListProof, type ListQuery } from '../protocol/proofs/list-proof.ts';
 import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
-import { type LoggedRotation } from '../crypto/log-key.ts';
 import { type MembershipsProof } from '../protocol/proofs/multiproof.ts';
 import type { QedError } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
@@ -53,8 +52,6 @@ export type NodeEvent =
   /** Appends have stalled for this reason. Undefined when the reason no longer applies. */
   | { readonly kind: 'stall'; readonly error: QedError | undefined }
   | { readonly kind: 'join-ignored' }
-  /** The log is on this engine already. */
-  | { readonly kind: 'migration-ignored' }
   | { readonly kind: 'data-moved-aside'; readonly places: readonly string[] }
   | { readonly kind: 'join-retried'; readonly why: string; readonly tries: number }
   | { readonly kind: 'join-accepted'; readonly members: readonly string[] }
@@ -101,8 +98,6 @@ export interface Node {
   readonly identity: Identity;
   /** True for a restored directory that may lack the end of the log. */
   readonly isReadOnly?: boolean | undefined;
-  /** The archive's successor file, if the log ended elsewhere (recovery/known-end.ts). */
-  knownEnd?: object | undefined;
   /** True after a start or a long lag, until the node has applied all acknowledged records. */
   readonly isCatchingUp?: () => boolean;
   readonly checkClock: NodeContext['checkClock'];
@@ -147,7 +142,6 @@ export interface Proven<Proof> {
 export interface Reader {
   /** The last version, or undefined while the log is empty. */
   readonly version: number | undefined;
-  readonly isClosed: boolean;
   /**
    * Resolves when this node has everything that any node had acknowledged before the call. Rejects
    * with `no-leader` if the signal aborts first.
@@ -200,8 +194,6 @@ export interface Reader {
   readonly headers: (from: number, to: number) => readonly Uint8Array[];
   readonly entry: (version: number) => Entry;
   readonly tile: (name: TileName) => Uint8Array;
-  /** Key rotations, oldest first. */
-  readonly rotations: () => readonly LoggedRotation[];
   readonly table: StateMachine['table'];
 }
 
@@ -214,8 +206,8 @@ export interface Cluster extends Pick<ClusterEngine, 'status' | 'leader' | 'memb
   readonly setGossipAddr: (address: string) => void;
   /** The gossip addresses of reachable peers. */
   readonly gossipOfPeers: () => Promise<readonly string[]>;
-  /** Trace events of a node, by default this one. Undefined if tracing is disabled. */
-  readonly trace: ((nodeId: string | undefined, since: number) => Promise<string>) | undefined;
+  /** Trace events of this node. Undefined if tracing is disabled. */
+  readonly trace: ((since: number) => string) | undefined;
 }
 
 export interface Checkpoints {
@@ -231,14 +223,6 @@ export interface Checkpoints {
 export interface Service {
   /** Handles a request from an authenticated peer. Undefined for other paths. */
   readonly handle?: (path: string) => Promise<Uint8Array | undefined> | Uint8Array | undefined;
-  /** Whether the leader may propose these requests, which a peer has forwarded. */
-  readonly accepts?: (requests: readonly AddRequest[], time: number) => boolean;
-  /** May return the earlier result of a rejected append, or throw a more specific error. */
-  readonly onRejected?: (request: AddRequest, error: unknown) => Added | undefined;
-  /** Additional fields for GET /info. Must work while the node is unhealthy. */
-  readonly info?: () => Readonly<Record<string, unknown>>;
-  /** JSON documents to archive, by path. Each is undefined until it exists. */
-  readonly documents?: Readonly<Record<string, () => object | undefined>>;
   /** Starts a background task, once the replicated log is applied. */
   readonly start?: () => BackgroundTask;
 }

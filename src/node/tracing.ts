@@ -1,8 +1,5 @@
-// Records and serves --trace events. Any node can serve a peer's trace by proxying the request.
-import { decodeDecimal, decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
-import { type ClusterEngine } from '../consensus/cluster-engine.ts';
-import { QedError } from '../base/errors.ts';
-import { formatUnreachable } from '../consensus/trace/format.ts';
+// Records --trace events, in memory and in a file.
+import { type QedError } from '../base/errors.ts';
 import { Recorder } from '../consensus/trace/recorder.ts';
 import { openTraceFile } from '../consensus/trace/trace-file.ts';
 
@@ -17,19 +14,8 @@ export interface TracingOptions {
 
 export interface Tracing {
   readonly recorder: Recorder;
-  /** Handles a peer's trace request. Undefined for other paths. */
-  readonly handle: (log: Pick<ClusterEngine, 'members'>, path: string) => Uint8Array | undefined;
-  /** Trace events of a node, by default this one, starting at `since`. */
-  readonly fetch: (
-    log: Pick<ClusterEngine, 'members' | 'peers'>,
-    nodeId: string | undefined,
-    since: number,
-  ) => Promise<string>;
   readonly close: () => Promise<void>;
 }
-
-const TRACE_PATH = 'trace/';
-const FETCH_TIMEOUT_MS = 1_000;
 
 export async function openTracing({ path, nodeId: node, now, onFailure }: TracingOptions): Promise<Tracing> {
   const file = await openTraceFile({ path, node, now, onFailure });
@@ -43,32 +29,9 @@ export async function openTracing({ path, nodeId: node, now, onFailure }: Tracin
   });
   return {
     recorder,
-    handle(log, path) {
-      const since = path.startsWith(TRACE_PATH) ? decodeDecimal(path.slice(TRACE_PATH.length)) : undefined;
-      return since === undefined ? undefined : encodeUtf8(recorder.since(since, namesOf(log)));
-    },
-    async fetch(log, nodeId, since) {
-      const peer = log.peers().find((one) => one.nodeId === nodeId);
-      if (!peer) return recorder.since(since, namesOf(log));
-      try {
-        const bytes = await peer.fetch(`${TRACE_PATH}${since}`, {
-          timeoutMs: FETCH_TIMEOUT_MS,
-          isFrequent: true,
-        });
-        return decodeUtf8(bytes) ?? '';
-      } catch (error) {
-        const isDown = error instanceof QedError && error.code === 'unreachable';
-        return formatUnreachable(peer.nodeId, isDown ? 'down' : undefined, now(), since);
-      }
-    },
     async close() {
       recorder.record({ kind: 'life', at: recorder.now(), node, is: 'down' });
       await file.close();
     },
   };
 }
-
-const namesOf = ({ members }: Pick<ClusterEngine, 'members'>): string[] =>
-  members()
-    .map(({ nodeId }) => nodeId)
-    .sort();

@@ -26,7 +26,6 @@ export const FILES: readonly FileName[] = [
   ['/', 'index.html', 'text/html; charset=utf-8'],
   [VERIFIER, 'verifier.html', 'text/html; charset=utf-8'],
   ['/console.js', 'console.js', 'text/javascript; charset=utf-8'],
-  ['/watch.js', 'watch.js', 'text/javascript; charset=utf-8'],
   ['/docs.js', 'docs.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],

@@ -1,4 +1,4 @@
-// Cluster traces for the console's visualization. They contain no events but reveal leadership and
+// Live traces for `qed cluster watch`. They contain no events but reveal leadership and
 // load, so they require the admin scope, like /members.
 import { z } from 'zod';
 import { decodeDecimal } from '../crypto/encoding.ts';
@@ -9,7 +9,6 @@ import { type Node } from '../node/node.ts';
 import { errorResponses } from '../http/schemas.ts';
 
 const traceQuery = z.object({
-  node: z.string().optional().describe('a node id; default: this node'),
   since: z.string().optional().describe('the value of `next` in the header line of the previous response'),
 });
 
@@ -25,18 +24,15 @@ export function traceRoute(app: App, { cluster: { trace } }: Node): void {
         response: { 200: { content: { [NDJSON]: { schema: z.string() } } }, ...errorResponses },
       },
     },
-    async (request, reply) => {
-      const { node, since = '0' } = validate(traceQuery, request.query);
+    (request, reply) => {
+      const { since = '0' } = validate(traceQuery, request.query);
       const from = decodeDecimal(since);
       if (from === undefined) throw new QedError('bad-request', '"since" is not a number');
       if (!trace)
         throw new QedError('not-found', 'tracing is disabled on this node', {
           hint: 'Start it with --trace FILE.',
         });
-      return reply
-        .header('content-type', NDJSON)
-        .header('cache-control', 'no-store')
-        .send(await trace(node, from));
+      return reply.header('content-type', NDJSON).header('cache-control', 'no-store').send(trace(from));
     },
   );
 }

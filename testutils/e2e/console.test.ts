@@ -21,7 +21,7 @@ const KILOBYTE = 1_000;
 
 it('is under 150 kB compressed', async () => {
   const pages = await builtConsole();
-  const loaded = ['/', '/console.js', '/console.css', '/console.svg', '/watch.js'];
+  const loaded = ['/', '/console.js', '/console.css', '/console.svg'];
   expect(loaded.reduce((sum, path) => sum + pages.get(path)!.zipped.length, 0)).toBeLessThan(150 * KILOBYTE);
 });
 

@@ -2,7 +2,7 @@
 import { type Browser, type BrowserContext, type Page } from 'playwright-core';
 import { buildLab, readLab } from '../../src/tools/lab-relay/serve.ts';
 import { createLogger } from '../../cmd/cli/daemon.ts';
-import { found, until } from '../fixtures/wait-until.ts';
+import { found } from '../fixtures/wait-until.ts';
 import { startBrowser } from './browser.ts';
 import {
   describeInBrowser,
@@ -98,23 +98,6 @@ function inBrowser(browserPath: string): void {
     await waitForText(tabs[0]!, 'An unknown peer claims to be member 1');
     await tabs[0]!.evaluate("qed.add('without', 'the outsider')");
     for (const tab of tabs) await holds(tab, 102);
-    expect(errors).toEqual([]);
-  });
-
-  it('shows a whole cluster in one tab, whose leader can be crashed by a click', async () => {
-    const context = await browser.newContext();
-    const page = await open(context, '#all');
-    await page.getByRole('button', { name: '#0: leader' }).click();
-    await page.getByRole('button', { name: '#0: down' }).waitFor();
-    await page.getByRole('button', { name: /^#[12]: leader/ }).waitFor();
-    await page.getByRole('button', { name: 'Add', exact: true }).click();
-    await waitForText(page, 'Logged at version 0');
-    await page.getByRole('row', { name: '#0' }).getByRole('button', { name: 'Start' }).click();
-    await until('the same digest of all three', async () => {
-      const digests = await page.locator('tbody code').allTextContents();
-      return digests.length === 3 && new Set(digests).size === 1;
-    });
-    expect(await findA11yViolations(page)).toEqual([]);
     expect(errors).toEqual([]);
   });
 

@@ -2,55 +2,58 @@
 import { join } from 'node:path';
 import { type Browser, type Page } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
-import { readConsole } from '../../src/server/console-routes.ts';
-import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
-import { findBrowser, startBrowser } from './browser.ts';
-import { findA11yViolations, collectPageErrors, waitForText, withBuiltPages } from './pages.ts';
+import { buildWatch, type TraceSource } from '../../src/tools/local-cluster/watch-server.ts';
+import { silent } from '../fixtures/silent-logger.ts';
+import { withTempDir } from '../fixtures/temp.ts';
+import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
+import { until } from '../fixtures/wait-until.ts';
+import { ROOT } from '../project/sources.ts';
+import { startBrowser } from './browser.ts';
+import { findA11yViolations, collectPageErrors, describeInBrowser } from './pages.ts';
 
 /** Waits for text that may be exposed only to screen readers. */
 const waitForScreenReaderText = (page: Page, text: RegExp) =>
   page.getByText(text).first().waitFor({ state: 'attached' });
 
-const browserPath = findBrowser();
-if (browserPath === undefined) {
-  it.skip('shows clusters: skipped, no browser found; set CHROME_PATH', () => undefined);
-} else {
-  it('requires an API key for live traces but not for sample scenarios', () =>
-    withBuiltPages(async (folder) => {
-      const browser = await startBrowser(browserPath);
-      try {
-        await watchNode(browser, folder);
-        await watchScenario(browser, join(folder, 'dist/web/watch.html'));
-      } finally {
-        await browser.close();
-      }
-    }));
-}
+describeInBrowser((browserPath) => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await startBrowser(browserPath);
+  });
+  afterAll(() => browser.close());
 
-async function watchNode(browser: Browser, folder: string): Promise<void> {
-  await withTestServer(
-    async ({ url, vkey }) => {
-      const page = await browser.newPage();
-      const errors = collectPageErrors(page, url);
-      await page.goto(`${url}/#/watch`);
-      await waitForText(page, 'API key required');
-      // The browser logs every 401 response as an error.
-      errors.length = 0;
-      await page.evaluate(`sessionStorage.setItem('qed.api-key', ${JSON.stringify(API_KEY)})`);
-      await page.reload();
-      await waitForScreenReaderText(page, /^node0: leader, term \d+/);
-      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, discover: false });
+  it('shows a live trace, which requires a key and has no payloads', () =>
+    withTempDir((folder) =>
+      withTestServer((log) => watchNode(browser, log), { tracePath: join(folder, 'trace') }),
+    ));
+
+  it('plays the sample scenarios without a server', () =>
+    watchScenario(browser, join(ROOT, 'dist/web/watch.html')));
+});
+
+async function watchNode(browser: Browser, { url, vkey }: TestServer): Promise<void> {
+  const source: TraceSource = async (_node, since) =>
+    (await fetch(`${url}/trace?since=${since}`, { headers: { 'api-key': API_KEY } })).text();
+  const app = await buildWatch('watch-key', source, silent);
+  const page = await browser.newPage();
+  try {
+    const address = await app.listen({ host: '127.0.0.1', port: 0 });
+    expect((await app.inject({ url: '/trace?since=0' })).statusCode).toBe(401);
+    const errors = collectPageErrors(page, address);
+    await page.goto(`${address}/#watch-key`);
+    await waitForScreenReaderText(page, /^node0: leader, term \d+/);
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, discover: false });
+    // An append is drawn only briefly, so a busy machine can miss one.
+    await until('an append is drawn', async () => {
       await client.add('not for those who watch');
-      await page.locator('rect.add').first().waitFor({ state: 'attached' });
-      expect(await findA11yViolations(page, ['light'])).toEqual([]);
-      expect(errors).toEqual([]);
-      const headers = { 'api-key': API_KEY };
-      const trace = await (await fetch(`${url}/trace`, { headers })).text();
-      expect(trace).toContain('"kind":"add"');
-      expect(trace).not.toContain('not for');
-    },
-    { console: readConsole(folder), tracePath: join(folder, 'trace') },
-  );
+      return (await page.locator('.watch > svg rect.add').count()) > 0;
+    });
+    expect(errors).toEqual([]);
+    expect(await source(undefined, '0')).not.toContain('not for');
+  } finally {
+    await page.close();
+    await app.close();
+  }
 }
 
 async function watchScenario(browser: Browser, file: string): Promise<void> {

@@ -3,8 +3,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Browser, type Page } from 'playwright-core';
-import { createLogger } from '../../cmd/cli/daemon.ts';
-import { buildLab, readLab } from '../../src/tools/lab-relay/serve.ts';
 import { createClient } from '../../src/client/client.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
@@ -81,24 +79,6 @@ async function watchPicture(browser: Browser): Promise<void> {
   await page.close();
 }
 
-/** Captures five members after a leader failover, with one link cut. */
-async function labPicture(browser: Browser): Promise<void> {
-  const app = await buildLab({ pages: readLab()!, logger: createLogger('error') });
-  const url = await app.listen({ host: '127.0.0.1', port: 0 });
-  const page = await browser.newPage({ viewport: { width: 720, height: 1000 }, deviceScaleFactor: 1.5 });
-  await page.goto(`${url}/#all`);
-  await page.getByRole('button', { name: '5', exact: true }).click();
-  await page.getByRole('button', { name: '#0: leader' }).click();
-  await page.getByRole('button', { name: /^#[1-4]: leader/ }).waitFor();
-  await page.getByRole('button', { name: 'Link from #1 to #2' }).dispatchEvent('click');
-  await page.evaluate("scrollTo(0, 0); void qed.add('test', 'value')");
-  await page.locator('.watch .message.entries').nth(3).waitFor();
-  const drawing = (await page.locator('.watch > svg').boundingBox())!;
-  await picture(page, 'lab', { y: drawing.y - 8, height: drawing.height + 16 });
-  await page.close();
-  await app.close();
-}
-
 await withTestServer(
   async ({ url, vkey }) => {
     await fill(url, vkey);
@@ -112,7 +92,6 @@ await withTestServer(
     await page.locator('.detail-badge').waitFor();
     await picture(page, 'proof', (await page.locator('.results').boundingBox())!);
     await watchPicture(browser);
-    await labPicture(browser);
     await browser.close();
   },
   {

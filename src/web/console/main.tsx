@@ -15,7 +15,6 @@ import { formatOnDate } from './format.ts';
 import { pinKey, type PinnedKey } from './trust.ts';
 import { TrustPage } from './trust-page.tsx';
 import { takeViewerLink, UnusableLink, Viewer } from './viewer.tsx';
-import { WatchPage } from './watch-page.tsx';
 
 const API_KEY = 'qed.api-key';
 const RETRY_MS = 2_000;
@@ -29,9 +28,6 @@ const PAGES = [
   ['nodes', 'Nodes'],
   ['trust', 'Trust'],
 ] as const;
-
-/** Maps subpages to their navigation item. */
-const PARENTS: Readonly<Record<string, string>> = { watch: 'nodes' };
 
 function Console() {
   const { page, query } = useRoute();
@@ -101,11 +97,7 @@ function Console() {
         </a>
         <nav aria-label="Pages">
           {PAGES.map(([path, title]) => (
-            <a
-              key={path}
-              href={`#/${path}${suffix}`}
-              aria-current={(PARENTS[page] ?? page) === path ? 'page' : undefined}
-            >
+            <a key={path} href={`#/${path}${suffix}`} aria-current={page === path ? 'page' : undefined}>
               {title}
             </a>
           ))}
@@ -140,7 +132,6 @@ function Console() {
         {log && page === 'lookup' && <LookUp key={tenant} log={log} tenant={tenant} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
         {log && page === 'nodes' && <NodesPage log={log} />}
-        {log && page === 'watch' && <WatchPage log={log} />}
         {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} onForget={reconnect} />}
       </main>
       <footer>

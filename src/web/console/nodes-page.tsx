@@ -29,9 +29,6 @@ export function NodesPage({ log }: { readonly log: LogConnection }) {
         <>
           <AdviceNote {...adviseOnCluster(members)} />
           <Members members={members} />
-          <p>
-            <a href="#/watch">Watch cluster messages</a>
-          </p>
         </>
       )}
       {members && <AgentAlerts log={log} />}

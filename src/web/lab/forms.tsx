@@ -1,4 +1,4 @@
-// Shared lab components: the add form and the event list.
+// The add form and the event list of a member.
 import { useState } from 'preact/hooks';
 import { asQedError } from '../console/hooks.tsx';
 import { fieldOf, sentence } from '../console/components.tsx';

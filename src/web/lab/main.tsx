@@ -1,9 +1,8 @@
-// The lab: a cluster that runs in browser tabs. The URL fragment selects the page: one member, a
-// simulated cluster, or the start page.
+// The lab: a cluster that runs in browser tabs. The URL fragment selects the page: one member, or
+// the start page.
 import './zod-config.ts';
 import { render } from 'preact';
 import { addressOf, parseRoute, DEFAULT_ROOM } from './routing.ts';
-import { ClusterPage } from './cluster-page.tsx';
 import { MemberPage } from './member-page.tsx';
 
 const route = parseRoute(location.hash);
@@ -15,15 +14,9 @@ function Lab() {
         <a class="name" href="#">
           <img src="lab.svg" alt="" width="22" height="22" /> qed lab
         </a>
-        <nav aria-label="Pages">
-          <a href="#all" aria-current={route.page === 'all' ? 'page' : undefined}>
-            All in one tab
-          </a>
-        </nav>
       </header>
       <main>
         {route.page === 'start' && <StartPage />}
-        {route.page === 'all' && <ClusterPage />}
         {route.page === 'member' && <MemberPage {...route} />}
       </main>
       <footer>
@@ -51,10 +44,6 @@ function StartPage() {
           </li>
         ))}
       </ul>
-      <p>
-        Or see <a href="#all">a whole cluster in one tab</a>, with every message between its members, and
-        break it.
-      </p>
     </section>
   );
 }

@@ -7,7 +7,7 @@ import { Note, sentence } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';
 import { addressOf, MEMBERS_MAX } from './routing.ts';
 import { connectRelay, createWorkerTimer, openBrowserStore, randomBytes } from './browser-platform.tsx';
-import { createScaledClock } from './scaled-clock.ts';
+import { createTimerQueue } from './timer-queue.ts';
 import { AddForm, Events } from './forms.tsx';
 import { TabMember } from './tab-member.ts';
 import { describeAgreement, describeCluster, viewOf, type MemberView, type View } from './view-model.ts';
@@ -67,7 +67,7 @@ async function openTabMember(
   onChange: () => void,
   onTaken: () => void,
 ): Promise<TabMember> {
-  const clock = createScaledClock(createWorkerTimer());
+  const clock = createTimerQueue(createWorkerTimer());
   const taken = { close: (): unknown => undefined };
   const store = await openBrowserStore(`qed lab ${room} ${number}`, () => {
     taken.close();

@@ -27,7 +27,7 @@ import { openMemoryStore } from '../../storage/memory.ts';
 import { TABLES } from '../../features/tables.ts';
 import { createRecentEvents, type EventView } from './recent-events.ts';
 
-export interface MemberOptions extends Pick<LogOptions, 'openWal' | 'start' | 'watcher'> {
+export interface MemberOptions extends Pick<LogOptions, 'openWal' | 'start'> {
   readonly tickMs: number;
   readonly electionTicks: number;
   readonly self: NodeRecord;
@@ -82,7 +82,7 @@ export async function openMember(options: MemberOptions): Promise<Member> {
     accepts: (record) => hasCapacity() && isRecord(record),
     onTick: () => admin.promote(),
     onMembers: onChange,
-    logger: () => undefined,
+    onRaftEvent: () => undefined,
   });
   const admin = createAdminCommands({
     driver: log.driver,

@@ -2,7 +2,6 @@ import { addressOf, parseRoute } from './routing.ts';
 
 it.each([
   ['', { page: 'start' }],
-  ['#all', { page: 'all' }],
   ['#2', { page: 'member', number: 2, room: 'main' }],
   ['#6@friends', { page: 'member', number: 6, room: 'friends' }],
   ['#7', { page: 'start' }],

@@ -2,17 +2,10 @@
 import { type SentType } from '../../consensus/raft/message.ts';
 import { linkName, type ClusterView, type NodeView } from './cluster-view.ts';
 import { beside, isAbove, placeNodes, pointOn, segmentBetween, type Point, type Ring } from './layout.ts';
-import { describeNode, describeRole } from './describe-events.ts';
+import { describeRole } from './describe-events.ts';
 import { type AddEvent, type FlightView } from './timeline.ts';
 
-/** Selection handlers for nodes and links. */
-export interface ClickHandlers {
-  readonly onNode?: ((name: string) => void) | undefined;
-  /** Receives the selected direction of the link. */
-  readonly onLink?: ((from: string, to: string) => void) | undefined;
-}
-
-export interface ClusterDiagramProps extends ClickHandlers {
+export interface ClusterDiagramProps {
   readonly view: ClusterView;
   readonly flights: readonly FlightView[];
   readonly adds: readonly AddEvent[];
@@ -24,15 +17,12 @@ export interface ClusterDiagramProps extends ClickHandlers {
 const ENTRIES_SHOWN = 6;
 const ADD_DISTANCE = 40;
 
-export function ClusterDiagram({ view, flights, adds, progressOf, onNode, onLink }: ClusterDiagramProps) {
+export function ClusterDiagram({ view, flights, adds, progressOf }: ClusterDiagramProps) {
   const { nodes, cuts } = view;
   const ring = placeNodes(nodes.map(({ name }) => name));
   const lastOfAll = Math.max(0, ...nodes.map(({ last }) => last));
   return (
-    <svg
-      viewBox={ring.viewBox}
-      {...(onNode || onLink ? { role: 'group', 'aria-label': 'The cluster' } : { 'aria-hidden': true })}
-    >
+    <svg viewBox={ring.viewBox} aria-hidden>
       {nodes.flatMap((from) =>
         nodes
           .filter((to) => to !== from)
@@ -43,7 +33,6 @@ export function ClusterDiagram({ view, flights, adds, progressOf, onNode, onLink
               to={to.name}
               ring={ring}
               isCut={cuts.has(linkName(from.name, to.name))}
-              onLink={onLink}
             />
           )),
       )}
@@ -89,7 +78,6 @@ export function ClusterDiagram({ view, flights, adds, progressOf, onNode, onLink
           place={ring.positions.get(node.name)!}
           ring={ring}
           lastOfAll={lastOfAll}
-          onNode={onNode}
         />
       ))}
     </svg>
@@ -103,62 +91,38 @@ function messageStyle(type: SentType): readonly [string, number] {
   return [/^Msg(?:App|Prop|Snap)/.test(type) ? 'entries' : 'vote', size];
 }
 
-/** Props for pointer and keyboard activation. Empty without a handler. */
-function buttonProps(label: string, choose: (() => void) | undefined) {
-  if (!choose) return {};
-  return {
-    role: 'button' as const,
-    tabIndex: 0,
-    'aria-label': label,
-    onClick: choose,
-    onKeyDown: (event: KeyboardEvent) => {
-      if (event.key !== 'Enter' && event.key !== ' ') return;
-      event.preventDefault();
-      event.stopPropagation();
-      choose();
-    },
-  };
-}
-
-interface LinkProps extends Pick<ClickHandlers, 'onLink'> {
+interface LinkProps {
   readonly from: string;
   readonly to: string;
   readonly ring: Ring;
   readonly isCut: boolean;
 }
 
-function Link({ from, to, ring, isCut, onLink }: LinkProps) {
+function Link({ from, to, ring, isCut }: LinkProps) {
   const [a, b] = segmentBetween(ring.positions.get(from)!, ring.positions.get(to)!, ring.radius);
-  const line = { x1: a.x, y1: a.y, x2: b.x, y2: b.y };
-  const label = `Link from ${from} to ${to}${isCut ? ', cut' : ''}`;
   return (
-    <g class={`link${isCut ? ' cut' : ''}`} {...buttonProps(label, onLink && (() => onLink(from, to)))}>
-      <line {...line} />
-      {onLink && <line class="touch" {...line} />}
+    <g class={`link${isCut ? ' cut' : ''}`}>
+      <line x1={a.x} y1={a.y} x2={b.x} y2={b.y} />
     </g>
   );
 }
 
-interface NodeProps extends Pick<ClickHandlers, 'onNode'> {
+interface NodeProps {
   readonly node: NodeView;
   readonly place: Point;
   readonly ring: Ring;
   readonly lastOfAll: number;
 }
 
-function Node({ node, place: { x, y }, ring: { radius }, lastOfAll, onNode }: NodeProps) {
+function Node({ node, place: { x, y }, ring: { radius }, lastOfAll }: NodeProps) {
   const { name, life, role, term, isKnown } = node;
   const look = life === 'running' ? role : life;
   return (
-    <g
-      class={`node ${isKnown ? look : 'unknown'}`}
-      transform={`translate(${x} ${y})`}
-      {...buttonProps(describeNode(node), onNode && (() => onNode(name)))}
-    >
+    <g class={`node ${isKnown ? look : 'unknown'}`} transform={`translate(${x} ${y})`}>
       <circle r={radius} />
-      {/* The spaces separate the words for screen readers. */}
-      <Name name={name} width={2 * radius - 16} /> <text y="5">{describeRole(node)}</text>{' '}
-      <text y="20">term {term}</text>{' '}
+      <Name name={name} width={2 * radius - 16} />
+      <text y="5">{describeRole(node)}</text>
+      <text y="20">term {term}</text>
       <Log node={node} lastOfAll={lastOfAll} top={isAbove({ x, y }) ? -radius - 30 : radius + 8} />
     </g>
   );

@@ -12,8 +12,6 @@ export interface ControlsProps {
 export function Controls({ timeline, player, live, onChange }: ControlsProps) {
   const { time, speed, isPlaying, isLive } = player;
   const { begin, end } = timeline;
-  // Live speed is adjustable only if the source supports it.
-  const hasSpeeds = !isLive || live?.onSpeed !== undefined;
   return (
     <div class="controls">
       <button type="button" onClick={() => onChange(seek(player, timeline.stepFrom(time, 'back')))}>
@@ -34,7 +32,7 @@ export function Controls({ timeline, player, live, onChange }: ControlsProps) {
           Live
         </button>
       )}
-      {hasSpeeds && (
+      {!isLive && (
         <select
           aria-label="Speed"
           value={speed}

@@ -1,5 +1,4 @@
-// The live cluster diagram, a separate bundle that the console loads on demand.
-import { render } from 'preact';
+// The live cluster diagram of `qed cluster watch`.
 import { useEffect, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { asQedError } from '../console/hooks.tsx';
@@ -7,12 +6,10 @@ import { ErrorNotice } from '../console/components.tsx';
 import { pollTraces, type LiveTrace, type PollOptions } from './poll-traces.ts';
 import { Watch } from './watch.tsx';
 
-export type FetchTrace = PollOptions['fetchTrace'];
-
 const POLL_MS = 250;
 const RETRY_MS = 2_000;
 
-export function LiveCluster({ fetchTrace }: { readonly fetchTrace: FetchTrace }) {
+export function LiveCluster({ fetchTrace }: Pick<PollOptions, 'fetchTrace'>) {
   const [followed, setFollowed] = useState<LiveTrace>();
   const [error, setError] = useState<unknown>();
   useEffect(() => {
@@ -42,10 +39,4 @@ export function LiveCluster({ fetchTrace }: { readonly fetchTrace: FetchTrace })
       {followed && <Watch timeline={followed.timeline} live={{ now: followed.present }} />}
     </>
   );
-}
-
-/** Mounts the diagram. Returns a function that unmounts it. */
-export function showCluster(place: Element, fetchTrace: FetchTrace): () => void {
-  render(<LiveCluster fetchTrace={fetchTrace} />, place);
-  return () => render(null, place);
 }

@@ -13,8 +13,6 @@ export interface Player {
 export interface Live {
   /** The current trace time. Called on every frame. */
   readonly now: () => number;
-  /** Sets the speed of the source, if supported. 0 pauses it. */
-  readonly onSpeed?: (speed: number) => void;
 }
 
 export const SPEEDS = [0.1, 0.25, 0.5, 1, 2, 5, 10] as const;

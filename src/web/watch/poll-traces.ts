@@ -1,11 +1,10 @@
-// Polls each node's trace and merges the events into a timeline. Traces are served by `qed start
-// --trace` and `qed cluster watch`.
+// Polls each node's trace and merges the events into a timeline. `qed cluster watch` serves them.
 import { parseTrace, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
 import { CommonClock } from '../../consensus/trace/merge.ts';
 import { Timeline } from './timeline.ts';
 
 export interface PollOptions {
-  /** Fetches a node's trace from event `since`. Defaults to the serving node. */
+  /** Fetches a node's trace from event `since`. Without a node, fetches the node list. */
   readonly fetchTrace: (node: string | undefined, since: number) => Promise<string>;
   /** Resolves when the next poll is due. */
   readonly wait: () => Promise<void>;

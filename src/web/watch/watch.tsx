@@ -1,14 +1,14 @@
 // Draws a cluster: its nodes in a ring, what each has in its log, and the messages between them.
-// The caller supplies a timeline, which may be live, and optional click handlers.
+// The caller supplies a timeline, which may be live.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type ClusterView } from './cluster-view.ts';
 import { Controls } from './controls.tsx';
-import { ClusterDiagram, type ClickHandlers } from './cluster-diagram.tsx';
+import { ClusterDiagram } from './cluster-diagram.tsx';
 import { advance, play, formatElapsed, seek, type Live, type Player } from './player.ts';
 import { describeNode } from './describe-events.ts';
 import { type Timeline } from './timeline.ts';
 
-export interface WatchProps extends ClickHandlers {
+export interface WatchProps {
   readonly timeline: Timeline;
   readonly live?: Live | undefined;
   /** Initial playback speed. */
@@ -20,23 +20,19 @@ const SHOWN_MS = 300;
 const TRANSITIONS_SHOWN = 5;
 const READABLE_SPEED = 0.25;
 
-export function Watch({ timeline, live, speed = 1, ...clicks }: WatchProps) {
+export function Watch({ timeline, live, speed = 1 }: WatchProps) {
   const [player, setPlayer] = usePlayer(timeline, live, speed);
   const { time } = player;
   const shownMs = SHOWN_MS * player.speed;
   const view = timeline.viewAt(time);
-  const change = (next: Player): void => {
-    if (next.isLive) live?.onSpeed?.(next.isPlaying ? next.speed : 0);
-    setPlayer(next);
-  };
 
   function press(event: KeyboardEvent): void {
     const { target, key } = event;
     if (event.altKey || event.ctrlKey || event.metaKey) return;
     if (target instanceof HTMLElement && /^(INPUT|SELECT|BUTTON|TEXTAREA)$/.test(target.tagName)) return;
-    if (key === ' ') change(player.isPlaying ? { ...player, isPlaying: false } : play(player, timeline));
-    else if (key === 'ArrowRight') change(seek(player, timeline.stepFrom(time, 'forth')));
-    else if (key === 'ArrowLeft') change(seek(player, timeline.stepFrom(time, 'back')));
+    if (key === ' ') setPlayer(player.isPlaying ? { ...player, isPlaying: false } : play(player, timeline));
+    else if (key === 'ArrowRight') setPlayer(seek(player, timeline.stepFrom(time, 'forth')));
+    else if (key === 'ArrowLeft') setPlayer(seek(player, timeline.stepFrom(time, 'back')));
     else return;
     event.preventDefault();
   }
@@ -49,9 +45,8 @@ export function Watch({ timeline, live, speed = 1, ...clicks }: WatchProps) {
         flights={timeline.flightsAt(time, shownMs)}
         adds={timeline.addsAt(time, shownMs)}
         progressOf={(at) => (time - at) / shownMs}
-        {...clicks}
       />
-      <Controls timeline={timeline} player={player} live={live} onChange={change} />
+      <Controls timeline={timeline} player={player} live={live} onChange={setPlayer} />
       <EventDescriptions timeline={timeline} player={player} view={view} />
       <Legend />
     </div>
