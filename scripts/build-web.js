@@ -1,4 +1,4 @@
-// Part of `npm run build`: bundles the console and the lab into dist/web.
+// Part of `npm run build`: bundles the console, the API viewer and the lab into dist/web.
 // src/server/console-routes.ts serves them. watch.html and verifier.html need no server.
 import { createHash } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,8 @@ const ROOT = join(import.meta.dirname, '..');
 const OUT = resolve(ROOT, process.argv[2] ?? 'dist/web');
 const COPIED = ['index.html', 'console.svg'];
 const WEB = join(ROOT, 'src/web');
+const SWAGGER = 'node_modules/swagger-ui-dist';
+const SWAGGER_FILES = ['swagger-ui.css', 'swagger-ui-bundle.js', 'swagger-ui-bundle.js.LICENSE.txt'];
 const SCENARIOS = join(WEB, 'watch/scenarios');
 
 const shared = {
@@ -49,9 +51,12 @@ const lab = await build({
 mkdirSync(OUT, { recursive: true });
 copyFileSync(join(WEB, 'lab/index.html'), join(OUT, 'lab/index.html'));
 for (const name of COPIED) copyFileSync(join(WEB, 'console', name), join(OUT, name));
+copyFileSync(join(WEB, 'docs/docs.html'), join(OUT, 'docs.html'));
+for (const name of SWAGGER_FILES) copyFileSync(join(ROOT, SWAGGER, name), join(OUT, name));
 
 const licenses = bundledLicenses({ ...metafile.inputs, ...lab.metafile.inputs });
-writeFileSync(join(OUT, 'LICENSES'), licenses.join('\n\n'));
+const swaggerLicenses = bundledLicenses({ [SWAGGER]: {} });
+writeFileSync(join(OUT, 'LICENSES'), [...licenses, ...swaggerLicenses].join('\n\n'));
 const scenarios = readdirSync(SCENARIOS).map((name) => readFileSync(join(SCENARIOS, name), 'utf8'));
 await writeStandalone('watch/watch.html', {
   entryPoints: ['src/web/watch/standalone.tsx', 'src/web/watch/watch.css'],

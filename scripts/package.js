@@ -45,6 +45,7 @@ const published = {
   scripts: undefined,
   devDependencies: undefined,
   overrides: undefined,
+  scarfSettings: undefined,
   bin: { qed: 'dist/bin/qed' },
   dependencies: Object.fromEntries(
     Object.entries(manifest.dependencies).filter(

@@ -11,14 +11,10 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'version-unknown': 'The log has not reached that version yet. Request an earlier one, or retry later.',
   'range-reversed': 'The start of the range is greater than its end. Swap them.',
   'log-empty': 'The log is empty, so there is nothing to prove or sign. Append an event first.',
-  'log-closed':
-    'The log is permanently closed; this request appended nothing. Append to its successor. Before resending events, check whether the closed log has them.',
   'system-event-rejected':
     'The change violates a rule of the log, such as a legal hold or a minimum age. Nothing was logged.',
   'format-unsupported':
     'The data has another format version and was not modified. Export it with the release that wrote it, then import it.',
-  'successor-named':
-    'The log was already closed with a different successor, or none. This cannot be changed.',
   'time-backwards': 'A record has an earlier timestamp than the previous record.',
   'record-out-of-order': 'A record does not follow the last applied one.',
   'record-malformed':
@@ -34,8 +30,6 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'key-exists': 'The key file already exists and is never overwritten. Move it, or choose another path.',
   'key-file-failed':
     'A key file could not be read or written. Check permissions, the directory and the device.',
-  'log-key-missing':
-    'The log key was rotated and this node lacks the new key, so it cannot sign or append. Install the file named in the hint.',
   'name-malformed':
     'An origin or key name is empty, too long, or contains spaces, plus signs or control characters. Use a name such as example.org/audit.',
   'trace-malformed': 'The file is not a cluster trace, or is corrupt. The message gives the line.',
@@ -43,8 +37,6 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'query-mismatch': 'The proof does not match the query.',
   'note-malformed': 'The signed note or checkpoint is not in canonical form.',
   'note-unsigned': 'The note is not signed by a trusted key.',
-  'retired-key-misused':
-    'A retired log key has signed a history that the current key contradicts. The retired key may be stolen.',
   'signature-invalid': 'A signature attributed to a trusted key is invalid.',
   'origin-mismatch': 'The checkpoint belongs to another log.',
   'snapshot-mismatch': 'The snapshot does not match the checkpoint.',
@@ -65,13 +57,10 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'entry-backdated': 'An entry is dated over five minutes before a time at which the log did not contain it.',
   'log-invalid': 'The log signed entries that violate a rule for labels or system events.',
   'evidence-void': 'The evidence is authentic but shows no contradiction.',
-  'key-retired':
-    'Only a retired log key has signed the checkpoint. It counts once a node or archive proves it to be a prefix of the log.',
   'header-missing':
     'A requested header or its label names are missing, so the event cannot be verified. Use a key with the read scope, or another node.',
   'tenant-key-missing': 'The events of a named tenant cannot be verified without its tenant key.',
-  'tenant-unproven':
-    'The digest is not proven to be in the tenant, or the tenant key in a successor log, or the payload is a blinding input.',
+  'tenant-unproven': 'The digest is not proven to be in the tenant, or the payload is a blinding input.',
   'payload-withheld':
     'A stored payload is missing, and is neither erased nor expired. Try another node or the archive.',
   'payload-not-stored':
@@ -81,7 +70,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'receipt-keyless': 'The request had no idempotency key, so the receipt could belong to an earlier request.',
   'erasure-time': 'An erasure is dated more than five minutes in the future. Check both clocks.',
   'vkey-unknown':
-    'No vkey is configured, or it cannot be linked to the stored head, policy or archive. Pass the current one with --vkey, or `trust` in the SDK.',
+    'No vkey is configured, or it does not match the stored head, policy or archive. Pass the right one with --vkey, or `trust` in the SDK.',
   unreachable: 'No endpoint responded in time. Check the endpoints and the network.',
   'server-failed':
     'The server reported a failure or sent an invalid response. Check its logs and any proxies.',
@@ -96,12 +85,11 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'store-closed':
     'The database is closed, or an earlier write failed and its outcome is unknown. Open it again.',
   'store-corrupt':
-    'Stored data is corrupt or was modified. Do not use this copy; rebuild it from a peer or a backup.',
+    'Stored data is corrupt or was modified. Do not use this copy; rebuild it from a peer or the archive.',
   'archive-damaged':
     'A file of an archive or external log is missing or does not match the signed checkpoint. The message names it.',
   'archive-foreign':
     'The archive contains data that the source lacks or contradicts. Keep it, and follow the hint of the error.',
-  'backup-exists': 'A backup with that name already exists. Choose another name, or delete it first.',
   'payloads-unavailable':
     'The source of a copy or audit does not provide the payloads. Use another source, or pass `--no-events`.',
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
@@ -115,15 +103,14 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'etcd-refused': 'The etcd cluster rejected a request from the node. The message gives the cause.',
   'etcd-lost':
     'The etcd cluster is missing acknowledged records: its data was lost, wiped or restored from an older backup. The node rejects further appends. See docs/guides/recovery.md.',
-  'engine-mismatch':
-    'The data belongs to a log on another engine. Start it with that engine, or move the log: docs/guides/cluster.md, "Move to another engine".',
+  'engine-mismatch': 'The data belongs to a log on another engine. Start it with that engine.',
   'read-only':
-    'The log was restored from an archive that may lack acknowledged events, or a successor has replaced it, so an append could fork it. Nothing was logged. See docs/guides/recovery.md.',
+    'The log was restored from an archive that may lack acknowledged events, so an append could fork it. Nothing was logged. See docs/guides/recovery.md.',
   'node-removed': 'This node was removed from its cluster. Stop it; to bring it back, run qed rebuild.',
   diverged:
     "This node's digests differ from the cluster's, so it no longer serves requests. Stop it and run qed rebuild.",
   'body-too-large': 'The request body, or an event in it, exceeds the limit given in the message.',
-  'media-unsupported': 'The route does not support that content type. See GET /docs.',
+  'media-unsupported': 'The route does not support that content type. See GET /openapi.json.',
   'not-found': 'No resource matches that path and method. The API and the management API use separate ports.',
   'key-reused':
     'The idempotency key was already used for different events. Nothing was appended; use a new key.',
@@ -143,8 +130,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'Too many requests from this address, or events for a tenant. Retry after the delay in Retry-After.',
   'request-timeout': 'The request did not arrive in time, or the connection was never used. Retry.',
   'option-malformed': 'A flag, environment variable or configuration file entry is invalid.',
-  'node-mismatch':
-    'The data belongs to a log or node with a different origin, key or id. A gateway may have switched to a successor.',
+  'node-mismatch': 'The data belongs to a log or node with a different origin, key or id.',
   'address-taken': 'The address is in use or is not local. Choose another one.',
   bug: 'An internal invariant is violated. Please report it with the message.',
 };

@@ -122,7 +122,7 @@ export const NDJSON = 'application/x-ndjson';
 export const OCTETS = 'application/octet-stream';
 const MEDIA_TYPES = [JSON_TYPE, NDJSON, OCTETS];
 
-/** Security headers for non-HTML responses. /docs sets its own (openapi.ts). */
+/** Security headers for non-HTML responses. Pages set their own. */
 const plainHeaders = {
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'x-content-type-options': 'nosniff',
@@ -179,7 +179,7 @@ export async function createApp(options: AppOptions) {
   app.setErrorHandler(sendError);
   app.setNotFoundHandler(({ method, url }) => {
     throw new QedError('not-found', `no route for ${method} ${url.split('?')[0]!.slice(0, 100)}`, {
-      hint: 'Check the port: the API is at --http-addr (default 8800, see GET /docs), management at --mgmt-addr (8700).',
+      hint: 'Check the port: the API is at --http-addr (default 8800, see GET /openapi.json), management at --mgmt-addr (8700).',
     });
   });
   if (options.corsOrigins) allowCrossOriginReads(app, options.corsOrigins);
@@ -388,7 +388,7 @@ function toQedError(error: unknown): QedError {
     return new QedError('body-too-large', 'the body is larger than the limit');
   if (code === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') {
     return new QedError('media-unsupported', 'unsupported content type', {
-      hint: 'See GET /docs.',
+      hint: 'See GET /openapi.json.',
     });
   }
   if (statusCode !== undefined && statusCode >= 400 && statusCode < 500)

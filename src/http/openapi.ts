@@ -1,12 +1,11 @@
-// Generates the OpenAPI document from the route schemas, and serves it and /docs.
+// Generates the OpenAPI document from the route schemas, and serves it.
 import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { docsPage, docsStyleHash } from './docs-page.ts';
 import { sendJson, type App } from './create-server.ts';
 
-/** Call before adding routes. With `hasScript`, the page loads /docs.js to send requests. */
-export async function documentApi(app: App, software: string, hasScript = false): Promise<void> {
+/** Call before adding routes. */
+export async function documentApi(app: App, software: string): Promise<void> {
   await app.register(swagger, {
     openapi: {
       openapi: '3.1.0',
@@ -26,49 +25,12 @@ export async function documentApi(app: App, software: string, hasScript = false)
     transform: describeRoute,
     transformObject: jsonSchemaTransformObject,
   });
-  const config = { scope: 'anyone' } as const;
-  // Cached, because generation takes tens of milliseconds and the routes are unauthenticated.
-  let cached: { readonly json: string; readonly page: string } | undefined;
-  function documents(): NonNullable<typeof cached> {
-    if (cached) return cached;
-    const document = apiDocument(app);
-    cached = { json: JSON.stringify(document), page: docsPage(document, hasScript) };
-    return cached;
-  }
-  app.get('/openapi.json', { config, schema: { hide: true } }, (_request, reply) =>
-    sendJson(reply, documents().json),
-  );
-  app.get('/docs', { config, schema: { hide: true } }, (_request, reply) =>
-    reply.headers(docsHeaders).send(documents().page),
+  // Cached, because generation takes tens of milliseconds and the route is unauthenticated.
+  let json: string | undefined;
+  app.get('/openapi.json', { config: { scope: 'anyone' }, schema: { hide: true } }, (_request, reply) =>
+    sendJson(reply, (json ??= JSON.stringify(apiDocument(app)))),
   );
 }
-
-const docsPolicy = [
-  "default-src 'none'",
-  `style-src '${docsStyleHash}'`,
-  "script-src 'self'",
-  "connect-src 'self'",
-  "base-uri 'none'",
-  "form-action 'none'",
-  "frame-ancestors 'none'",
-  "require-trusted-types-for 'script'",
-  "trusted-types 'none'",
-].join('; ');
-
-const docsHeaders = {
-  'content-type': 'text/html; charset=utf-8',
-  'content-security-policy': docsPolicy,
-  'cross-origin-opener-policy': 'same-origin',
-  'cross-origin-resource-policy': 'same-origin',
-  'origin-agent-cluster': '?1',
-  'referrer-policy': 'no-referrer',
-  'x-content-type-options': 'nosniff',
-  'x-dns-prefetch-control': 'off',
-  'x-download-options': 'noopen',
-  'x-frame-options': 'SAMEORIGIN',
-  'x-permitted-cross-domain-policies': 'none',
-  'x-xss-protection': '0',
-};
 
 const openApi = z.looseObject({
   paths: z.unknown(),
@@ -92,7 +54,9 @@ function apiDocument(app: App): z.output<typeof openApi> {
   }
   use(document.paths);
   const usedSchemas = Object.fromEntries(Object.entries(schemas).filter(([name]) => used.has(name)));
-  return { ...document, components: { ...document.components, schemas: usedSchemas } };
+  // Relative, because a reverse proxy may add a path prefix. The generator rejects such a URL.
+  const servers = [{ url: '.' }];
+  return { ...document, servers, components: { ...document.components, schemas: usedSchemas } };
 }
 
 /**
@@ -102,8 +66,10 @@ function apiDocument(app: App): z.output<typeof openApi> {
 const describeRoute: SwaggerTransform = (route) => {
   const { schema: given = {}, scope } = route.route.config ?? {};
   const { body, ...others } = given;
-  const needsKey = scope !== 'anyone' && scope !== 'read' && scope !== 'verify';
-  const schema = { ...others, ...(needsKey ? { security: [{ apiKey: [] }, { bearer: [] }] } : {}) };
+  const isRead = scope === 'read' || scope === 'verify';
+  // An empty requirement makes the key optional: whether reads need one depends on the node.
+  const security = [{ apiKey: [] }, { bearer: [] }, ...(isRead ? [{}] : [])];
+  const schema = { ...others, ...(scope === 'anyone' ? {} : { security }) };
   if (!isContentBody(body)) return jsonSchemaTransform({ ...route, schema: { ...schema, body } });
   const described = jsonSchemaTransform({ ...route, schema });
   const content = Object.entries(body.content).map(([type, { schema: one }]) => {

@@ -39,7 +39,7 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access, FEATURES) };
   const { outbox, access } = options;
   const app = await createApp(options);
-  await documentApi(app, options.software, options.console?.has('/docs.js'));
+  await documentApi(app, options.software);
   appendRoutes(app, node);
   multiAppendRoute(app, node);
   for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);

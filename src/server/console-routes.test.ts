@@ -55,6 +55,20 @@ it('serves pages with a strict policy, compression and ETags', () =>
     });
   }));
 
+it('allows embedded images only in the API viewer, and no framing of it', () =>
+  withTempDir(async (folder) => {
+    await writeConsole(folder);
+    await withApi({ console: readConsole(folder), embedOrigins: ['https://app.example'] }, async (app) => {
+      const policyOf = async (url: string) =>
+        String((await app.inject({ url })).headers['content-security-policy']);
+      const [page, docs] = [await policyOf('/'), await policyOf('/docs')];
+      expect(page).toContain("img-src 'self';");
+      expect(page).toContain('frame-ancestors https://app.example;');
+      expect(page).toContain("require-trusted-types-for 'script'; trusted-types 'none'");
+      expect(docs).toBe(page.replace("img-src 'self'", '$& data:').replace('https://app.example', "'none'"));
+    });
+  }));
+
 it('serves no console unless enabled', () =>
   withApi({}, async (app) => {
     expect((await app.inject({ url: '/' })).statusCode).toBe(404);

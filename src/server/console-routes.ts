@@ -3,14 +3,14 @@
 import { readFileSync } from 'node:fs';
 import { hash } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { gzipSync } from 'node:zlib';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
 import { type App } from '../http/create-server.ts';
 import { acceptsGzip } from './tile-routes.ts';
 
 interface PageFile {
   readonly type: string;
   readonly bytes: Buffer;
-  readonly zipped: Buffer;
   readonly tag: string;
 }
 
@@ -21,14 +21,18 @@ export type ConsolePages = ReadonlyMap<string, PageFile>;
 export type FileName = readonly [path: string, name: string, type: string];
 
 const VERIFIER = '/verifier.html';
+const DOCS = '/docs';
 
 export const FILES: readonly FileName[] = [
   ['/', 'index.html', 'text/html; charset=utf-8'],
   [VERIFIER, 'verifier.html', 'text/html; charset=utf-8'],
   ['/console.js', 'console.js', 'text/javascript; charset=utf-8'],
-  ['/docs.js', 'docs.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],
+  [DOCS, 'docs.html', 'text/html; charset=utf-8'],
+  ['/docs.js', 'docs.js', 'text/javascript; charset=utf-8'],
+  ['/swagger-ui-bundle.js', 'swagger-ui-bundle.js', 'text/javascript; charset=utf-8'],
+  ['/swagger-ui.css', 'swagger-ui.css', 'text/css; charset=utf-8'],
 ];
 
 /** Content security policy: no external resources, inline scripts or cross-origin requests. */
@@ -44,6 +48,9 @@ export const POLICY = [
   "require-trusted-types-for 'script'",
   "trusted-types 'none'",
 ];
+
+/** The style sheet of Swagger UI embeds its icons. */
+const DOCS_POLICY = POLICY.map((rule) => (rule.startsWith('img-src') ? `${rule} data:` : rule));
 
 /** The policy that lets pages of these origins show the console in a frame. */
 export function embeddable(origins: readonly string[] = []): string[] {
@@ -85,24 +92,23 @@ function readBuilt<Found>(read: (built: string) => Found, folder = import.meta.d
 
 function readPage(path: string, type: string): PageFile {
   const bytes = readFileSync(path);
-  return {
-    type,
-    bytes,
-    zipped: gzipSync(bytes, { level: 9 }),
-    tag: `"${hash('sha256', bytes).slice(0, 32)}"`,
-  };
+  return { type, bytes, tag: `"${hash('sha256', bytes).slice(0, 32)}"` };
 }
 
 export function consoleRoutes(app: App, pages: ConsolePages, policy = POLICY): void {
   const headers = { ...HEADERS, 'content-security-policy': policy.join('; ') };
-  for (const [path, { type, bytes, zipped, tag }] of pages) {
-    app.get(path, { config: { scope: 'anyone' }, schema: { hide: true } }, (request, reply) => {
+  for (const [path, { type, bytes, tag }] of pages) {
+    // Compressed on first use and off the event loop, to delay neither startup nor appends.
+    let zipped: Promise<Buffer> | undefined;
+    app.get(path, { config: { scope: 'anyone' }, schema: { hide: true } }, async (request, reply) => {
       reply.headers({ ...headers, 'content-type': type, etag: tag });
       // A stricter policy inside the file covers its inline code, also offline.
       if (path === VERIFIER) reply.header('content-security-policy', "frame-ancestors 'none'");
+      if (path === DOCS) reply.header('content-security-policy', DOCS_POLICY.join('; '));
       if (request.headers['if-none-match'] === tag) return reply.code(304).send();
       if (!acceptsGzip(request.headers['accept-encoding'])) return reply.send(bytes);
-      return reply.header('content-encoding', 'gzip').send(zipped);
+      zipped ??= promisify(gzip)(bytes, { level: 9 });
+      return reply.header('content-encoding', 'gzip').send(await zipped);
     });
   }
 }

@@ -432,12 +432,15 @@ function inBrowser(browserPath: string): void {
   it('sends requests from the API documentation page', () =>
     withLog(async ({ page, url, client, errors }) => {
       await page.goto(`${url}/docs`);
-      await page.getByLabel('API key').fill(API_KEY);
-      await page.getByText('Try it').first().click();
-      await waitForText(page, `curl -X POST '${url}/events'`);
-      await page.getByLabel('Body, application/json').first().fill('{"event":"tried out"}');
-      await page.getByRole('button', { name: 'Send POST' }).first().click();
-      await waitForText(page, /^201 Created/);
+      await page.getByRole('button', { name: 'Authorize', exact: true }).click();
+      await page.locator('.auth-container input').first().fill(API_KEY);
+      await page.keyboard.press('Enter');
+      await page.locator('.close-modal').click();
+      await page.locator('.opblock-post [data-path="/events"]').click();
+      await page.getByRole('button', { name: 'Try it out' }).click();
+      await page.locator('.opblock textarea').fill('{"event":"tried out"}');
+      await page.getByRole('button', { name: 'Execute' }).click();
+      await page.locator('.live-responses-table').getByText('201', { exact: true }).waitFor();
       expect((await client.membership('tried out')).exists).toBe(true);
       expect(errors).toEqual([]);
     }));
