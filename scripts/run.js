@@ -29,7 +29,6 @@ const TOOLS = {
   },
   generate: {
     chart: 'generate/chart.ts',
-    fixtures: 'compatibility/generate.ts',
     scenarios: 'sim/record-scenarios.ts',
     screenshots: 'generate/screenshots.ts',
     vectors: 'vectors/generate.ts',

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Vectors of an independent implementation. Their entries have format 1, so only hyper tree paths
-// and consistency proofs apply.
+// Vectors of an independent implementation. Their entries have another layout, so only hyper tree
+// paths and consistency proofs apply.
 func TestIndependentVectors(t *testing.T) {
 	path := os.Getenv("QED_VECTORS")
 	data, err := os.ReadFile(cmp.Or(path, "../../../shared/vectors/trees.json"))

@@ -1,6 +1,6 @@
-// The `format` file. An archiver writes it first, so a checkpoint without it is from format 1.
+// The `format` file. An archiver writes it first, before any other file.
 import { QedError } from '../base/errors.ts';
-import { FORMAT_1_HINT, FORMAT_VERSION } from '../base/format-version.ts';
+import { FORMAT_VERSION } from '../base/format-version.ts';
 import { encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { type Files } from '../storage/archive-files.ts';
 
@@ -14,12 +14,14 @@ export async function checkArchiveFormat(files: Files): Promise<void> {
   // Another archiver may have created the archive in the meantime.
   file ??= await files.get(FORMAT);
   if (file && equalBytes(file.bytes, FORMAT_CONTENT)) return;
-  const found = file ? 'an unknown format' : 'format 1 (it has no "format" file)';
+  const found = file ? 'an unknown format' : 'no "format" file';
   throw new QedError(
     'node-mismatch',
     `${files.name} has ${found}, but format ${FORMAT_VERSION} is required`,
     {
-      hint: file ? 'Use the release that wrote it. Formats are not converted.' : FORMAT_1_HINT,
+      hint: file
+        ? 'Use the release that wrote it. Formats are not converted.'
+        : 'Check the location, or replace the file from a copy.',
     },
   );
 }

@@ -13,8 +13,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'log-empty': 'The log is empty, so there is nothing to prove or sign. Append an event first.',
   'system-event-rejected':
     'The change violates a rule of the log, such as a legal hold or a minimum age. Nothing was logged.',
-  'format-unsupported':
-    'The data has another format version and was not modified. Export it with the release that wrote it, then import it.',
+  'format-unsupported': 'The log has an entry of a kind that this release does not know. Upgrade qed.',
   'time-backwards': 'A record has an earlier timestamp than the previous record.',
   'record-out-of-order': 'A record does not follow the last applied one.',
   'record-malformed':

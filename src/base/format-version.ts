@@ -4,12 +4,6 @@ import { QedError } from './errors.ts';
 
 export const FORMAT_VERSION = 2;
 
-/** Proofs of format 1 remain verifiable only with a release that supports it. */
-export const FORMAT_1_HINT =
-  'The data was not modified. Serve it with the release that wrote it, and save its events with ' +
-  'qed client export. Then start this release in a new directory and append them as described in ' +
-  'docs/guides/operations.md#migrate-from-format-1. Keep the old log and release to verify its proofs.';
-
 export function formatTag(kind: 'store' | 'node' | 'etcd' | 'peer'): string {
   return `qed ${kind} v${FORMAT_VERSION}`;
 }
@@ -22,11 +16,6 @@ export function checkFormat(value: unknown, subject: string): void {
   throw new QedError(
     'node-mismatch',
     `${subject} has format ${found}, but format ${FORMAT_VERSION} is required`,
-    {
-      hint:
-        found === '1'
-          ? FORMAT_1_HINT
-          : 'Run a release with the format of the log on every node. Formats are not converted.',
-    },
+    { hint: 'Run a release with the format of the log on every node. Formats are not converted.' },
   );
 }

@@ -312,12 +312,3 @@ it('reports removed payloads', async () => {
   const [erasure] = await all(client.find('qed:erasure'));
   expect(JSON.parse(erasure!)).toMatchObject({ ranges: [[1, 1]], reason: 'requested by alice' });
 });
-
-it.each([
-  '{"version":0,"eventDigest":"ce2b","hyperDigest":"462e","time":1,"event":"a"}\n',
-  'version,time,eventDigest,hyperDigest,event,eventBase64,bytes\r\n',
-])('reports an export of format 1 as unsupported (%#)', async (text) => {
-  await open();
-  const trust = { log: api.node.identity.signer.verifier };
-  expect(await codeOfPromise(verifyExport([text], trust))).toBe('format-unsupported');
-});

@@ -1,5 +1,4 @@
 // The rows of an export. NDJSON and CSV have the same fields.
-import { QedError } from '../base/errors.ts';
 import { type Fields } from '../base/json.ts';
 import { decodeJson } from '../crypto/encoding.ts';
 import {
@@ -124,12 +123,8 @@ function parseRow(format: ExportFormat, text: string): Row {
   return { entry, payload, proof, text, format };
 }
 
-/** The start of an NDJSON or CSV export of format 1. */
-const FORMAT_1 =
-  /^(?:\{"version":\d+,"eventDigest":"\w+","hyperDigest":"\w+","time":|version,time,eventDigest,)/;
-
 export function startsExport(firstLine: string): boolean {
-  if (firstLine === CSV_HEADER || FORMAT_1.test(firstLine)) return true;
+  if (firstLine === CSV_HEADER) return true;
   if (firstLine.startsWith('{"proof":')) return firstLine.includes(`"format":"${EXPORT_FORMAT}"`);
   return /^\{"version":\d+,"time":\d+,"kind":\d+,/.test(firstLine) && firstLine.includes('"hyperDigest":');
 }
@@ -145,10 +140,6 @@ async function* readRows(parts: AsyncIterable<string> | Iterable<string>): Async
   let format: ExportFormat | undefined;
   for await (const text of readLines(parts)) {
     if (format === undefined) {
-      if (FORMAT_1.test(text))
-        throw new QedError('format-unsupported', 'cannot verify the export: it has format 1', {
-          hint: 'Verify it with the release that wrote it.',
-        });
       format = text.startsWith('{') ? 'ndjson' : 'csv';
       if (format === 'csv') {
         if (text !== CSV_HEADER) throw malformed('the file', 'is neither NDJSON nor CSV of this format');

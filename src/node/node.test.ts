@@ -359,14 +359,12 @@ describe('on a real directory', () => {
   it('rejects a data directory of another format without modifying it', () =>
     withTempDir(async (path) => {
       await withNode(path, {}, (node) => add(node, 'a'));
-      const floor = 'qed store v1\n0\n';
+      const floor = 'qed store v99\n0\n';
       await writeFile(join(path, 'db', 'FLOOR'), `${floor}${crc32(floor)}\n`);
       const files = async () =>
         (await readdir(path, { recursive: true })).map((name) => [name, statSync(join(path, name)).mtimeMs]);
       const before = await files();
-      const opening = open(path);
-      await expect(opening).rejects.toThrow('has format 1, but format 2 is required');
-      await expect(opening).rejects.toHaveProperty('hint', expect.stringContaining('qed client export'));
+      await expect(open(path)).rejects.toThrow('has format 99');
       expect(await files()).toEqual(before);
     }));
 

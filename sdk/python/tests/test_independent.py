@@ -1,6 +1,6 @@
 """Vectors of an independent implementation.
 
-Their entries have format 1, so only hyper tree paths and consistency proofs apply.
+Their entries have another layout, so only hyper tree paths and consistency proofs apply.
 """
 
 import json
