@@ -61,7 +61,6 @@ function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
         'etcd-ca',
         'etcd-cert',
         'etcd-key',
-        'move-log',
       ],
       'Engine:',
     )
@@ -171,7 +170,6 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
     advertisedHost: readHost(flags['advertise-host']),
     join: readJoin(flags, tls !== undefined),
     engine: flags.engine,
-    isMoved: flags['move-log'],
     signal: stopping.signal,
     hasDrills: flags.drills,
     isRebuilt: command === 'rebuild',

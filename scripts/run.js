@@ -16,7 +16,6 @@ const TOOLS = {
     'crash-balloon': 'chaos/crash/balloon.ts',
     'crash-gateways': 'chaos/crash/gateways.ts',
     'crash-server': 'chaos/crash/server.ts',
-    'engine-migration': 'chaos/engine-migration.ts',
     faults: 'chaos/faults/run.ts',
     fuzz: 'chaos/fuzz/verifier.ts',
     model: 'model/run.ts',

@@ -108,10 +108,6 @@ export const startOptions = {
   'etcd-ca': { type: 'string', describe: 'CA certificates for etcd, PEM' },
   'etcd-cert': { type: 'string', describe: 'Client certificate for etcd, PEM' },
   'etcd-key': { type: 'string', describe: 'Client key for etcd, PEM' },
-  'move-log': {
-    type: 'boolean',
-    describe: "Migrate this node's log to the given --engine; use once",
-  },
   'advertise-host': {
     type: 'string',
     describe: 'Host to advertise when listening on all interfaces',

@@ -434,6 +434,12 @@ describe('a node whose files were edited while it was down', () => {
   );
 });
 
+it('rejects a change of engine', () =>
+  withNodes(async (cluster) => {
+    await cluster.stop(await cluster.start('a'));
+    expect(await codeOfPromise(cluster.start('a', { engine: 'etcd' }))).toBe('engine-mismatch');
+  }));
+
 it('rebuilds only if a source is available and the data is not in use', () =>
   withNodes(async (cluster) => {
     const a = await cluster.start('a');
@@ -493,16 +499,14 @@ it('keeps the data of a majority that is rebuilt at once, although the last node
     await addWithRetry([leader], 'y');
   }));
 
-it.each<[string, Partial<ServerOptions>]>([
-  ['a rebuild', { isRebuilt: true }],
-  ['a move to etcd', { engine: 'etcd', isMoved: true }],
-])('%s does not set aside other files in the directory of the WAL', (_, options) =>
+it('does not set aside other files in the directory of the WAL for a rebuild', () =>
   withNodes(async (cluster) => {
     await cluster.stop(await cluster.start('a'));
-    writeFileSync(join(cluster.path, 'a', 'raft', 'log_key-2.pem'), '');
-    await expect(cluster.start('a', options)).rejects.toThrow('log_key-2.pem is not part of the WAL');
-  }),
-);
+    writeFileSync(join(cluster.path, 'a', 'raft', 'log_key.pem'), '');
+    await expect(cluster.start('a', { isRebuilt: true })).rejects.toThrow(
+      'log_key.pem is not part of the WAL',
+    );
+  }));
 
 it('joins over TLS with a trusted certificate, and keeps retrying otherwise', () =>
   withNodes(async (cluster) => {

@@ -14,7 +14,6 @@ import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harnes
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { restore } from '../node/recovery/restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { findOpenEpoch } from '../consensus/etcd/registration.ts';
@@ -24,7 +23,6 @@ import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { QedError } from '../base/errors.ts';
 import { rotateKey } from '../features/rotation/service.ts';
-import { closeLog } from '../features/closing/service.ts';
 import { TABLES } from '../features/tables.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 
@@ -75,13 +73,10 @@ itHere(`resumes from node state on request after etcd loses all data`, () =>
     expect(await codeOfPromise(cluster.start('a', on))).toBe('etcd-lost');
     expect(await codeOfPromise(cluster.start('b', on))).toBe('etcd-lost');
 
-    // Only a recovery may continue: b lacks an acknowledged event, and cannot know that.
-    const moved = { ...on, isMoved: true };
-    expect(await codeOfPromise(cluster.start('b', moved))).toBe('etcd-lost');
     await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
     const again = await cluster.start('a', on);
     await untilAdded(again, 'four');
-    const other = await cluster.start('b', moved);
+    const other = await cluster.start('b', { ...on, isRebuilt: true });
     await until('b catches up', () => isReady(other) && has(other, 'three') && has(other, 'four'));
     await untilAdded(other, 'five');
     await until(
@@ -174,10 +169,11 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
 
 itHere('neither removes nor rebuilds the only reachable node with the records that etcd lacks', () =>
   withEtcd(async (cluster, _etcd, on) => {
-    const embedded = await cluster.start('a', { ...on, engine: 'embedded' });
-    await untilAdded(embedded, 'one');
-    await cluster.stop(embedded);
-    const a = await cluster.start('a', { ...on, isMoved: true });
+    const first = await cluster.start('a', on);
+    await untilAdded(first, 'one');
+    await cluster.stop(first);
+    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
+    const a = await cluster.start('a', on);
     const b = await cluster.start('b', on);
     await until('b catches up', () => isReady(b) && has(b, 'one'));
     await cluster.stop(b);
@@ -234,7 +230,7 @@ itHere('removes a member that has registered since the last poll', () =>
   }),
 );
 
-itHere('stops serving reads on a removed node, and on one that the log has left', () =>
+itHere('stops serving reads on a removed node, and on one of a replaced cluster', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const [a, b, c] = [
       await cluster.start('a', on),
@@ -250,7 +246,7 @@ itHere('stops serving reads on a removed node, and on one that the log has left'
     await a.node.cluster.admin.remove('b');
     await expectNoReads(b, 'node-removed');
     await cluster.stop(a);
-    await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
+    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
     await expectNoReads(c, 'engine-mismatch');
   }),
 );
@@ -286,20 +282,19 @@ itHere('continues on an empty etcd after a recovery or a restore, but not with -
   }),
 );
 
-itHere('rejects a node that is ahead of the one that was recovered', () =>
-  withEtcd(async (cluster, etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
-    await untilAdded(a, 'one');
-    await until('both have it', () => has(b, 'one'));
-    await cluster.stop(b);
-    await untilAdded(a, 'two');
-    await cluster.stop(a);
-    await etcd.kill();
-    etcd.wipe();
-    await etcd.start();
-    await recover({ ...on, path: join(cluster.path, 'b'), logKeyPath: join(cluster.path, 'log_key.pem') });
-    await cluster.start('b', on);
-    expect(await codeOfPromise(cluster.start('a', { ...on, isMoved: true }))).toBe('engine-mismatch');
+itHere('creates no second log when it joins a cluster that is not on its etcd', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const a = await cluster.start('a');
+    const giveUp = new AbortController();
+    const starting = cluster.start('b', {
+      ...on,
+      ...joining(a),
+      signal: giveUp.signal,
+      onEvent(event) {
+        if (event.kind === 'join-retried' && event.why.includes('not on this etcd')) giveUp.abort();
+      },
+    });
+    await expect(starting).rejects.toThrow('aborted');
   }),
 );
 
@@ -317,105 +312,7 @@ itHere('rejects a recovered node once the recovery of another has replaced its c
       });
     expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
     await untilAdded(await cluster.start('a', lost), 'two');
-    expect(await codeOfPromise(cluster.start('b', { ...lost, isMoved: true }))).toBe('engine-mismatch');
-  }),
-);
-
-itHere('lets no second node continue a log that has left etcd', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
-    await untilAdded(a, 'one');
-    await cluster.stop(b, a);
-    await untilAdded(await cluster.start('a', { ...on, engine: 'embedded', isMoved: true }), 'two');
-    const moved = { ...on, isMoved: true };
-    expect(await codeOfPromise(cluster.start('b', { ...moved, engine: 'embedded' }))).toBe('engine-mismatch');
-    expect(await codeOfPromise(cluster.start('b', moved))).toBe('etcd-lost');
-    expect(await codeOfPromise(cluster.start('empty', on))).toBe('engine-mismatch');
-  }),
-);
-
-itHere('creates no log when an empty node is told to migrate one', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const moved = { ...on, isMoved: true };
-    expect(await codeOfPromise(cluster.start('c', { ...moved, engine: 'embedded' }))).toBe('not-found');
-
-    const a = await cluster.start('a');
-    await untilAdded(a, 'one');
-    let isWaiting = false;
-    const starting = cluster.start('b', {
-      ...moved,
-      ...joining(a),
-      onEvent: ({ kind }) => void (isWaiting ||= kind === 'join-retried'),
-    });
-    await until('b waits for the log', () => isWaiting);
-    await cluster.stop(a);
-    await cluster.start('a', moved);
-    const b = await starting;
-    await until('b has the log', () => isReady(b) && has(b, 'one'));
-  }),
-);
-
-itHere('switches engines only on request, and as a single node', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const a = await cluster.start('a');
-    await untilAdded(a, 'one');
-    const b = await cluster.start('b', {
-      join: { addresses: [a.addresses.mgmtAddr!], apiKey: 'key-of-the-operator', isTls: false },
-    });
-    await until('b has it', () => isReady(b) && has(b, 'one'));
-    await cluster.stop(b, a);
-    expect(await codeOfPromise(cluster.start('a', on))).toBe('engine-mismatch');
-    expect(await codeOfPromise(cluster.start('a', { ...on, isMoved: true }))).toBe('engine-mismatch');
-  }),
-);
-
-itHere('migrates a log to etcd and back with a follower, preserving its history', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const events = ['embedded', 'on etcd', 'embedded again', 'on etcd again'];
-    const signed: Snapshot[] = [];
-    /** The previously signed history must be a prefix of the current one. */
-    async function check(...servers: Server[]): Promise<void> {
-      const event = events[signed.length]!;
-      await untilAdded(servers.at(-1)!, event);
-      await until('all have it', () => servers.every((one) => isReady(one) && has(one, event)));
-      for (const { node } of servers) {
-        const { snapshot } = node.reader.latest().signedSnapshot;
-        for (const before of signed)
-          expect(node.reader.signed(before.version).signedSnapshot.snapshot).toEqual(before);
-        // The two joins are logged too.
-        expect(snapshot.version).toBe([0, 2, 4, 5][signed.length]);
-      }
-      signed.push(servers[0]!.node.reader.latest().signedSnapshot.snapshot);
-    }
-
-    let a = await cluster.start('a');
-    await check(a);
-    let b = await cluster.start('b', joining(a));
-    await until('b has it', () => isReady(b) && has(b, events[0]!));
-    await a.node.cluster.admin.remove('b');
-    await cluster.stop(b, a);
-
-    a = await cluster.start('a', { ...on, isMoved: true });
-    b = await cluster.start('b', { ...on, isMoved: true });
-    await check(a, b);
-    await cluster.stop(b, a);
-
-    a = await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
-    b = await cluster.start('b', { ...joining(a), isMoved: true });
-    await check(a, b);
-    await a.node.cluster.admin.remove('b');
-    await cluster.stop(b, a);
-
-    a = await cluster.start('a', { ...on, isMoved: true });
-    await check(a);
-
-    // A closed log can be migrated, and stays closed.
-    await closeLog(a.node, null);
-    expect((await add(a, 'too late')).code).toBe('log-closed');
-    await cluster.stop(a);
-    a = await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
-    await until('the node recovers', () => isReady(a));
-    expect((await add(a, 'too late')).code).toBe('log-closed');
+    expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
   }),
 );
 

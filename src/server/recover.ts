@@ -355,7 +355,7 @@ async function withoutWal(
     const { life, members, last } = found;
     // An interrupted recovery leaves a new cluster without members, which begins at this position.
     const isInterrupted = members.length === 0 && life.base === position;
-    if (!life.isOpen || (life.id !== entered?.life.id && !isInterrupted))
+    if (life.id !== entered?.life.id && !isInterrupted)
       return 'holds another cluster of this log: the log was already recovered';
     if (life.base + last <= position) return undefined;
     return `has records up to index ${life.base + last}: start this node once so that it applies them`;

@@ -12,7 +12,7 @@ const RULES = [
       // These move existing files or directories.
       'src/consensus/trace/trace-file.ts',
       'src/node/recovery/rebuild.ts',
-      'src/node/startup/engine-migration.ts',
+      'src/node/startup/data-directory.ts',
       'src/state/hyper-disk/tree-store.ts',
     ],
   },

@@ -50,8 +50,6 @@ export interface EtcdEngineOptions extends EngineOptions {
   readonly entered: Registration;
   readonly mac: MacFunction;
   readonly nodeKey: KeyObject;
-  /** True while migrating away from etcd. Allows reading the final records of a closed epoch. */
-  readonly isLeaving?: boolean | undefined;
 }
 
 const POLL_MS = 500;
@@ -106,7 +104,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const leaderLease = createLeaderLease({
     ...session,
     nodeId: self.nodeId,
-    mayLead: () => !failure && options.isLeaving !== true && (options.canParticipate?.() ?? true),
+    mayLead: () => !failure && (options.canParticipate?.() ?? true),
     isCaughtUp: () => records.behind === 0,
   });
   const send = createWriter({
@@ -205,14 +203,10 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       return new QedError('node-mismatch', `cannot authenticate etcd key ${logKeys.log} with the log key`, {
         hint: 'After a rotation, nodes on etcd still need the old key: see docs/guides/keys.md.',
       });
-    if (next.life.id !== epoch.id || !(next.life.isOpen || options.isLeaving))
-      return new QedError(
-        'engine-mismatch',
-        'the log has moved away from this etcd, or was recovered without this node',
-        {
-          hint: 'After qed recover, run qed rebuild. Otherwise start this node with the engine that the log has now: docs/guides/cluster.md, "Move to another engine".',
-        },
-      );
+    if (next.life.id !== epoch.id)
+      return new QedError('engine-mismatch', 'the log was recovered without this node', {
+        hint: 'Run qed rebuild on this node.',
+      });
     const seen = Math.max(view?.last ?? 0, appliedIndex - epoch.base);
     if (next.last < seen)
       return dataLossError(`it ends at revision ${next.last}, and this node has seen ${seen}`);

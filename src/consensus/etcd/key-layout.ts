@@ -28,10 +28,6 @@ export type MacFunction = (purpose: string, content: Uint8Array) => Uint8Array;
 export interface Epoch {
   readonly id: string;
   readonly base: number;
-  /** False once the log has moved to another engine. */
-  readonly isOpen: boolean;
-  /** The node that moved the log. Only that node may bootstrap the other engine. */
-  readonly movedBy?: string | undefined;
 }
 
 const MAC_BYTES = 32;
@@ -107,13 +103,11 @@ const epochSchema = z.strictObject({
   format: z.literal(formatTag('etcd')),
   id: z.string().regex(/^[0-9a-f]{16}$/),
   base: z.number().int().min(0),
-  isOpen: z.boolean(),
-  movedBy: z.string().optional(),
   mac: z.string(),
 });
 
-export function formatEpoch({ id, base, isOpen, movedBy }: Epoch, mac: MacFunction): string {
-  const content = { format: formatTag('etcd'), id, base, isOpen, movedBy };
+export function formatEpoch({ id, base }: Epoch, mac: MacFunction): string {
+  const content = { format: formatTag('etcd'), id, base };
   return JSON.stringify({ ...content, mac: encodeHex(mac('log', encodeUtf8(JSON.stringify(content)))) });
 }
 
@@ -121,8 +115,8 @@ export function formatEpoch({ id, base, isOpen, movedBy }: Epoch, mac: MacFuncti
 export function parseEpoch(value: Uint8Array, mac: MacFunction): Epoch | undefined {
   const parsed = epochSchema.safeParse(decodeJson(value));
   if (!parsed.success) return undefined;
-  const { id, base, isOpen, movedBy } = parsed.data;
-  const epoch = { id, base, isOpen, movedBy };
+  const { id, base } = parsed.data;
+  const epoch = { id, base };
   return formatEpoch(epoch, mac) === decodeUtf8(value) ? epoch : undefined;
 }
 

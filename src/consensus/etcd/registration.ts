@@ -1,4 +1,4 @@
-// Creates and closes a log's epoch in etcd, and registers nodes.
+// Creates and replaces a log's epoch in etcd, and registers nodes.
 //
 // Both require the log key, because other nodes verify the MAC on these values. A node id is bound
 // to one node key while the node is registered.
@@ -39,24 +39,24 @@ export interface RegistrationOptions {
   readonly origin: string;
   readonly mac: MacFunction;
   readonly node: NodeRecord;
-  /** The database has applied everything up to this index, on whatever engine. */
+  /** The database has applied everything up to this index. */
   readonly appliedIndex: number;
   /** False if the log must already exist in etcd. */
   readonly canBootstrap: boolean;
 }
 
-/** Returns undefined if there is no open epoch and `canBootstrap` is false. */
+/** Returns undefined if there is no epoch and `canBootstrap` is false. */
 export function registerInEtcd(options: RegistrationOptions): Promise<Registration | undefined> {
   const { mac, node, appliedIndex, canBootstrap } = options;
   return withClient(options, async (client, keys) => {
     for (;;) {
-      const { life: epoch, revision } = await readEpoch(client, keys, mac);
-      if (epoch?.isOpen) {
+      const epoch = await readEpoch(client, keys, mac);
+      if (epoch) {
         if (appliedIndex > epoch.base) throw isAhead(appliedIndex, epoch);
         return { life: epoch, id: await register(client, keys, epoch, mac, node) };
       }
       if (!canBootstrap) return undefined;
-      await createEpoch(client, keys, mac, { life: epoch, lifeRevision: revision }, appliedIndex);
+      await createEpoch(client, keys, mac, undefined, appliedIndex);
     }
   });
 }
@@ -66,16 +66,17 @@ async function createEpoch(
   client: EtcdClient,
   keys: LogKeys,
   mac: MacFunction,
-  previous: (Pick<ClusterView, 'life' | 'lifeRevision'> & { readonly last?: number }) | undefined,
+  previous: ClusterView | undefined,
   base: number,
 ): Promise<Epoch | undefined> {
-  const next = { id: randomBytes(8).toString('hex'), base, isOpen: true };
+  const next = { id: randomBytes(8).toString('hex'), base };
   // An old member that the recovery cannot reach may still append through etcd.
-  const compare =
-    previous?.life && previous.last !== undefined
-      ? [isUnchanged(keys.of(previous.life).last, previous.last)]
-      : [];
-  if (!(await writeEpoch(client, keys, mac, next, previous?.lifeRevision ?? 0, compare))) return undefined;
+  const unchanged = previous?.life ? [isUnchanged(keys.of(previous.life).last, previous.last)] : [];
+  const request = {
+    compare: [isUnchanged(keys.log, previous?.lifeRevision ?? 0), ...unchanged],
+    success: [put(keys.log, formatEpoch(next, mac))],
+  };
+  if (!(await client.call('kv/txn', request, txnResponse)).succeeded) return undefined;
   if (previous?.life)
     await client.call('kv/txn', { success: [remove(under(keys.of(previous.life).all))] }, txnResponse);
   return next;
@@ -86,7 +87,7 @@ export function inspectEtcd(
   options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
 ): Promise<ClusterView | undefined> {
   return withClient(options, async (client, keys) => {
-    const { life: epoch } = await readEpoch(client, keys, options.mac);
+    const epoch = await readEpoch(client, keys, options.mac);
     return epoch && readClusterView(client, keys.log, epoch, keys.of(epoch), options.mac);
   });
 }
@@ -132,50 +133,18 @@ export async function deregister(
 function isAhead(appliedIndex: number, { base }: Epoch): QedError {
   return new QedError(
     'engine-mismatch',
-    `this node has applied record ${appliedIndex}, but the log was migrated to this etcd at record ${base}`,
+    `this node has applied record ${appliedIndex}, but the log in this etcd begins at record ${base}`,
     {
-      hint: 'This node has records that were not migrated, or data from an earlier instance of the log. Save its data for investigation, then run qed rebuild.',
+      hint: 'This node has records that the cluster lacks, or data from an earlier instance of the log. Save its data for investigation, then run qed rebuild.',
     },
   );
 }
 
-/** Returns undefined if the log is not in this etcd or was migrated away. */
-export function findOpenEpoch(
+/** Returns undefined if the log is not in this etcd. */
+export function findEpoch(
   options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
 ): Promise<Epoch | undefined> {
-  return withClient(options, async (client, keys) => {
-    const { life: epoch } = await readEpoch(client, keys, options.mac);
-    return epoch?.isOpen ? epoch : undefined;
-  });
-}
-
-/**
- * Closes the log on etcd, so that no node can add anything. Its records can still be read. Succeeds
- * for one node only, which may repeat the call after an interruption.
- */
-export function closeEpoch(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
-  { id }: Pick<Epoch, 'id'>,
-  movedBy: string,
-): Promise<void> {
-  const { mac } = options;
-  return withClient(options, async (client, keys) => {
-    for (;;) {
-      const { life: epoch, revision } = await readEpoch(client, keys, mac);
-      if (epoch?.id !== id)
-        throw new QedError('engine-mismatch', 'cannot close the log in etcd: it was replaced');
-      if (epoch.movedBy === movedBy) return;
-      if (!epoch.isOpen)
-        throw new QedError(
-          'engine-mismatch',
-          `cannot migrate the log: ${epoch.movedBy ?? 'another node'} has already moved it off etcd`,
-          {
-            hint: 'Start this node with the --join-addr of that node and --move-log.',
-          },
-        );
-      if (await writeEpoch(client, keys, mac, { ...epoch, isOpen: false, movedBy }, revision)) return;
-    }
-  });
+  return withClient(options, (client, keys) => readEpoch(client, keys, options.mac));
 }
 
 async function withClient<Result>(
@@ -199,36 +168,16 @@ async function withClient<Result>(
   }
 }
 
-async function readEpoch(
-  client: EtcdClient,
-  { log }: LogKeys,
-  mac: MacFunction,
-): Promise<{ readonly life: Epoch | undefined; readonly revision: number }> {
+async function readEpoch(client: EtcdClient, { log }: LogKeys, mac: MacFunction): Promise<Epoch | undefined> {
   const { responses } = await client.call('kv/txn', { success: [range(one(log))] }, txnResponse);
   const kv = responses[0]?.kvs[0];
-  if (!kv) return { life: undefined, revision: 0 };
+  if (!kv) return undefined;
   checkFormat(decodeJson(kv.value), `the log at ${log} in etcd`);
   const epoch = parseEpoch(kv.value, mac);
-  if (epoch) return { life: epoch, revision: kv.mod_revision };
+  if (epoch) return epoch;
   throw new QedError('node-mismatch', `cannot authenticate etcd key ${log} with the log key`, {
     hint: 'Pass the log key of the other nodes with --private-key, or use another --etcd-prefix.',
   });
-}
-
-/** Returns false if the key was modified concurrently. */
-async function writeEpoch(
-  client: EtcdClient,
-  { log }: LogKeys,
-  mac: MacFunction,
-  epoch: Epoch,
-  revision: number,
-  compare: readonly object[] = [],
-): Promise<boolean> {
-  const request = {
-    compare: [isUnchanged(log, revision), ...compare],
-    success: [put(log, formatEpoch(epoch, mac))],
-  };
-  return (await client.call('kv/txn', request, txnResponse)).succeeded;
 }
 
 /**

@@ -24,7 +24,7 @@ export async function checkRemoval(view: ClusterView, nodeId: string, positionOf
     throw new QedError('bad-request', `${nodeId} is the last node and cannot be removed`, {
       hint: 'Start another node first.',
     });
-  // Records up to the base precede a migration or recovery, and were never in this epoch.
+  // Records up to the base precede a restore or recovery, and were never in this epoch.
   const index = (view.life?.base ?? 0) + Math.max(view.compacted, quorumDurableRevision(view));
   const positions = await Promise.all(votersOf({ ...view, members }).map(positionOf));
   const holders = positions.filter((position) => position !== undefined && position >= index).length;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { itUnless, optional } from '../../../testutils/fixtures/prerequisites.ts';
 import { whyNoTmpfs, withTmpfs } from '../../../testutils/fixtures/tmpfs.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
-import { checkOnlyWal, setAsideEngine } from '../startup/engine-migration.ts';
+import { checkOnlyWal } from '../startup/data-directory.ts';
 import { setAside } from './rebuild.ts';
 
 let path: string;
@@ -13,18 +13,15 @@ beforeEach(async () => {
 });
 afterEach(() => rm(path, { recursive: true }));
 
-it.each([
-  ['a rebuild', 'set-aside', (raftPath: string) => setAside({ path, raftPath }, 0)],
-  ['an engine move', 'moved', (raftPath: string) => setAsideEngine(raftPath, 0)],
-])('%s keeps a symbolic link, and renames its target', async (_, suffix, run) => {
+it('keeps a symbolic link, and renames its target', async () => {
   const [link, target] = [join(path, 'raft'), join(path, 'fast', 'wal')];
   await mkdir(target, { recursive: true });
   await writeFile(join(target, 'old.wal'), '');
   await symlink(target, link);
-  await run(link);
+  await setAside({ path, raftPath: link }, 0);
   expect((await lstat(link)).isSymbolicLink()).toBe(true);
   expect(await readdir(link)).toEqual([]);
-  expect(await readdir(`${target}.${suffix}-1970-01-01T00-00-00-000Z`)).toContain('old.wal');
+  expect(await readdir(`${target}.set-aside-1970-01-01T00-00-00-000Z`)).toContain('old.wal');
 });
 
 const noTmpfs = whyNoTmpfs();
@@ -33,7 +30,7 @@ itUnless(noTmpfs && optional(noTmpfs))('moves a WAL on a mount point into a subd
     const segment = '0000000000000001.wal';
     const runs = {
       'set-aside-1970-01-01T00-00-00-000Z': () => setAside({ path, raftPath }, 0),
-      'moved-1970-01-01T00-00-00-001Z': () => setAsideEngine(raftPath, 1),
+      'set-aside-1970-01-01T00-00-00-001Z': () => setAside({ path, raftPath }, 1),
     };
     for (const [name, run] of Object.entries(runs)) {
       await writeFile(join(raftPath, segment), 'corrupt');

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodeDisk } from '../../storage/disk.ts';
-import { etcdFolder, setAsideDirectory } from '../startup/engine-migration.ts';
+import { etcdFolder, setAsideDirectory } from '../startup/data-directory.ts';
 
 export interface NodeData {
   /** The data directory. */
@@ -30,6 +30,6 @@ export async function setAside({ path, raftPath }: NodeData, now: number): Promi
   const renamed: string[] = [];
   // The log is renamed first. Without it the node has to join again, even if renaming the rest
   // fails.
-  for (const directory of directories) renamed.push(await setAsideDirectory(directory, 'set-aside', now));
+  for (const directory of directories) renamed.push(await setAsideDirectory(directory, now));
   return renamed;
 }

@@ -1,5 +1,4 @@
-// Opens the etcd engine: bootstraps the log, registers the node or resumes its registration,
-// migrating from the embedded engine if needed.
+// Opens the etcd engine: bootstraps the log, registers the node or resumes its registration.
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { RECORD_ROW_BYTES, recordId } from '../../state/applied-records.ts';
@@ -8,11 +7,10 @@ import { encodeHex, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { type LastRecord } from '../../consensus/cluster-engine.ts';
-import { openEmbeddedEngine } from '../../consensus/embedded/cluster.ts';
 import {
   deregister,
   registerInEtcd,
-  findOpenEpoch,
+  findEpoch,
   inspectEtcd,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
@@ -22,17 +20,14 @@ import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import {
-  drain,
-  engineOf,
   etcdFolder,
   isRestored,
   readRegistration,
   restoredCannotJoin,
-  setAsideEngine,
   writeRegistration,
   type StartupContext,
   type EngineOpener,
-} from './engine-migration.ts';
+} from './data-directory.ts';
 import { type Identity } from './identity.ts';
 import { createByteMac } from './join-mac.ts';
 
@@ -48,8 +43,7 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   if (!etcd) throw new QedError('option-malformed', 'the etcd engine requires --etcd-endpoints');
   const target = await resolveEtcdTarget(etcd, identity, context.joinContext.signal);
   const before = await readRegistration(path);
-  const isKnown = before !== undefined && before.id > 0;
-  const isResumed = isKnown && !(context.isMoved && (await hasMoved(target, before)));
+  const isResumed = before !== undefined && before.id > 0;
   const entered = isResumed ? before : await register(context, target, before);
   const folder = etcdFolder(path);
   return {
@@ -87,7 +81,7 @@ export async function resolveEtcdTarget(
   let rejection: unknown;
   for (let at = 0; at < targets.length;) {
     try {
-      await findOpenEpoch(targets[at]!);
+      await findEpoch(targets[at]!);
       return targets[at]!;
     } catch (error) {
       if (!(error instanceof QedError) || signal?.aborted) throw error;
@@ -100,42 +94,27 @@ export async function resolveEtcdTarget(
   throw rejection;
 }
 
-/** True if the registration is stale: the log moved to another etcd, or etcd lost it. */
-async function hasMoved(target: EtcdTarget, { life }: Registration) {
-  return (await findOpenEpoch(target))?.id !== life.id;
-}
-
 async function register(
   context: StartupContext,
   target: EtcdTarget,
   before: Registration | undefined,
 ): Promise<Registration> {
-  const { path, raftPath, self, identity, state, joinContext, isMoved, now } = context;
+  const { path, self, identity, state, joinContext } = context;
   const node = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
   // A node that was on etcd may lack acknowledged records, so only `recover` continues from it.
-  const isEmpty = engineOf(path) === undefined && !isRestored(path);
-  // An empty node has nothing to migrate, so it waits for the node that has.
-  const canBootstrap = !before && !(isEmpty && (isMoved || context.cluster));
+  // A node that has found a cluster waits for its log.
+  const canBootstrap = !before && !context.cluster;
   for (let tries = 1; ; tries++) {
     try {
-      const life = await findOpenEpoch(target);
+      const life = await findEpoch(target);
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== state.position) throw restoredCannotJoin(path, 'in etcd');
       // Each recovery appends its own suspension of keys, so two recovered histories conflict.
       const isRecovered = before?.id === 0 && state.position > 0;
       if (life && isRecovered && life.id !== before.life.id) throw recoveryReplaced();
-      if (!life && before && isMoved) throw notOnEtcd();
-      const isFirst = canBootstrap && !life;
-      if (isFirst && isEmpty) await checkNotMoved(target);
-      if (isFirst) checkCurrentKey(target, identity);
-      if (isFirst && state.position === 0) context.checkBootstrap();
-      const isEmbedded = engineOf(path) === 'embedded' && isMoved;
-      if (isFirst && isEmbedded) await leaveEmbedded(context);
+      if (canBootstrap && !life && state.position === 0) context.checkBootstrap();
       const entered = await registerInEtcd({ ...target, node, appliedIndex: state.position, canBootstrap });
       if (entered) {
-        // This order ensures that an embedded log found next to an etcd registration is always
-        // newer.
-        if (!before) await setAsideEngine(raftPath, now);
         await writeRegistration(path, entered);
         return entered;
       }
@@ -158,52 +137,10 @@ function checkCurrentKey({ mac }: EtcdTarget, { signer }: Identity): void {
   });
 }
 
-/** The log continues elsewhere, so a new one would fork it. */
-async function checkNotMoved(target: EtcdTarget): Promise<void> {
-  const movedBy = (await inspectEtcd(target))?.life?.movedBy;
-  if (movedBy === undefined) return;
-  throw new QedError('engine-mismatch', `cannot create the log: ${movedBy} has moved it off this etcd`, {
-    hint: 'Start this node with the engine and settings of the other nodes, and --join-addr.',
-  });
-}
-
 function recoveryReplaced(): QedError {
   return new QedError('engine-mismatch', 'cannot start: another node was recovered after this one', {
     hint: 'Start that node, then run qed rebuild on this one.',
   });
-}
-
-function notOnEtcd(): QedError {
-  return new QedError(
-    'etcd-lost',
-    'cannot migrate the log: it is not on this etcd, and this node may lack its last records',
-    {
-      hint: 'Check --etcd-endpoints and --etcd-prefix. To change etcd clusters, move to the embedded engine first. If etcd has lost its data, run qed recover: see docs/guides/recovery.md.',
-    },
-  );
-}
-
-/** Applies all records of the embedded engine. The node must be the only member. */
-async function leaveEmbedded({ raftPath, identity, self, state }: StartupContext): Promise<void> {
-  const log = await openEmbeddedEngine({
-    directory: raftPath,
-    self,
-    nodeKey: identity.nodeKey,
-    listen: '127.0.0.1:0',
-    start: 'resume',
-    appliedIndex: state.position,
-    serve: () => Promise.resolve(undefined),
-  });
-  try {
-    const names = log.members().map(({ nodeId }) => nodeId);
-    if (names.some((name) => name !== self.nodeId))
-      throw new QedError('engine-mismatch', `the log still belongs to the cluster of ${names.join(', ')}`, {
-        hint: 'Start the nodes with --engine embedded and remove all but one with qed member remove NODE. Migrate that node first, then the others.',
-      });
-    await drain(log, state);
-  } finally {
-    await log.close();
-  }
 }
 
 /** Undefined unless this is an append record. */
@@ -236,7 +173,7 @@ export async function leaveForRebuild(
 ): Promise<void> {
   const target = await resolveEtcdTarget(etcd, identity);
   const view = await inspectEtcd(target);
-  if (!view?.life?.isOpen || view.members.every(({ nodeId }) => nodeId === identity.nodeId))
+  if (!view?.life || view.members.every(({ nodeId }) => nodeId === identity.nodeId))
     throw new QedError('unreachable', 'cannot rebuild: no other node of this log is registered in etcd', {
       hint: 'Check --etcd-endpoints, --etcd-prefix and --origin.',
     });

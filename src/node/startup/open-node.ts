@@ -51,7 +51,7 @@ import {
   restoredCannotJoin,
   type StartupContext,
   type EngineName,
-} from './engine-migration.ts';
+} from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { checkStopped, setAside } from '../recovery/rebuild.ts';
 import { openTracing } from '../tracing.ts';
@@ -71,10 +71,7 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly join?: JoinOptions | undefined;
   /** The consensus engine. Default: embedded. */
   readonly engine?: EngineName | undefined;
-  /** The etcd cluster to use or migrate from. */
   readonly etcd?: EtcdConfig | undefined;
-  /** Migrates the log to `engine`. */
-  readonly isMoved?: boolean | undefined;
   /** Sets the existing data aside and joins as a new node would. */
   readonly isRebuilt?: boolean | undefined;
   /** True if the log already exists, so this node must not bootstrap an empty one. */
@@ -96,7 +93,7 @@ const loadEtcd = () => import('./open-etcd.ts');
 
 /** Opens a node. If one part cannot be opened, those opened before it are closed again. */
 export async function openNode(options: OpenNodeOptions): Promise<Node> {
-  const { path, etcd, engine = 'embedded', isMoved = false, onEvent = () => undefined } = options;
+  const { path, etcd, engine = 'embedded', onEvent = () => undefined } = options;
   const raftPath = options.raftPath ?? join(path, 'raft');
   const opened: (() => Promise<void>)[] = [];
   async function keep<Part extends { close: () => Promise<void> }>(opening: Promise<Part>): Promise<Part> {
@@ -107,8 +104,8 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
   try {
     await makeDataDirectory(path);
     checkRestoreFinished(path);
-    checkEngine(path, engine, isMoved);
-    if (options.isRebuilt || (engine === 'etcd' && engineOf(path) !== 'etcd')) await checkOnlyWal(raftPath);
+    checkEngine(path, engine);
+    if (options.isRebuilt) await checkOnlyWal(raftPath);
     const rejoined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
     checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
@@ -153,15 +150,12 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       cluster,
       joined: rejoined?.joined,
       joinContext: createJoinContext(options),
-      isMoved,
       checkBootstrap: () => checkBootstrap(options),
-      now: options.now(),
       onJoined: (members) => onEvent({ kind: 'join-accepted', members }),
     };
     const opener = await (engine === 'etcd'
       ? (await loadEtcd()).prepareEtcd(context)
       : prepareEmbedded(context));
-    if (isMoved && !opener.isNew) onEvent({ kind: 'migration-ignored' });
     async function openLog(hooks: NodeHooks): Promise<ClusterEngine> {
       const log = await opener.openLog(hooks);
       saveIdentity(path, identity);

@@ -1,7 +1,4 @@
-// Detects a data directory's consensus engine, and supports migration between engines.
-//
-// One up-to-date node bootstraps the new engine after the old engine's last record, so indexes stay
-// monotonic and the state is unchanged. The other nodes join with their data and catch up.
+// The files of a data directory that determine its consensus engine and how the node starts.
 //
 //   raft/              the embedded engine
 //   etcd/place.json    this node's registration in etcd
@@ -13,9 +10,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
-import { timeoutSignal } from '../../base/clock.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
-import { type Engine } from '../../consensus/engine.ts';
 import { type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
@@ -43,10 +38,8 @@ export interface StartupContext {
   /** Set if a rebuild has already joined that cluster. */
   readonly joined: JoinResponse | undefined;
   readonly joinContext: JoinContext;
-  readonly isMoved: boolean;
   /** Throws if this node must not bootstrap an empty log. */
   readonly checkBootstrap: () => void;
-  readonly now: number;
   readonly onJoined: (nodeIds: readonly string[]) => void;
 }
 
@@ -65,7 +58,7 @@ export type EngineName = 'etcd' | 'embedded';
 
 const registrationFile = z.strictObject({
   format: z.literal('qed etcd place v1'),
-  life: z.strictObject({ id: z.string(), base: z.number().int().min(0), isOpen: z.boolean() }),
+  life: z.strictObject({ id: z.string(), base: z.number().int().min(0) }),
   id: z.number().int().min(0),
 });
 
@@ -115,16 +108,15 @@ export function engineOf(path: string): EngineName | undefined {
   return hasIdentity(path) ? 'embedded' : undefined;
 }
 
-/** Rejects a change of engine unless a migration was requested. */
-export function checkEngine(path: string, wanted: EngineName, isMoved: boolean): void {
+export function checkEngine(path: string, wanted: EngineName): void {
   const has = engineOf(path);
-  if (has === undefined || has === wanted || isMoved) return;
+  if (has === undefined || has === wanted) return;
   const name = (engine: EngineName): string => (engine === 'etcd' ? 'etcd' : 'the embedded engine');
   throw new QedError(
     'engine-mismatch',
     `the log in ${path} is on ${name(has)}, but the node is configured for ${name(wanted)}`,
     {
-      hint: `Start with --engine ${has}. To migrate the log, add --move-log; see docs/guides/cluster.md.`,
+      hint: `Start with --engine ${has}.`,
     },
   );
 }
@@ -155,7 +147,7 @@ const isWalFile = (name: string): boolean =>
   /^(lock$|\d{16}\.wal)/.test(name) || name.startsWith(COUNTERS_FILE);
 
 const isInWalDirectory = (name: string): boolean =>
-  isWalFile(name) || /^(lost\+found$|(set-aside|moved)-\d{4}-)/.test(name);
+  isWalFile(name) || /^(lost\+found$|set-aside-\d{4}-)/.test(name);
 
 /**
  * Throws unless the WAL's directory can be set aside. Operators delete what was set aside, so it
@@ -170,20 +162,15 @@ export async function checkOnlyWal(raftPath: string): Promise<void> {
   });
 }
 
-/** Renames the old engine's directory after a migration. */
-export async function setAsideEngine(folder: string, now: number): Promise<void> {
-  if (existsSync(folder)) await setAsideDirectory(folder, 'moved', now);
-}
-
 /**
  * Renames a directory, and returns its new name. A symbolic link stays and gets an empty target, so
  * that new data is written to the same disk. A WAL on a mount point moves to a subdirectory.
  */
-export async function setAsideDirectory(directory: string, label: string, now: number): Promise<string> {
+export async function setAsideDirectory(directory: string, now: number): Promise<string> {
   try {
     const isLink = (await lstat(directory)).isSymbolicLink();
     const target = isLink ? await realpath(directory) : directory;
-    const name = `${label}-${new Date(now).toISOString().replace(/[:.]/g, '-')}`;
+    const name = `set-aside-${new Date(now).toISOString().replace(/[:.]/g, '-')}`;
     try {
       await rename(target, `${target}.${name}`);
     } catch (error) {
@@ -211,25 +198,4 @@ async function moveWal(from: string, to: string): Promise<string> {
     await syncDirectory(from);
   }
   return to;
-}
-
-const TIMEOUT_MS = 30_000;
-
-/** Applies all that is committed, durably. */
-export async function drain(
-  log: Pick<Engine, 'readIndex' | 'committed'>,
-  state: Pick<StateMachine, 'position' | 'applyAll' | 'flush'>,
-): Promise<void> {
-  const end = await log.readIndex(timeoutSignal(TIMEOUT_MS));
-  let { position } = state;
-  while (position < end) {
-    const next = await log.committed(position);
-    if ('missing' in next)
-      throw new QedError('engine-mismatch', 'cannot migrate: this node lacks records that were compacted', {
-        hint: 'Run it on its current engine until it is ready, then migrate the log.',
-      });
-    for (let at = 0; at < next.records.length;) at += await state.applyAll(next.records.slice(at));
-    position = next.upTo;
-  }
-  await state.flush({ durable: true });
 }
