@@ -86,16 +86,7 @@ export {
   type SeriesOptions,
 } from './series.ts';
 export { type LogEnd } from '../protocol/proofs/succession.ts';
-export {
-  falseIndex,
-  falseLink,
-  falseMap,
-  splitView,
-  conflictingProofs,
-  type Evidence,
-  type FalseIndex,
-  type FalseLink,
-} from '../protocol/evidence/evidence.ts';
+export { falseLink, splitView, type Evidence, type FalseLink } from '../protocol/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../protocol/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';

@@ -1,17 +1,11 @@
 // Builds evidence from genuine responses and edits each field. None of it may convict the log.
 import { writeFileSync } from 'node:fs';
-import {
-  afterClosing,
-  inconsistent,
-  splitView,
-  conflictingProofs,
-  twoSuccessors,
-} from '../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView } from '../../src/protocol/evidence/evidence.ts';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { qed } from './command-scenarios.ts';
 import { documentEdits } from './edits.ts';
-import { firstKeyOf, NOW } from './logs.ts';
+import { logKeyOf, NOW } from './logs.ts';
 import { createProxy } from './proxy.ts';
 import { digestOf } from './scenario.ts';
 import { clientOf } from './sdk-scenarios.ts';
@@ -21,13 +15,13 @@ import { convicts, createRun, isRejection, type Environment, type Violation } fr
 const encode = (json: unknown): Uint8Array => encodeUtf8(JSON.stringify(json));
 
 export async function sweepEvidence(environment: Environment): Promise<Violation[]> {
-  const { context } = createRun(environment, { logs: ['closed'] }, 'key');
+  const { context } = createRun(environment, {}, 'key');
   const { network } = createProxy(environment.logs.older, new Map(), NOW);
   const before = await clientOf({ ...context, network }).membership('deposit');
   const after = await clientOf(context).membership('deposit');
   const [old, last] = [before.signedSnapshot, after.signedSnapshot];
   const { proof } = await clientOf(context).incremental(old.snapshot.version, last.snapshot.version);
-  const { verifier: log, signCheckpoint } = createLogSigner('example.org/closed', firstKeyOf('closed'));
+  const { verifier: log, signCheckpoint } = createLogSigner('example.org/open', logKeyOf('open'));
 
   /** Whether the SDK and the command find the evidence conclusive. */
   async function verdicts(bytes: Uint8Array): Promise<boolean[]> {
@@ -38,7 +32,7 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
         throw error;
       },
     );
-    return [convicts(decodeJson(bytes), context.logs[0]!), out.includes('"conclusive": true')];
+    return [convicts(decodeJson(bytes), context.log), out.includes('"conclusive": true')];
   }
 
   const fork = signCheckpoint({ size: last.snapshot.version + 1, root: digestOf('fork') });
@@ -54,10 +48,6 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
       startRoot: old.snapshot.historyDigest,
       hashes: proof.hashes,
     }),
-    afterClosing(log, old, last.checkpoint),
-    afterClosing(log, last, old.checkpoint),
-    twoSuccessors(log, old.checkpoint, last.checkpoint),
-    conflictingProofs(log, before, after),
   ]) {
     const bytes = encode(evidence);
     for (const { name, apply } of [

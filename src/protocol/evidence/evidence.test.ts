@@ -1,10 +1,6 @@
 // Builds each kind of evidence as an agent would. It must be conclusive against dishonest logs and
 // never against an honest one. Mutating a document must not prove a different claim.
-import {
-  GHOST,
-  forgeries,
-  ForgedHyperTree,
-} from '../../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
+import { forgeries, ForgedHyperTree } from '../../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { forgedLog, withTime } from '../../../testutils/adversarial/forgeries/forged-log.ts';
 import { jsonMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
@@ -29,22 +25,19 @@ import { signSuccession } from '../../crypto/signer.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { concat } from '../../crypto/encoding.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../trees/history/reader.ts';
-import { HyperTree } from '../../trees/hyper/tree.ts';
 import {
   afterClosing,
   contradiction,
-  falseMap,
   falseTime,
   hyperMismatch,
   inconsistent,
   refusedProof,
   splitView,
-  conflictingProofs,
   twoSuccessors,
   type Evidence,
 } from './evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from './verify.ts';
-import { parseMembership, parseSignedSnapshot, type SignedSnapshot } from '../proofs/proof.ts';
+import { formatHyper, parseMembership, parseSignedSnapshot, type SignedSnapshot } from '../proofs/proof.ts';
 import { closing } from '../../../testutils/fixtures/replay-inputs.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 
@@ -173,80 +166,10 @@ describe('two checkpoints of different sizes', () => {
   });
 });
 
-describe('two proofs for one event', () => {
-  const response = (of: SignedLog, event: string) => parseMembership(of.membership(digestOf(event)));
-  const short = signedLog([names('a b')]);
-  const moved = signedLog([names('b a'), names('c')]);
-
-  it.each([
-    ['present, then absent', response(short, 'b'), response(rewritten, 'b')],
-    ['absent, but present earlier', response(rewritten, 'b'), response(short, 'b')],
-    ['two first versions', response(short, 'b'), response(moved, 'b')],
-    ['two entries', response(short, 'a'), response(rewritten, 'a')],
-  ])('convict: %s', (_name, one, other) => {
-    expect(check(conflictingProofs(log, one, other))).toMatchObject({
-      kind: 'conflicting-proofs',
-      conclusive: true,
-    });
-  });
-
-  it.each([
-    ['not there yet', response(short, 'c'), response(honest, 'c'), 'evidence-void'],
-    ['the same twice', response(honest, 'b'), response(honest, 'b'), 'evidence-void'],
-    ['absent twice', response(honest, 'z'), response(rewritten, 'z'), 'evidence-void'],
-    ['two queries', response(honest, 'a'), response(honest, 'b'), 'query-mismatch'],
-    [
-      'another log',
-      response(honest, 'a'),
-      response(signedLog([names('b')], { seed: 2 }), 'a'),
-      'note-unsigned',
-    ],
-  ])('do not: %s', (_name, one, other, code) => {
-    expect(verdict(conflictingProofs(log, one, other))).toBe(code);
-  });
-});
-
 describe('a hyper tree that is not derived from the log', () => {
   const batches = [names('a b'), names('c d'), names('e a f'), names('g')];
   const dishonest = (forgery: keyof typeof forgeries, from: number): SignedLog =>
     signedLog(batches, { tree: new ForgedHyperTree(forgeries[forgery](from)) });
-
-  /** Pairs the entry at a version with the latest hyper tree's proof for an event. */
-  function mapAgainst(of: SignedLog, version: number, eventDigest: Uint8Array, tree: HyperTree): Evidence {
-    const last = of.snapshots.at(-1)!.version;
-    const entry = { version, ...of.balloon.entry(version) };
-    const history = inclusionProof(of.balloon.view, version, last + 1);
-    const { version: first, path, leaf } = tree.prove(eventDigest);
-    const other = leaf && { eventDigest: leaf.key, version: leaf.version };
-    return falseMap(
-      log,
-      { signedSnapshot: signed(of, last), entry, history },
-      { eventDigest, version: first, hyper: { path, leaf: other } },
-    );
-  }
-
-  it.each([
-    ['an event left out', 'omission', 3, digestOf('d')],
-    ['a first version that is too late', 'version', 2, digestOf('c')],
-    ['an event from another version', 'ghost', 3, GHOST],
-  ] as const)('is proven by an entry: %s', (_name, forgery, version, eventDigest) => {
-    const tree = new ForgedHyperTree(forgeries[forgery](2));
-    const evidence = mapAgainst(signedLog(batches, { tree }), version, eventDigest, tree);
-    expect(check(evidence)).toMatchObject({ kind: 'false-map', conclusive: true });
-  });
-
-  it('yields no evidence where it is correct', () => {
-    const tree = new HyperTree(nativeHash);
-    const of = signedLog(batches, { tree });
-    const pairs = [
-      [0, 'a'],
-      [5, 'a'],
-      [0, 'b'],
-      [3, 'z'],
-    ] as const;
-    for (const [version, event] of pairs)
-      expect(verdict(mapAgainst(of, version, digestOf(event), tree))).toBe('evidence-void');
-  });
 
   /**
    * The evidence that an agent makes after replaying the log up to a batch. It uses the checkpoint
@@ -446,25 +369,21 @@ describe('an event that encodes a hyper tree node', () => {
     leafAsEvent(8),
     ...Array.from({ length: 12 }, (_, seed) => nodeAsEvent(digestOf(`${seed}`))),
   ];
-  const of = signedLog([names('a b c'), events.map(nativeHash.digest), names('d e')]);
+  const batches = [names('a b c'), events.map(nativeHash.digest)];
+  const before = signedLog(batches);
+  const { size } = before.balloon;
 
   it('cannot incriminate an honest log with a path below its leaf', () => {
     let denied = 0;
     for (const event of events) {
-      const there = parseMembership(of.membership(nativeHash.digest(event)));
-      const proof = deniedBelowLeaf(event, there.proof);
+      const digest = nativeHash.digest(event);
+      const proof = deniedBelowLeaf(event, parseMembership(before.membership(digest)).proof);
       if (proof === undefined) continue;
       denied += 1;
-      const absent = { ...there, proof };
-      expect(verdict(conflictingProofs(log, there, absent))).toBe('hyper-mismatch');
-      expect(verdict(conflictingProofs(log, absent, there))).toBe('hyper-mismatch');
-      const { eventDigest, version, entry, history } = there.proof;
-      const under = {
-        signedSnapshot: there.signedSnapshot,
-        entry: { version: version!, eventDigest, ...entry! },
-        history: history!,
-      };
-      expect(verdict(falseMap(log, under, proof))).toBe('hyper-mismatch');
+      // If the event counted as absent, logging it again would have to change the hyper digest.
+      const claim = claimFalseBatch(signedLog([...batches, [digest]]), size, size + 1, size);
+      const steps = [{ version: null, hyper: formatHyper(proof.hyper) }];
+      expect(verdict({ ...claim, steps })).toBe('hyper-mismatch');
     }
     expect(denied).toBeGreaterThan(1);
   });
@@ -489,7 +408,6 @@ describe('mutated evidence', () => {
   const tree = new ForgedHyperTree(forgeries.ghost(2));
   const batches = [names('a b'), names('c')];
   const of = signedLog(batches, { tree });
-  const { path } = tree.prove(GHOST);
   const documents: Record<string, Evidence> = {
     'split-view': splitView(log, note(honest, 5), note(rewritten, 5)),
     inconsistent: inconsistent(log, note(honest, 2), note(rewritten, 5), {
@@ -498,15 +416,7 @@ describe('mutated evidence', () => {
     }),
     'after-closing': afterClosing(log, signed(signedLog([names('a b c'), closing]), 3), note(honest, 5)),
     'two-successors': twoSuccessors(log, named(7, 3), named(8, 3)),
-    'false-map': falseMap(
-      log,
-      {
-        signedSnapshot: signed(of, 2),
-        entry: { version: 2, ...of.balloon.entry(2) },
-        history: inclusionProof(of.balloon.view, 2, 3),
-      },
-      { eventDigest: GHOST, version: 2, hyper: { path, leaf: null } },
-    ),
+    'false-batch': claimFalseBatch(of, 2, 3, 2),
   };
 
   it.each(Object.keys(documents))('is rejected or proves the same claim: %s', (name) => {

@@ -11,18 +11,11 @@
 //                   Two checkpoints of one size with different roots.
 //   inconsistent    "notes": [older, newer], "startRoot", "hashes"
 //                   The newer log does not extend the older one.
-//   conflicting-proofs "memberships": [a, b]
-//                   Two proofs about one event. Each is valid, but they cannot both be true.
-//   false-map       "signedSnapshot", "eventDigest", "version", "hyper", "entry", "history"
-//                   A hyper tree proof for an event, and an entry under the same signature
-//                   that contradicts it.
 //   false-batch     "note", "later"?, "peaks", "before", "entries", "steps", "index"?
 //                   A batch with an invalid shape, or with its paths in the hyper tree or the
 //                   index, which lead to another root than the signed one.
 //   false-link      "note", "key", "event", "other"
 //                   A link that skips an event of its chain or names an invalid predecessor.
-//   false-index     "signedSnapshot", "key", "index", "event"
-//                   An index proof, and an event under the same signature that contradicts it.
 //   false-time      "note", "entries"
 //                   Entries with decreasing or invalid times.
 //   after-closing   "signedSnapshot", "note"
@@ -59,13 +52,10 @@ import {
   formatEntryRest,
   type EntryRestJson,
   formatHyper,
-  formatMembership,
   formatSignedSnapshot,
   parseIncremental,
-  type MembershipJson,
   type MembershipProof,
   type MembershipProofJson,
-  type SignedMembership,
   type SignedSnapshot,
   type SignedSnapshotJson,
 } from '../proofs/proof.ts';
@@ -136,15 +126,6 @@ export interface FalseLink {
   readonly other: RawEvent | null;
 }
 
-export interface FalseIndex {
-  readonly signedSnapshot: SignedSnapshot;
-  readonly key: Uint8Array;
-  /** The snapshot's index, pruned to the key. */
-  readonly index: PrunedTree;
-  /** A later event of the chain, or the named head. Null if that is beyond the snapshot. */
-  readonly event: RawEvent | null;
-}
-
 /** A hyper tree lookup with its proof: the event's first version, or null if absent. */
 export interface HyperStep {
   readonly version: number | null;
@@ -165,17 +146,6 @@ export type Evidence =
       readonly startRoot: string | null;
       readonly hashes: readonly string[];
     })
-  | (EvidenceHeader & {
-      readonly kind: 'conflicting-proofs';
-      readonly memberships: readonly [MembershipJson, MembershipJson];
-    })
-  | (EvidenceHeader & {
-      readonly kind: 'false-map';
-      readonly signedSnapshot: SignedSnapshotJson;
-      readonly eventDigest: string;
-      readonly entry: VersionedEntryJson;
-      readonly history: readonly string[];
-    } & HyperStepJson)
   | (EvidenceHeader & {
       readonly kind: 'false-batch';
       /** Signed for the size at which the entries end. With `later`, for any larger size. */
@@ -204,13 +174,6 @@ export type Evidence =
       readonly key: string;
       readonly event: RawEventJson;
       readonly other: RawEventJson | null;
-    })
-  | (EvidenceHeader & {
-      readonly kind: 'false-index';
-      readonly signedSnapshot: SignedSnapshotJson;
-      readonly key: string;
-      readonly index: readonly string[];
-      readonly event: RawEventJson | null;
     })
   | (EvidenceHeader & {
       readonly kind: 'false-time';
@@ -316,14 +279,6 @@ function hashesOf(incremental: unknown): readonly Uint8Array[] {
   }
 }
 
-export function conflictingProofs(log: Verifier, one: SignedMembership, other: SignedMembership): Evidence {
-  return {
-    ...header(log),
-    kind: 'conflicting-proofs',
-    memberships: [formatMembership(one), formatMembership(other)],
-  };
-}
-
 export interface FalseBatchInput {
   /** The history tree before the batch. */
   readonly history: History;
@@ -387,16 +342,6 @@ export function falseLink(log: Verifier, { note, key, event, other }: FalseLink)
   return { ...header(log), kind: 'false-link', note, key: encodeHex(key), ...events };
 }
 
-export function falseIndex(log: Verifier, { signedSnapshot, key, index, event }: FalseIndex): Evidence {
-  const proof = { key: encodeHex(key), index: formatTree(index), event: event && formatRawEvent(event) };
-  return {
-    ...header(log),
-    kind: 'false-index',
-    signedSnapshot: formatSignedSnapshot(signedSnapshot),
-    ...proof,
-  };
-}
-
 /**
  * Evidence for one entry with an invalid time, or two with decreasing times. The checkpoint in
  * `note` must include them.
@@ -412,25 +357,18 @@ export interface SignedEntry {
   readonly history: readonly Uint8Array[];
 }
 
-/**
- * Evidence that an entry and the hyper tree under the same signature contradict each other about an
- * event.
- */
-export function falseMap(
-  log: Verifier,
-  signedEntry: SignedEntry,
-  { eventDigest, version, hyper }: Pick<MembershipProof, 'eventDigest' | 'version' | 'hyper'>,
-): Evidence {
-  const map = { eventDigest: encodeHex(eventDigest), version, hyper: formatHyper(hyper) };
-  return { ...header(log), kind: 'false-map', ...formatSignedEntry(signedEntry), ...map };
-}
-
 /** Fallback when `falseBatch` cannot be built. The verifier must replay the log. */
-export function hyperMismatch(log: Verifier, signedEntry: SignedEntry, replayed: Uint8Array): Evidence {
+export function hyperMismatch(
+  log: Verifier,
+  { signedSnapshot, entry, history }: SignedEntry,
+  replayed: Uint8Array,
+): Evidence {
   return {
     ...header(log),
     kind: 'hyper-mismatch',
-    ...formatSignedEntry(signedEntry),
+    signedSnapshot: formatSignedSnapshot(signedSnapshot),
+    entry: { version: entry.version, ...formatEntry(entry) },
+    history: history.map(encodeHex),
     replayed: encodeHex(replayed),
   };
 }
@@ -448,14 +386,6 @@ export function refusedProof(
     eventDigest: encodeHex(eventDigest),
     response,
     code,
-  };
-}
-
-function formatSignedEntry({ signedSnapshot, entry, history }: SignedEntry) {
-  return {
-    signedSnapshot: formatSignedSnapshot(signedSnapshot),
-    entry: { version: entry.version, ...formatEntry(entry) },
-    history: history.map(encodeHex),
   };
 }
 

@@ -3,7 +3,6 @@ import { decodeBase64 } from '../../crypto/encoding.ts';
 import { NOTE_BYTES_MAX } from '../../crypto/note.ts';
 import { ENTRY_BYTES, type Entry } from '../../trees/history/entry.ts';
 import {
-  type FalseIndex,
   type FalseLink,
   type IndexBefore,
   type RawEvent,
@@ -26,12 +25,10 @@ import {
   readDigests,
   readHyper,
   readList,
-  readMembership,
   readNumber,
   readObject,
   readSignedSnapshot,
   type Fields,
-  type SignedMembership,
   type SignedSnapshot,
 } from '../proofs/proof.ts';
 import { BATCH_EVENTS_MAX } from '../limits.ts';
@@ -44,11 +41,6 @@ export type ParsedEvidence =
   | { readonly kind: 'split-view'; readonly notes: Notes }
   | ({ readonly kind: 'inconsistent'; readonly notes: Notes } & PrefixProof)
   | {
-      readonly kind: 'conflicting-proofs';
-      readonly memberships: readonly [SignedMembership, SignedMembership];
-    }
-  | ({ readonly kind: 'false-map'; readonly eventDigest: Uint8Array } & SignedEntry & HyperStep)
-  | {
       readonly kind: 'false-batch';
       readonly note: string;
       readonly later: ExtensionProof | undefined;
@@ -59,7 +51,6 @@ export type ParsedEvidence =
       readonly index: IndexBefore | undefined;
     }
   | ({ readonly kind: 'false-link' } & FalseLink)
-  | ({ readonly kind: 'false-index' } & FalseIndex)
   | { readonly kind: 'false-time'; readonly note: string; readonly entries: readonly RawEntry[] }
   | { readonly kind: 'after-closing'; readonly signedSnapshot: SignedSnapshot; readonly note: string }
   | { readonly kind: 'two-successors'; readonly notes: Notes }
@@ -106,37 +97,19 @@ interface Reader {
 const TEXT_MAX = 1_024;
 const ENTRY = ['eventDigest', ...ENTRY_REST_FIELDS];
 const RAW_ENTRY = ['version', 'entry', 'history'];
-const STEP = ['version', 'hyper'];
-const SIGNED_ENTRY = ['signedSnapshot', 'entry', 'history'];
 
 const readers: Readonly<Record<EvidenceKind, Reader>> = {
   'split-view': {
     names: ['notes'],
-    read: ({ notes }) => ({ kind: 'split-view', notes: readPair(notes, 'notes', readNote) }),
+    read: ({ notes }) => ({ kind: 'split-view', notes: readNotes(notes) }),
   },
   inconsistent: {
     names: ['notes', 'startRoot', 'hashes'],
     read: ({ notes, startRoot, hashes }) => ({
       kind: 'inconsistent',
-      notes: readPair(notes, 'notes', readNote),
+      notes: readNotes(notes),
       startRoot: startRoot === null ? null : readDigest(startRoot, 'startRoot'),
       hashes: readDigests(hashes, 'hashes'),
-    }),
-  },
-  'conflicting-proofs': {
-    names: ['memberships'],
-    read: ({ memberships }) => ({
-      kind: 'conflicting-proofs',
-      memberships: readPair(memberships, 'memberships', readMembership),
-    }),
-  },
-  'false-map': {
-    names: [...SIGNED_ENTRY, 'eventDigest', ...STEP],
-    read: (fields) => ({
-      kind: 'false-map',
-      ...readSignedEntry(fields),
-      eventDigest: readDigest(fields['eventDigest'], 'eventDigest'),
-      ...readStep(fields),
     }),
   },
   'false-batch': {
@@ -150,9 +123,7 @@ const readers: Readonly<Record<EvidenceKind, Reader>> = {
       before: before === null ? null : readProvenEntry(before),
       entries: readEntries(entries),
       index: index === undefined ? undefined : readIndexBefore(index),
-      steps: readList(steps, 'steps', BATCH_EVENTS_MAX).map((step) =>
-        readStep(readObject(step, 'a step', STEP)),
-      ),
+      steps: readList(steps, 'steps', BATCH_EVENTS_MAX).map(readStep),
     }),
   },
   'false-link': {
@@ -163,16 +134,6 @@ const readers: Readonly<Record<EvidenceKind, Reader>> = {
       key: readDigest(key, 'key'),
       event: readRawEvent(event),
       other: other === null ? null : readRawEvent(other),
-    }),
-  },
-  'false-index': {
-    names: ['signedSnapshot', 'key', 'index', 'event'],
-    read: ({ signedSnapshot, key, index, event }) => ({
-      kind: 'false-index',
-      signedSnapshot: readSignedSnapshot(signedSnapshot, 'signedSnapshot'),
-      key: readDigest(key, 'key'),
-      index: parseTree(index),
-      event: event === null ? null : readRawEvent(event),
     }),
   },
   'false-time': {
@@ -193,10 +154,10 @@ const readers: Readonly<Record<EvidenceKind, Reader>> = {
   },
   'two-successors': {
     names: ['notes'],
-    read: ({ notes }) => ({ kind: 'two-successors', notes: readPair(notes, 'notes', readNote) }),
+    read: ({ notes }) => ({ kind: 'two-successors', notes: readNotes(notes) }),
   },
   'hyper-mismatch': {
-    names: [...SIGNED_ENTRY, 'replayed'],
+    names: ['signedSnapshot', 'entry', 'history', 'replayed'],
     read: (fields) => ({
       kind: 'hyper-mismatch',
       ...readSignedEntry(fields),
@@ -214,10 +175,10 @@ const readers: Readonly<Record<EvidenceKind, Reader>> = {
   },
 };
 
-function readPair<Item>(json: unknown, what: string, read: (item: unknown) => Item): readonly [Item, Item] {
-  const list = readList(json, what, 2);
-  if (list.length < 2) throw malformed(what, 'must have two items');
-  return [read(list[0]), read(list[1])];
+function readNotes(json: unknown): Notes {
+  const list = readList(json, 'notes', 2);
+  if (list.length < 2) throw malformed('notes', 'must have two items');
+  return [readNote(list[0]), readNote(list[1])];
 }
 
 function readNote(json: unknown): string {
@@ -250,7 +211,8 @@ function readEntry(fields: Fields, what: string): Entry {
   };
 }
 
-function readStep({ version, hyper }: Fields): HyperStep {
+function readStep(json: unknown): HyperStep {
+  const { version, hyper } = readObject(json, 'a step', ['version', 'hyper']);
   return { version: version === null ? null : readNumber(version, 'version'), hyper: readHyper(hyper) };
 }
 

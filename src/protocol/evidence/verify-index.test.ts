@@ -5,13 +5,12 @@ import { jsonMutations } from '../../../testutils/adversarial/forgeries/json-mut
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { encodeBase64 } from '../../crypto/encoding.ts';
+import { formatTree } from '../proofs/multiproof.ts';
 import { entryAt, inclusionProof } from '../../trees/history/reader.ts';
-import { keysQuery } from '../../trees/hyper/multiproof.ts';
-import { HyperTree } from '../../trees/hyper/tree.ts';
 import { indexKey, labelDigest } from '../labels.ts';
-import { parseSignedSnapshot } from '../proofs/proof.ts';
 import { DEFAULT_TENANT_ID } from '../tenant.ts';
-import { falseIndex, falseLink, type Evidence, type RawEvent } from './evidence.ts';
+import { falseLink, type Evidence, type RawEvent } from './evidence.ts';
 import { verifyEvidence } from './verify.ts';
 
 const { hash } = NATIVE;
@@ -49,16 +48,6 @@ function linkClaim(of: SignedLog, version: number, other: number | null): Eviden
   });
 }
 
-function indexClaim(of: SignedLog, tree: Pick<HyperTree, 'prune'>, version: number | null): Evidence {
-  const signedSnapshot = parseSignedSnapshot(of.signedSnapshot(5));
-  return falseIndex(log, {
-    key,
-    signedSnapshot,
-    index: tree.prune(keysQuery([key])),
-    event: version === null ? null : eventOf(of, version),
-  });
-}
-
 it.each([
   [0, 0, 2, 'skips version 2'],
   [2, 0, 2, 'skips version 2'],
@@ -71,29 +60,18 @@ it.each([
   expect(found.statement).toContain(text);
 });
 
-it.each([
-  [null, 0, 'is empty, but version 0'],
-  [2, 4, 'but version 4 is in it'],
-  [5, 5, 'which is not in it'],
-  [6, null, 'does not exist'],
-])('proves a false index with head %s', (head, shown, text) => {
-  const tree = new HyperTree(hash);
-  const indexDigest = tree.stage(head === null ? hash.digest(key) : key, head ?? 0);
-  tree.commit();
-  const forged = forgedEvents(honest, { 5: { entry: { indexDigest } } });
-  const found = check(indexClaim(forged, tree, shown));
-  expect(found).toMatchObject({ kind: 'false-index', conclusive: true });
-  expect(found.statement).toContain(text);
-  expect(check(claimFalseBatch(forged, 5, 6, 5, 'index')).statement).toContain('index digest');
-  expect(verdict(indexClaim(honest, tree, shown))).toBe('index-mismatch');
+it('proves a false index digest, but only from the index before the batch', () => {
+  const forged = forgedEvents(honest, { 5: { entry: { indexDigest: hash.digest(key) } } });
+  const claim = claimFalseBatch(forged, 5, 6, 5, 'index');
+  expect(check(claim)).toMatchObject({ kind: 'false-batch', conclusive: true });
+  expect(check(claim).statement).toContain('index digest');
+  const index = { headers: [encodeBase64(forged.state.entries.header(5))], tree: formatTree(['empty']) };
+  expect(verdict({ ...claim, index })).toBe('index-mismatch');
 });
 
 describe('an honest log', () => {
-  const tree = honest.balloon.index;
-
   it('is not convicted by any choice of events or batch boundaries', () => {
     for (const other of [null, ...versions]) {
-      expect(verdict(indexClaim(honest, tree, other))).toBe('evidence-void');
       for (const version of versions)
         expect(verdict(linkClaim(honest, version, other))).toBe('evidence-void');
     }
@@ -106,11 +84,7 @@ describe('an honest log', () => {
   it('is not convicted by a forged header or an edited document', () => {
     const { state } = forgedEvents(honest, { 4: { link: { position: 0, previous: 0 } } });
     expect(() => check(linkClaim({ ...honest, state }, 4, 2))).toThrow('does not match its entry');
-    for (const claim of [
-      linkClaim(honest, 4, 2),
-      indexClaim(honest, tree, 4),
-      claimFalseBatch(honest, 2, 5, 4, 'index'),
-    ])
+    for (const claim of [linkClaim(honest, 4, 2), claimFalseBatch(honest, 2, 5, 4, 'index')])
       for (const { json } of jsonMutations(claim))
         expect(codeOf(() => verifyEvidence(json, { log }, NATIVE))).not.toBe('accepted');
   });

@@ -5,10 +5,9 @@ import { type Hash } from '../../crypto/hash.ts';
 import { decodeEntry, type Entry } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
 import { checkInclusion } from '../../trees/history/verify.ts';
-import { checkPruned, keysQuery, leavesOf, type PrunedTree } from '../../trees/hyper/multiproof.ts';
+import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
 import { decodeHeader, type Link } from '../header.ts';
 import { malformed } from '../proofs/proof.ts';
-import { checkSignedSnapshot } from '../proofs/verify.ts';
 import { type IndexBefore, type RawEvent } from './evidence.ts';
 import { conclusive, voidEvidence, type Finding, type VerifyContext } from './finding.ts';
 import { indexUpdates, keyedLinks, updatedRoot, type IndexedEvent } from './index-update.ts';
@@ -48,24 +47,6 @@ function linkProblem(
   return `has position ${position}, but its predecessor has position ${other.link.position}`;
 }
 
-export function verifyFalseIndex(
-  { signedSnapshot, key, index, event }: EvidenceOf<'false-index'>,
-  context: VerifyContext,
-): Finding {
-  const { hash, trust } = context;
-  const { snapshot } = checkSignedSnapshot(signedSnapshot, trust, context);
-  const size = snapshot.version + 1;
-  checkIndex(hash, [key], index, snapshot.indexDigest);
-  const latest = leavesOf(index).find((leaf) => equalBytes(leaf.key, key))?.version ?? -1;
-  const member = event && openMember(hash, event, key, { size, root: snapshot.historyDigest });
-  const claim = `${trust.log.name} has signed a false index: at size ${size}, chain ${encodeHex(key)} ${latest < 0 ? 'is empty' : `ends at version ${latest}`}`;
-  if (latest >= size) return conclusive(`${claim}, which does not exist`);
-  if (member?.link && member.version > latest)
-    return conclusive(`${claim}, but version ${member.version} is in it`);
-  if (member?.version === latest && !member.link) return conclusive(`${claim}, which is not in it`);
-  throw voidEvidence('the index is consistent with the event');
-}
-
 /** The root of the index after a batch, given its proven entries and the root before it. */
 export function replayIndex(
   hash: Hash,
@@ -79,13 +60,9 @@ export function replayIndex(
   const events = entries.map((entry, at) => openHeader(hash, versionFirst + at, entry, headers[at]!));
   const updates = indexUpdates(hash, events);
   const keys = updates.map(({ key }) => key);
-  checkIndex(hash, keys, tree, root);
-  return updatedRoot(hash, tree, updates);
-}
-
-function checkIndex(hash: Hash, keys: readonly Uint8Array[], tree: PrunedTree, root: Uint8Array): void {
   if (!checkPruned(hash, keysQuery(keys), tree, root))
     throw new QedError('index-mismatch', 'the index proof does not match the signed index digest');
+  return updatedRoot(hash, tree, updates);
 }
 
 function openMember(

@@ -7,9 +7,7 @@
 // Returns what is proven, or throws a `verification` error. The code is `evidence-void` if
 // all parts are authentic but do not conflict.
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
-import { portableVerify } from '../../crypto/ed25519.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { portableHash } from '../../crypto/hash.ts';
 import { keyAfter } from '../../crypto/log-key.ts';
 import { openSuccession } from '../../crypto/succession.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
@@ -37,19 +35,18 @@ import {
 import { isClosed } from '../system-events/closing.ts';
 import { parseEvidence, type ParsedEvidence, type Notes, type EvidenceOf } from './parse.ts';
 import { type SignedEntry, type EvidenceKind, type HyperStep } from './evidence.ts';
-import { type SignedMembership } from '../proofs/proof.ts';
 import { openRotations } from '../system-events/rotation.ts';
 import {
-  checkMembership,
   checkSignedSnapshot,
   checkTrust,
+  PORTABLE,
   verifyMembership,
   type Primitives,
   type Trust,
 } from '../proofs/verify.ts';
 import { BATCH_EVENTS_MAX } from '../limits.ts';
 import { conclusive, inconclusive, voidEvidence, type Finding, type VerifyContext } from './finding.ts';
-import { replayIndex, verifyFalseIndex, verifyFalseLink } from './verify-index.ts';
+import { replayIndex, verifyFalseLink } from './verify-index.ts';
 import { shapeViolation } from '../batch-rules.ts';
 
 export interface CheckedEvidence extends Finding {
@@ -57,8 +54,6 @@ export interface CheckedEvidence extends Finding {
   /** Set if the evidence depends on a signature of this retired key. It is then not conclusive. */
   readonly retiredKey?: string;
 }
-
-const PORTABLE: Primitives = { hash: portableHash, verify: portableVerify };
 
 /** Throws if the document is malformed, is not signed by the log, or does not support its claim. */
 export function verifyEvidence(
@@ -97,16 +92,10 @@ function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding
       return verifySplitView(evidence.notes, context);
     case 'inconsistent':
       return verifyInconsistent(evidence, context);
-    case 'conflicting-proofs':
-      return verifyConflictingProofs(evidence.memberships, context);
-    case 'false-map':
-      return verifyFalseMap(evidence, context);
     case 'false-batch':
       return verifyFalseBatch(evidence, context);
     case 'false-link':
       return verifyFalseLink(evidence, context);
-    case 'false-index':
-      return verifyFalseIndex(evidence, context);
     case 'false-time':
       return verifyFalseTime(evidence, context);
     case 'after-closing':
@@ -149,55 +138,6 @@ function verifyInconsistent(
     throw verificationError('consistency-mismatch', 'the proof does not match the newer checkpoint');
   return conclusive(
     `${where} begins with ${size} events of root ${encodeHex(startRoot)}, but for them it has signed ${encodeHex(older.root)}`,
-  );
-}
-
-function verifyConflictingProofs(
-  [one, other]: EvidenceOf<'conflicting-proofs'>['memberships'],
-  context: VerifyContext,
-): Finding {
-  const { eventDigest } = one.proof;
-  for (const { proof, signedSnapshot } of [one, other]) {
-    const { snapshot } = checkSignedSnapshot(signedSnapshot, context.trust, context);
-    checkMembership(proof, eventDigest, snapshot, context.hash);
-  }
-  const result = contradicts(one, other) ?? contradicts(other, one);
-  if (result === undefined) throw voidEvidence('the two proofs do not conflict');
-  return conclusive(`${context.trust.log.name} has signed that event ${encodeHex(eventDigest)} ${result}`);
-}
-
-/**
- * Returns why two valid proofs contradict each other, or undefined. Once an event is logged at a
- * version, it stays there with the same entry.
- */
-function contradicts(one: SignedMembership, other: SignedMembership): string | undefined {
-  const { version, entry } = one.proof;
-  if (version === null || entry === null) return undefined;
-  const first = `was first logged at version ${version}`;
-  if (other.proof.version === null || other.proof.entry === null) {
-    const last = other.signedSnapshot.snapshot.version;
-    return version <= last ? `${first}, and that it was not there up to version ${last}` : undefined;
-  }
-  if (version !== other.proof.version) return `${first}, and that this was version ${other.proof.version}`;
-  const { eventDigest } = one.proof;
-  const isSame = equalBytes(
-    encodeEntry({ ...entry, eventDigest }),
-    encodeEntry({ ...other.proof.entry, eventDigest }),
-  );
-  return isSame ? undefined : `${first} with two different entries`;
-}
-
-function verifyFalseMap(evidence: EvidenceOf<'false-map'>, context: VerifyContext): Finding {
-  const { eventDigest, version, entry, signedSnapshot } = evidence;
-  checkEntry(evidence, context);
-  checkStep(eventDigest, evidence, signedSnapshot.snapshot.hyperDigest, context);
-  const isThere = equalBytes(entry.eventDigest, eventDigest);
-  const isFalse =
-    version === null || version > entry.version ? isThere : version === entry.version && !isThere;
-  if (!isFalse) throw voidEvidence('the hyper tree is consistent with the entry');
-  const claim = version === null ? 'is not in the log' : `was first logged at version ${version}`;
-  return conclusive(
-    `${context.trust.log.name} has signed that event ${encodeHex(eventDigest)} ${claim}, and that version ${entry.version} is event ${encodeHex(entry.eventDigest)}`,
   );
 }
 

@@ -169,7 +169,7 @@ export function parseMembership(json: unknown): SignedMembership {
   return guarded(() => readMembership(json));
 }
 
-export function readMembership(json: unknown): SignedMembership {
+function readMembership(json: unknown): SignedMembership {
   const fields = readObject(json, 'membership', [...MEMBERSHIP_FIELDS, 'signedSnapshot']);
   const signedSnapshot = readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot');
   return { proof: readMembershipProof(fields), signedSnapshot };

@@ -2,12 +2,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
 import {
-  falseMap,
   falseTime,
   hyperMismatch,
   inconsistent,
   splitView,
-  conflictingProofs,
   type Evidence,
 } from '../../../src/protocol/evidence/evidence.ts';
 import {
@@ -112,10 +110,7 @@ export function verifierTargets(fixture: Fixture, others: readonly unknown[]): T
 }
 
 /** Forged evidence built from an honest log's signatures. No mutation may be conclusive. */
-export function evidenceTarget(
-  { log, trust, memberships, denials }: Fixture,
-  others: readonly unknown[],
-): Target {
+export function evidenceTarget({ log, trust, denials }: Fixture, others: readonly unknown[]): Target {
   const vkey = trust.log;
   const { view } = log.balloon;
   const [first, , , middle, , , last] = log.snapshots.map(({ version }) => version) as [number, ...number[]];
@@ -139,10 +134,6 @@ export function evidenceTarget(
       startRoot: rootAt(view, middle! + 1),
       hashes: consistencyProof(view, middle! + 1, last! + 1),
     }),
-    conflictingProofs(vkey, there, denied),
-    conflictingProofs(vkey, there, parseMembership(memberships.at(-1)!.json)),
-    falseMap(vkey, under, denied.proof),
-    falseMap(vkey, under, there.proof),
     ...[0, first + 1, middle! - 1, middle! + 1].flatMap((from) => [
       claimFalseBatch(log, from, from + 3, last!),
       claimFalseBatch(log, from, middle! + 3, last!),
