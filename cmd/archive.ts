@@ -1,6 +1,6 @@
 // qed archive: writes, serves and restores archives. Each subcommand is in archive/.
 import { type Argv } from 'yargs';
-import { addBackup } from './archive/backup.ts';
+import { clean } from './archive/clean.ts';
 import { restoreCommand } from './archive/restore.ts';
 import { serve } from './archive/serve.ts';
 import { sync } from './archive/sync.ts';
@@ -8,10 +8,11 @@ import { addCommand } from './cli/command.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 
 export function addArchive(main: Argv, context: ProcessContext): Argv {
-  return main.command('archive', 'Write, serve and restore archives and backups', (archive) => {
+  return main.command('archive', 'Write, serve and restore archives', (archive) => {
     addCommand(archive, sync, context);
     addCommand(archive, serve, context);
     addCommand(archive, restoreCommand, context);
-    return addBackup(archive, context);
+    addCommand(archive, clean, context);
+    return archive;
   });
 }

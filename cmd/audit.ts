@@ -130,11 +130,11 @@ const auditCommand: Command<typeof options> = {
   },
 };
 
-/** Additional checkpoints at a location: `next`, and published snapshots or backups. */
+/** Additional checkpoints at a location: `next`, and published snapshots. */
 async function checkpointSourceOf(files: Files, target: string, isForeign: boolean): Promise<ExternalSource> {
-  const { backupPaths, NEXT } = await import('../src/archive/signed-notes.ts');
+  const { NEXT } = await import('../src/archive/signed-notes.ts');
   const publishes = isUrl(target);
-  return { files, paths: isForeign && publishes ? [] : [NEXT, ...(await backupPaths(files))], publishes };
+  return { files, paths: isForeign && publishes ? [] : [NEXT], publishes };
 }
 
 type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };

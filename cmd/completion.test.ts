@@ -21,9 +21,9 @@ describe.each(SHELLS)('%s', (shell) => {
 
   (isMissing ? it.skip : it).each([
     ['qed ar', 'archive'],
-    ['qed archive ', 'sync serve restore backup'],
-    ['qed archive backup c', 'create clean'],
-    ['qed archive --rep', '--repair'],
+    ['qed archive ', 'sync serve restore clean'],
+    ['qed key c', 'create confirm'],
+    ['qed archive --vk', '--vkey'],
     ['qed member list --m', '--mgmt-endpoint'],
     ['qed gateway --follow', '--follow-successor'],
     ['qed gateway status --follow', ''],

@@ -41,9 +41,9 @@ it.each(['next', 'backups/one'])('counts the lost entries that only %s shows', a
   await createArchiver({ source: filesOfLog(log, 1), files, log: log.trust.log, hash }).advance();
   const named = openCheckpoint(log.signedSnapshot(0).checkpoint, log.trust.log);
   expect((await predecessorIn(files, hash, true)(named)).tree.size).toBe(1);
-  await files.put(path, encodeUtf8(log.signedSnapshot(1).checkpoint), 'any');
+  files.content.set(path, encodeUtf8(log.signedSnapshot(1).checkpoint));
   expect(await codeOf(predecessorIn(files, hash, true)(named))).toBe('busy');
-  await files.put(path, encodeUtf8('corrupt'), 'any');
+  files.content.set(path, encodeUtf8('corrupt'));
   expect(await codeOf(predecessorIn(files, hash, true)(named))).toBe('busy');
   expect((await predecessorIn(files, hash)(named)).tree.size).toBe(1);
 });

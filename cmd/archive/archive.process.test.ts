@@ -13,12 +13,11 @@ import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
-import { verifyBackup } from '../../src/archive/backups.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { openBucket } from '../../src/archive/s3.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
+import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
 
 /** Enough to keep the log growing until an archiver is killed. */
 const BATCHES_PER_RUN = 20;
@@ -104,10 +103,7 @@ async function survive(
   let size = 0;
   const wholeSize = async (): Promise<number> => {
     if (!(await files.get('checkpoint'))) return 0;
-    // A killed archiver can leave an unfinished `next`, which makes the result incomplete.
-    const get: Files['get'] = (name) => (name === 'next' ? Promise.resolve(undefined) : files.get(name));
-    return (await verifyBackup({ files: { ...files, get }, log: trust, hash }, undefined, () => undefined))
-      .size;
+    return (await auditArchive({ files, log: trust })).size!;
   };
   const archive = `archive --from ${log.url} --to ${target} --vkey ${log.vkeyPath}`;
   batchesLeft = BATCHES_PER_RUN;

@@ -6,16 +6,13 @@ import { buildMirror } from '../../src/archive/mirror-server.ts';
 import { encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { add, OPERATOR_KEY, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import { add, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
 import { addArchive } from '../archive.ts';
 import { addAudit } from '../audit.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { rotateKey } from '../../src/features/rotation/service.ts';
-import { closeLog } from '../../src/features/closing/service.ts';
-import { FORMAT_1_HINT } from '../../src/base/format-version.ts';
 
 const KEY = '-k key-of-the-operator';
 const success = (payloads: object) => ({ exitCode: 0, verified: true, payloads });
@@ -47,49 +44,23 @@ async function startLog({ path, start }: TestCluster, storeEvents = true) {
 
 it.each([true, false])('copies and counts payloads on every route (stored: %s)', (stored) =>
   withTestCluster(async (context) => {
-    const { server, url, text, qed } = await startLog(context, stored);
+    const { url, qed } = await startLog(context, stored);
     const counts = { present: stored ? 3 : 0, erased: 0, expired: 0, withheld: 0 };
-    const management = `--mgmt-endpoint http://${server.addresses.mgmtAddr!} ${KEY}`;
-    const report = { ...success(counts), verified: false, exitCode: 2 };
-    expect(await qed(`archive backup create --name b ${management}`)).toMatchObject(report);
-    expect(await qed(`archive backup verify b ${management}`)).toMatchObject(report);
-    expect((await text(`archive backup verify b ${management}`)).out).not.toMatch(/Checked|OK/);
     for (const line of [
-      `archive backup create --name b --to ~/backup --source ${url} ${KEY}`,
-      'archive backup verify b --from ~/backup',
       `archive --from ${url} --to ~/archive ${KEY}`,
-      'archive --from ~/backup --to ~/copy',
+      'archive --from ~/archive --to ~/copy',
       'audit ~/copy',
       `audit ${url} --events ${KEY}`,
       'archive restore --from ~/copy -p ~/from-copy',
       `archive restore --from ${url} -p ~/from-node ${KEY}`,
     ])
       expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...success(counts) });
-    expect(await qed('archive restore --from ~/copy --backup b -p ~/missing')).toMatchObject(
-      incomplete('not-found'),
-    );
     for (const name of ['from-copy', 'from-node']) {
       const { node } = await context.start(name);
       expect((await node.reader.payloads([2]))[0]?.payload).toEqual(stored ? encodeUtf8('three') : undefined);
     }
   }),
 );
-
-it('does not call a backup verified on the management port if payloads are withheld', () =>
-  withTestCluster(async (context) => {
-    const { server, qed } = await startLog(context);
-    const management = `http://${server.addresses.mgmtAddr!}`;
-    await qed(`archive backup create --name b --mgmt-endpoint ${management} ${KEY}`);
-    await rm(join(context.path, 'own/private/payloads'), { recursive: true });
-    const response = await fetch(`${management}/backups/b/verify`, {
-      method: 'POST',
-      headers: { authorization: `Bearer ${OPERATOR_KEY}` },
-    });
-    expect(await response.json()).toMatchObject({ verified: false, payloads: { withheld: 3 } });
-    expect(await qed(`archive backup verify b --mgmt-endpoint ${management} ${KEY}`)).toMatchObject({
-      exitCode: 2,
-    });
-  }));
 
 it('needs a vkey unless the source is a node on this machine', () =>
   withTestCluster(async (context) => {
@@ -125,11 +96,7 @@ it('does not succeed if payloads are denied or withheld, unless they are exclude
         [await mirror.listen({ host: '127.0.0.1', port: 0 }), 'header-missing'],
         ['~/public', 'header-missing'],
       ] as const)
-        for (const line of [
-          `archive --from ${source} --to`,
-          `archive backup create --source ${source} --to`,
-          `archive restore --from ${source} -p`,
-        ]) {
+        for (const line of [`archive --from ${source} --to`, `archive restore --from ${source} -p`]) {
           expect(await qed(`${line} ~/${runs++}`)).toMatchObject(incomplete(code));
           if (!line.startsWith('archive restore'))
             expect(await qed(`${line} ~/${runs++} --public-only`)).toMatchObject(success({ present: 0 }));
@@ -140,7 +107,7 @@ it('does not succeed if payloads are denied or withheld, unless they are exclude
     expect(await qed('archive --from ~/nowhere --to ~/empty')).toMatchObject(incomplete('log-empty'));
   }));
 
-it('adds payloads to an earlier copy, repairs them, and propagates erasures', () =>
+it('adds payloads to an earlier copy, and propagates erasures', () =>
   withTestCluster(async (context) => {
     const { server, url, published, qed } = await startLog(context);
     const [fromNode, copy] = [
@@ -151,14 +118,13 @@ it('adds payloads to an earlier copy, repairs them, and propagates erasures', ()
     await qed(`${copy} --no-events`);
     for (const line of [
       'archive --from ~/copy --to ~/a',
-      'archive backup create --source ~/copy --to ~/b',
-      'archive backup verify --from ~/copy',
+      'audit ~/copy',
       'archive restore --from ~/copy -p ~/c',
       'archive restore --from ~/copy -p ~/c',
     ])
       expect(await qed(line)).toMatchObject({ exitCode: 2, payloads: { withheld: 3 } });
     expect(await qed(copy)).toMatchObject(success({ withheld: 0 }));
-    expect(await qed('archive backup verify --from ~/copy')).toMatchObject(success({ present: 3 }));
+    expect(await qed('audit ~/copy')).toMatchObject(success({ present: 3 }));
 
     await qed('archive restore --from ~/full -p ~/data --no-events');
     expect(await qed('archive restore --from ~/full -p ~/data')).toMatchObject(success({ present: 3 }));
@@ -170,54 +136,14 @@ it('adds payloads to an earlier copy, repairs them, and propagates erasures', ()
     const piece = join(context.path, 'copy/private/payloads/000/0');
     expect(await readFile(piece, 'latin1')).not.toContain('three');
 
+    expect(await qed('archive clean --from ~/copy')).toMatchObject({ exitCode: 0, removed: 2 });
+    expect(await qed('audit ~/copy')).toMatchObject(success({ present: 2, erased: 1 }));
+
     await rm(piece);
-    expect(await qed('archive backup verify --from ~/copy')).toMatchObject({
+    expect(await qed('audit ~/copy')).toMatchObject({
       exitCode: 2,
       payloads: { withheld: 3 },
     });
-    await qed(`${copy} --repair`);
-    expect(await qed('archive backup verify --from ~/copy')).toMatchObject(
-      success({ present: 2, erased: 1 }),
-    );
-  }));
-
-it('is incomplete for a closed log without its successor file', () =>
-  withTestCluster(async (context) => {
-    const { server, url, published, qed } = await startLog(context, false);
-    await closeLog(server.node, null);
-    await published();
-    await qed(`archive --from ${url} --to ~/copy ${KEY}`);
-    const end = (code: string) => ({
-      verdict: {
-        checks: expect.arrayContaining([expect.objectContaining({ name: 'end', code })]) as unknown,
-      },
-    });
-    const cases = [
-      ['audit ~/copy', end('busy')],
-      ['archive backup verify --from ~/copy', incomplete('busy')],
-      ['archive restore --from ~/copy -p ~/data', end('not-found')],
-    ] as const;
-    await rm(join(context.path, 'copy/successor'));
-    for (const [line, result] of cases) expect(await qed(line)).toMatchObject({ exitCode: 2, ...result });
-    await qed(`archive --from ${url} --to ~/copy ${KEY}`);
-    for (const [line] of cases) expect(await qed(line)).toMatchObject({ exitCode: 0 });
-  }));
-
-it('checks the version of a rotation that precedes the previous audit', () =>
-  withTestCluster(async (context) => {
-    const { server, url, published, qed } = await startLog(context, false);
-    // The first call only generates the next key.
-    await rotateKey(server.node, { until: 0 });
-    await rotateKey(server.node, { until: 0 });
-    await published();
-    await qed(`archive --from ${url} --to ~/copy ${KEY}`);
-    const audit = () => qed('audit ~/copy --state-dir ~/state');
-    expect([await audit(), await audit()]).toMatchObject([{ exitCode: 0 }, { exitCode: 0 }]);
-    const path = join(context.path, 'copy/rotations');
-    await writeFile(path, (await readFile(path, 'utf8')).replace('"version":3', '"version":1'));
-    const result = await audit();
-    expect(result).toMatchObject({ exitCode: 1 });
-    expect(JSON.stringify(result)).toContain('rotation listed for version 1');
   }));
 
 it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
@@ -243,10 +169,10 @@ it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
     }
   }));
 
-it('rejects an archive of format 1 without modifying it', () =>
+it('rejects an archive without a format file without modifying it', () =>
   withTestCluster(async (context) => {
     const { url, qed, text } = await startLog(context);
-    expect(await qed(`archive backup create --name b --source ${url} --to ~/old ${KEY}`)).toMatchObject({
+    expect(await qed(`archive --from ${url} --to ~/old ${KEY}`)).toMatchObject({
       exitCode: 0,
     });
     for (const name of ['format', 'private']) await rm(join(context.path, 'old', name), { recursive: true });
@@ -254,16 +180,14 @@ it('rejects an archive of format 1 without modifying it', () =>
     const before = await list();
     for (const line of [
       `archive --from ${url} --to ~/old ${KEY}`,
-      `archive --from ${url} --to ~/old ${KEY} --repair`,
       'archive --from ~/old --to ~/new',
-      'archive backup delete b --from ~/old',
-      'archive backup verify --from ~/old',
+      'archive clean --from ~/old',
       'archive restore --from ~/old -p ~/new',
       'audit ~/old',
     ]) {
       const { exitCode, out, err } = await text(line);
       expect(exitCode).not.toBe(0);
-      expect(out + err).toContain(FORMAT_1_HINT);
+      expect(out + err).toContain('no "format" file');
     }
     expect(await list()).toEqual(before);
     expect(await readdir(context.path)).not.toContain('new');

@@ -1,30 +1,25 @@
 // No command succeeds on an archive that is known to lack entries, or forgets that it does.
-import { cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { buildMirror } from '../../src/archive/mirror-server.ts';
-import { recordSuccessorAfterLoss } from '../../src/features/closing/create-successor.ts';
-import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { formatPrivateKey } from '../../src/crypto/keys.ts';
-import { createLogSigner, signSuccession } from '../../src/crypto/signer.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { closing, erasureOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
+import { erasureOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { keyOfSeed, signedLog, type BatchInput } from '../../testutils/fixtures/signed-log.ts';
+import { signedLog, type BatchInput } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { addArchive } from '../archive.ts';
 import { addAudit } from '../audit.ts';
-import { addSuccessor } from '../successor.ts';
 
 const BATCHES = [secret, payloadRequest(['private']), payloadRequest(['kept']), erasureOf(1)];
 const { signer, trust } = signedLog(BATCHES);
 const noteOf = (batches: readonly BatchInput[], key = {}) =>
   signedLog(batches, key).signedSnapshot(batches.length - 1).checkpoint;
-const [OK, FAILED, INCOMPLETE] = [{ exitCode: 0 }, { exitCode: 1 }, { exitCode: 2 }];
+const [OK, INCOMPLETE] = [{ exitCode: 0 }, { exitCode: 2 }];
 
 function fixture(path: string) {
   const at = (name: string): string => join(path, name);
@@ -36,18 +31,11 @@ function fixture(path: string) {
       const files = openDirectory(at(name));
       await createArchiver({ source, files, log: trust.log, hash, now: () => 0 }).advance();
     },
-    end: (name: string) =>
-      recordSuccessorAfterLoss({
-        files: openDirectory(at(name)),
-        old: trust.log,
-        oldKeys: [keyOfSeed(1)],
-        successor: createLogSigner('example.org/new', keyOfSeed(2)).verifier,
-      }),
     qed: async (line: string): Promise<object> => {
       const { out, err, exitCode } = await runCommand(
         (main, given) => {
           const context = { ...given, network: { sleep: () => Promise.resolve() } };
-          return [addArchive, addAudit, addSuccessor].reduce((argv, add) => add(argv, context), main);
+          return [addArchive, addAudit].reduce((argv, add) => add(argv, context), main);
         },
         [...line.split(' ').map((word) => word.replace('~', path)), '--vkey', signer.vkey, '--json'],
       );
@@ -71,23 +59,14 @@ it.each([
     const synced = await qed('archive sync --from ~/lagging --to ~/a');
     expect(await readFile(at('a/next'), 'utf8')).toBe(note);
     expect(synced).toMatchObject({ ...INCOMPLETE, size: 3 });
-    for (const line of [
-      'archive restore --from ~/a -p ~/data',
-      'archive backup verify --from ~/a',
-      'archive sync --from ~/a --to ~/copy',
-      'archive backup create --source ~/a --to ~/backup',
-    ])
+    for (const line of ['archive restore --from ~/a -p ~/data', 'archive sync --from ~/a --to ~/copy'])
       expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...INCOMPLETE });
     await archive('whole', 4);
-    expect(await qed('archive sync --from ~/whole --to ~/a --repair')).toMatchObject(OK);
-    expect(await qed('archive backup verify --from ~/a')).toMatchObject(OK);
+    if (note !== noteOf(BATCHES)) await rm(at('a/next'));
+    expect(await qed('archive sync --from ~/whole --to ~/a')).toMatchObject(OK);
+    expect(await qed('audit ~/a')).toMatchObject(OK);
   }),
 );
-
-async function writeKeys(at: (name: string) => string): Promise<void> {
-  await writeFile(at('old.pem'), formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
-  await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
-}
 
 it('copies the record that the log has signed more', () =>
   withArchives(async ({ at, archive, qed }) => {
@@ -112,136 +91,15 @@ it.each([3, 4, 5])('does not replace a pending checkpoint with a fork of size %i
   }),
 );
 
-it('does not verify a backup if the pending entries are damaged', () =>
-  withArchives(async ({ at, archive, qed }) => {
-    await archive('a', 3);
-    const unerased = await readFile(at('a/private/payloads/000/0'));
-    await archive('a', 4);
-    await writeFile(at('a/checkpoint'), noteOf(BATCHES.slice(0, 3)));
-    expect(await qed('archive backup verify --from ~/a')).toMatchObject(OK);
-    await writeFile(at('a/private/payloads/000/0'), unerased);
-    await writeFile(at('a/tile/entries/000.p/4'), 'damaged');
-    expect(await qed('archive backup verify --from ~/a')).toMatchObject(INCOMPLETE);
-  }));
-
-it('does not bring back a payload that a pending entry has erased when it repairs', () =>
+it('does not bring back a payload that a pending entry has erased', () =>
   withArchives(async ({ at, archive, qed }) => {
     await archive('lagging', 3);
     await archive('a', 3);
     await archive('a', 4);
     await cp(at('lagging/checkpoint'), at('a/checkpoint'));
-    await qed('archive sync --from ~/lagging --to ~/a --repair');
+    await rm(at('a/private/state'));
+    await qed('archive sync --from ~/lagging --to ~/a');
     expect(await readFile(at('a/private/payloads/000/0'), 'latin1')).not.toContain('private');
-  }));
-
-it.each(['backups/new', 'successor'])('detects a rollback that only %s shows', (path) =>
-  withArchives(async ({ at, archive, end, qed }) => {
-    await archive('a', 3);
-    expect(await qed('archive backup create --name old --source ~/a --to ~/a')).toMatchObject(OK);
-    await archive('whole', 4);
-    await end('whole');
-    await cp(at(path === 'successor' ? 'whole/successor' : 'whole/checkpoint'), at(`a/${path}`));
-    const results = [];
-    for (const line of [
-      'archive restore --from ~/a -p ~/data',
-      'archive restore --from ~/a --backup old -p ~/old',
-      'archive backup verify --from ~/a',
-      'archive backup verify old --from ~/a',
-      'archive sync --from ~/a --to ~/copy',
-    ])
-      results.push({ line, ...(await qed(line)) });
-    expect(results).toMatchObject(results.map(({ line }) => ({ line, ...INCOMPLETE })));
-  }),
-);
-
-it('does not ignore a corrupt backup, which may have shown a rollback', () =>
-  withArchives(async ({ at, archive, end, qed }) => {
-    await archive('a', 2);
-    await mkdir(at('a/backups'));
-    await writeFile(at('a/backups/new'), noteOf(BATCHES).slice(0, 100));
-    for (const line of [
-      'archive restore --from ~/a -p ~/restored',
-      'archive backup verify --from ~/a',
-      'archive sync --from ~/a --to ~/copy',
-    ])
-      expect({ line, ...(await qed(line)) }).toMatchObject({ line, ...INCOMPLETE });
-    for (const name of ['a', 'copy']) await expect(end(name)).rejects.toThrow('--accept-data-loss');
-    expect(await qed('archive backup delete new --from ~/a')).toMatchObject(OK);
-    expect(await qed('archive backup verify --from ~/a')).toMatchObject(OK);
-  }));
-
-it('reports to a successor the entries that only a backup shows', () =>
-  withArchives(async ({ at, archive, qed }) => {
-    await archive('a', 3);
-    await archive('whole', 4);
-    await cp(at('whole/checkpoint'), at('a/backups/new'));
-    await writeKeys(at);
-    expect(
-      await qed(
-        'successor --from ~/a -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new --accept-data-loss',
-      ),
-    ).toMatchObject({ oldSize: 3, missing: 1 });
-  }));
-
-it('restores a replaced log at its end, without the payloads that pending entries erase', () =>
-  withArchives(async ({ at, archive, qed }) => {
-    const batches = [...BATCHES, payloadRequest(['lost'])];
-    await archive('a', 3, batches);
-    await archive('crashed', 3, batches);
-    await archive('crashed', 5, batches);
-    // The archiver crashed after the headers of the pending entries, and before their payloads.
-    await rm(at('crashed/private/payloads'), { recursive: true });
-    for (const name of ['checkpoint', 'private/payloads'])
-      await cp(at(`a/${name}`), at(`crashed/${name}`), { recursive: true });
-    await writeKeys(at);
-    expect(
-      await qed(
-        'successor --from ~/crashed -y ~/new.pem -p ~/new --lost-key ~/old.pem --origin example.org/new --accept-data-loss',
-      ),
-    ).toMatchObject({ oldSize: 3, missing: 2 });
-    expect(await qed('archive restore --from ~/crashed -p ~/data')).toMatchObject({
-      ...INCOMPLETE,
-      size: 3,
-      missing: 2,
-      payloads: { present: 1, erased: 1 },
-    });
-  }));
-
-it('creates no successor after a loss while the records of a source are unreadable', () =>
-  withArchives(async ({ at, archive, end, qed }) => {
-    await archive('a', 3);
-    await end('a');
-    await cp(at('a'), at('b'), { recursive: true });
-    await rm(at('b/next'));
-    await symlink(at('b/next'), at('b/next'));
-    await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
-    const successor = () => qed(`successor --from ~/a,${at('b')} -y ~/new.pem -p ~/new --accept-data-loss`);
-    expect(await successor()).toMatchObject(INCOMPLETE);
-    await rm(at('b/next'));
-    await writeFile(at('b/next'), noteOf(BATCHES));
-    expect(await successor()).toMatchObject({ missing: 1 });
-  }));
-
-it('does not verify a backup without the checkpoint that shows later erasures', () =>
-  withArchives(async ({ at, archive, qed }) => {
-    await archive('a', 3);
-    await qed('archive backup create --name old --source ~/a --to ~/a');
-    for (const name of ['checkpoint', 'next']) await rm(at(`a/${name}`));
-    expect(await qed('archive backup verify old --from ~/a')).toMatchObject(INCOMPLETE);
-  }));
-
-it('does not omit the end of a log from a longer copy, or accept that of another history', () =>
-  withArchives(async ({ at, archive, end, qed }) => {
-    await archive('a', 3);
-    await end('a');
-    await archive('longer', 4);
-    await archive('fork', 3, [...BATCHES.slice(0, 2), payloadRequest(['other'])]);
-    await cp(at('a/successor'), at('fork/successor'));
-    expect([
-      await qed('archive sync --from ~/a --to ~/longer'),
-      await qed('archive sync --from ~/fork --to ~/copy'),
-      await qed('archive restore --from ~/fork -p ~/data'),
-    ]).toMatchObject([FAILED, FAILED, FAILED]);
   }));
 
 it('does not succeed with withheld payloads because the source lags', () =>
@@ -278,16 +136,10 @@ it.each([
   withArchives(async ({ at, archive, qed }) => {
     const batches = [retention({ lifetimeMs: 3_600_000 }), payloadRequest(['evidence']), ...later];
     await archive('a', 2, batches);
-    await cp(at('a/checkpoint'), at('a/backups/old'));
     await archive('a', batches.length, batches);
     await rm(at('a/private/payloads'), { recursive: true });
     const results = [];
-    for (const line of [
-      'audit ~/a',
-      'archive backup verify --from ~/a',
-      'archive backup verify old --from ~/a',
-      'archive restore --from ~/a --backup old --accept-fork -p ~/data',
-    ])
+    for (const line of ['audit ~/a', 'archive restore --from ~/a -p ~/data'])
       results.push({ line, ...(await qed(line)) });
     const expected = { exitCode: 2 * withheld, payloads: { withheld, expired: 1 - withheld } };
     expect(results).toMatchObject(results.map(({ line }) => ({ line, ...expected })));
@@ -304,44 +156,32 @@ describe('evidence', () => {
   }
 
   it.each([
-    ['next', 'corrupt content', 'private text'],
-    ['next', 'an unknown key', noteOf(BATCHES, { seed: 5 })],
-    ['backups/new', 'an unknown key', noteOf(BATCHES, { seed: 5 })],
-    ['successor', 'a later end', undefined],
-  ])('in %s with %s reaches a copy, which a whole source completes', (path, _name, content) =>
-    withArchives(async ({ at, archive, end, qed }) => {
+    ['corrupt content', 'private text'],
+    ['an unknown key', noteOf(BATCHES, { seed: 5 })],
+  ])('in next with %s reaches a copy, which a whole source completes', (_name, content) =>
+    withArchives(async ({ at, archive, qed }) => {
       await archive('a', 3);
       await archive('lagging', 3);
       await archive('whole', 4);
-      await end('whole');
-      await mkdir(at('a/backups'));
-      await writeFile(at(`a/${path}`), content ?? (await readFile(at('whole/successor'))));
+      await writeFile(at('a/next'), content);
       expect(
         await exitCodes(qed, [
           'archive sync --from ~/a --to ~/copy',
           'archive restore --from ~/copy -p ~/data',
           'archive sync --from ~/lagging --to ~/a',
-          'archive backup verify --from ~/a --no-events',
-          'archive backup verify --from ~/a --public-only',
         ]),
-      ).toEqual([2, 2, 2, 2, 2]);
+      ).toEqual([2, 2, 2]);
       expect(await readFile(at('copy/next'), 'utf8')).not.toContain('private');
-      const repair = content === 'private text' ? ' --repair' : '';
-      expect(await qed(`archive sync --from ~/whole --to ~/copy${repair}`)).toMatchObject(OK);
-      expect(await qed('archive backup verify --from ~/copy')).toMatchObject(OK);
+      await rm(at('copy/next'));
+      expect(await qed('archive sync --from ~/whole --to ~/copy')).toMatchObject(OK);
+      expect(await qed('audit ~/copy')).toMatchObject(OK);
     }),
   );
 
-  it.each([
-    ['next', 'corrupt content', ''],
-    ['next', 'an unknown key', noteOf(BATCHES, { seed: 5 })],
-    ['successor', 'a later end', undefined],
-  ])('in %s with %s reaches a copy before its entries, at any crash point', (path, _name, content) =>
-    withArchives(async ({ at, archive, end, qed }) => {
+  it('in a corrupt next reaches a copy before its entries, at any crash point', () =>
+    withArchives(async ({ at, archive, qed }) => {
       await archive('a', 3);
-      await archive('whole', 4);
-      await end('whole');
-      await writeFile(at(`a/${path}`), content ?? (await readFile(at('whole/successor'))));
+      await writeFile(at('a/next'), '');
       for (let crashAt = 0, isDone = false; !isDone; crashAt++) {
         await archive(`copy${crashAt}`, 2);
         const copy = openDirectory(at(`copy${crashAt}`));
@@ -358,8 +198,7 @@ describe('evidence', () => {
           size: 3,
         });
       }
-    }),
-  );
+    }));
 
   it('that is unverified does not replace a pending checkpoint', () =>
     withArchives(async ({ at, archive, qed }) => {
@@ -372,101 +211,18 @@ describe('evidence', () => {
       expect(await qed('archive restore --from ~/copy -p ~/data')).toMatchObject({ ...OK, size: 4 });
     }));
 
-  it('of a rollback cannot be deleted until the archive has caught up', () =>
-    withArchives(async ({ at, archive, qed }) => {
-      await archive('a', 3);
-      await archive('whole', 4);
-      await cp(at('whole/checkpoint'), at('a/backups/new'));
-      await writeFile(at('a/backups/corrupt'), 'corrupt');
-      expect(await qed('archive backup delete new --from ~/a')).toMatchObject({
-        error: { code: 'head-rollback' },
-      });
-      expect(
-        await exitCodes(qed, [
-          'archive backup delete corrupt --from ~/a',
-          'archive sync --from ~/whole --to ~/a',
-          'archive backup delete new --from ~/a',
-        ]),
-      ).toEqual([0, 0, 0]);
-    }));
-
-  it.each(['next', 'backups/other'])('of a fork in %s fails, although it is not larger', (path) =>
+  it('of a fork in next fails, although it is not larger', () =>
     withArchives(async ({ at, archive, qed }) => {
       await archive('a', 4);
       await archive('whole', 4);
       await archive('fork', 3, FORK);
-      await cp(at('fork/checkpoint'), at(`a/${path}`));
+      await cp(at('fork/checkpoint'), at('a/next'));
       const lines = [
         'archive restore --from ~/a -p ~/data',
-        'archive backup verify --from ~/a',
+        'audit ~/a',
         'archive sync --from ~/a --to ~/copy',
         'archive sync --from ~/whole --to ~/a',
-        ...(path === 'next' ? [] : ['archive backup delete other --from ~/a']),
       ];
       expect(await exitCodes(qed, lines)).toEqual(lines.map(() => 1));
-    }),
-  );
-
-  it('of a fork in checkpoint fails a backup of the same size', () =>
-    withArchives(async ({ at, archive, qed }) => {
-      await archive('a', 4);
-      await cp(at('a/checkpoint'), at('a/backups/old'));
-      await writeFile(at('a/checkpoint'), noteOf(FORK));
-      const lines = [
-        'archive backup verify old --from ~/a',
-        'archive restore --from ~/a --backup old -p ~/data',
-      ];
-      expect(await exitCodes(qed, lines)).toEqual([1, 1]);
     }));
-
-  it('of entries beyond the end of the log is reported', () =>
-    withArchives(async ({ at, archive, end, qed }) => {
-      await archive('ended', 3);
-      await end('ended');
-      await archive('whole', 4);
-      await archive('a', 3);
-      await archive('a', 4);
-      await cp(at('ended/successor'), at('a/successor'));
-      await rm(at('a/next'));
-      await writeFile(at('new.pem'), formatPrivateKey(keyOfSeed(2)), { mode: 0o600 });
-      const successor = await qed('successor --from ~/a -y ~/new.pem -p ~/new --accept-data-loss');
-      const codes = await exitCodes(qed, [
-        'archive restore --from ~/a -p ~/data',
-        'archive backup verify --from ~/a',
-        'archive backup verify --from ~/a --public-only',
-        'archive sync --from ~/whole --to ~/a',
-      ]);
-      expect({ ...successor, codes }).toMatchObject({ missing: 1, codes: [2, 2, 2, 1] });
-      const copied = await exitCodes(qed, ['archive sync --from ~/a --to ~/copy', 'audit ~/copy']);
-      expect(copied).toEqual([1, 2]);
-    }));
-
-  it.each([
-    'archive sync --from ~/a --to ~/copy',
-    'archive sync --from ~/intact --to ~/a',
-    'archive backup verify --from ~/a',
-    'archive backup verify old --from ~/a',
-    'archive restore --from ~/a -p ~/data',
-    'archive restore --from ~/a --backup old -p ~/data',
-    'successor --from ~/a -y ~/new.pem -p ~/new',
-  ])('of a note that replaces the closing fails %s', (line) =>
-    withArchives(async ({ at, archive, qed }) => {
-      const closed = [...BATCHES, closing];
-      // This source has no successor file.
-      await expect(archive('a', 5, closed)).rejects.toThrow('the log is closed');
-      await cp(at('a'), at('intact'), { recursive: true });
-      await mkdir(at('a/backups'));
-      await writeFile(at('a/backups/old'), noteOf(BATCHES));
-      await writeKeys(at);
-      const note = signSuccession(keyOfSeed(1), {
-        successor: createLogSigner('example.org/new', keyOfSeed(2)).verifier,
-        last: openCheckpoint(noteOf(closed), trust.log),
-      });
-      await writeFile(at('a/successor'), JSON.stringify({ note }));
-      expect(await qed(line)).toMatchObject({
-        ...FAILED,
-        error: { message: expect.stringContaining('the last entry closes the log') as string },
-      });
-    }),
-  );
 });

@@ -136,16 +136,6 @@ export async function openSource(
   };
 }
 
-/** If the source is an archive in use, lets its archiver finish the current step. */
-export async function waitForSource(
-  source: Files,
-  log: Verifier,
-  { network }: ProcessContext,
-): Promise<void> {
-  const { largestIn, readRecords, waitForArchiver } = await import('../../src/archive/largest-checkpoint.ts');
-  await waitForArchiver(source, log, largestIn(await readRecords(source, false), log).size, network?.sleep);
-}
-
 export async function openWritable(
   target: string,
   flag: string,
@@ -153,7 +143,7 @@ export async function openWritable(
 ): Promise<WritableFiles> {
   if (isUrl(target)) {
     throw usage(`${flag}: files cannot be written over HTTP`, {
-      hint: 'Specify a directory or s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores). For qed archive backup create, specify the source with --source.',
+      hint: 'Specify a directory or s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores).',
     });
   }
   if (!target.startsWith('s3://')) {

@@ -4,7 +4,6 @@ import { memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-file
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
 import { createArchiver } from '../../src/archive/archiver.ts';
-import { verifyBackup } from '../../src/archive/backups.ts';
 import { concat, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { singleKey } from '../../src/http/auth.ts';
@@ -14,6 +13,7 @@ import { serverOptions } from '../../testutils/fixtures/servers.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { type PayloadItem } from '../../src/replay/log-source.ts';
 import { archivedPayloads } from '../../testutils/fixtures/archived-payloads.ts';
+import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
 
 const KEY = 'a key that is long enough for everybody';
 
@@ -83,7 +83,7 @@ it('archives payloads and propagates later erasures', () =>
     const erased = expected.with(0, { erasedBy: by });
     expect(await all()).toEqual(erased.map(short));
     const log = server.node.identity.signer.verifier;
-    await verifyBackup({ files, log, hash }, undefined, () => undefined);
+    await auditArchive({ files, log });
     // A new archive records the erasure and the version that logged it.
     const fresh = memoryFiles();
     await archive(fresh);

@@ -1,4 +1,4 @@
-// Derives the text, JSON and exit code of audit, archive, backup and restore from a verdict.
+// Derives the text, JSON and exit code of audit, sync and restore from a verdict.
 import { VERDICT_EXIT_CODES, type ScopedVerdict } from '../../src/base/verdict.ts';
 import { print } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

@@ -17,18 +17,12 @@ const options = {
     type: 'string',
     describe: 'The archive: a directory, s3://bucket/prefix, or the URL of a node or mirror',
   },
-  backup: { type: 'string', describe: 'Name of a backup; without it the newest state is restored' },
   path: { alias: 'p', type: 'string', default: '../qed-data', describe: 'New data directory' },
   vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
   'accept-data-loss': {
     type: 'boolean',
     default: false,
     describe: 'Allow appends. If the archive lacks acknowledged events, this forks the log',
-  },
-  'accept-fork': {
-    type: 'boolean',
-    default: false,
-    describe: 'With --backup: allow appends although the archive has later events. This forks the log',
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...payloadOptions,
@@ -59,34 +53,25 @@ export const restoreCommand: Command<typeof options> = {
     ),
   examples: [
     ['$0 archive restore --from s3://backups/audit --vkey log.pub -p ./qed-data', 'after losing all disks'],
-    [
-      '$0 archive restore --from /mnt/nas/audit --backup before-the-upgrade --vkey log.pub -p ./old',
-      'inspect an earlier state',
-    ],
   ],
   async run(flags, context) {
     context.hideArguments('qed archive restore');
     if (flags.from === undefined) throw usage('--from is missing: a directory, s3://bucket/prefix or a URL');
     const log = readVkey(flags.vkey);
     const { restore } = await import('../../src/node/recovery/restore.ts');
-    const { backupPath } = await import('../../src/archive/backups.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
-    const checkpointPath = flags.backup === undefined ? undefined : backupPath(flags.backup);
-    if (flags['accept-fork'] && checkpointPath === undefined) throw usage('--accept-fork requires --backup');
     const files = await openFiles(flags.from, '--from', flags, context.network);
     const bar = await openProgressBar(context, 'events');
     try {
       const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
         bar.update(events, of);
       const { path } = flags;
-      const acceptsDataLoss = flags['accept-data-loss'] || flags['accept-fork'];
+      const acceptsDataLoss = flags['accept-data-loss'];
       const restored = await restore({
         tables: TABLES,
         files,
         skipsPayloads: !flags.events,
-        acceptsFork: flags['accept-fork'],
         now: context.now,
-        checkpointPath,
         path,
         log,
         hash,
@@ -94,7 +79,7 @@ export const restoreCommand: Command<typeof options> = {
         onProgress,
       });
       bar.stop();
-      const { size, note, before, payloads, signed, end, mode, appended, unapplied } = restored;
+      const { size, note, before, payloads, signed, end, mode, appended } = restored;
       if (acceptsDataLoss && mode === 'superseded')
         throw new QedError('head-rollback', `cannot allow appends to ${path}: they would fork the log`, {
           hint: ADVICE.superseded,
@@ -112,19 +97,14 @@ export const restoreCommand: Command<typeof options> = {
       ];
       const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
       const checks: CheckResult[] = [];
-      if (unapplied.length > 0)
-        checks.push({ name: 'later-events', status: 'incomplete', message: unapplied.join('; ') });
-      if (appended > 0)
-        lines.unshift(
-          `Appended ${appended} events that repeat erasures, retention policies, label rules and revocations, or suspend logged keys.`,
-        );
+      if (appended > 0) lines.unshift('Appended an event that suspends the logged API keys.');
       if (missing > 0) checks.push({ name: 'newest', status: 'incomplete', code: 'head-rollback', message });
       if (restored.hasCorruptCheckpoint)
         checks.push({
           name: 'newest',
           status: 'incomplete',
           code: 'note-malformed',
-          message: `The file next or a backup in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
+          message: `The file next in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
         });
       if (restored.excess !== undefined)
         checks.push({ name: 'end', status: 'incomplete', message: `${restored.excess}.` });
@@ -138,11 +118,7 @@ export const restoreCommand: Command<typeof options> = {
       printVerdict(
         context,
         flags.json,
-        copyVerdict(
-          { from: before, size, payloads, name: flags.backup, isReplayed: true },
-          readScope(flags),
-          checks,
-        ),
+        copyVerdict({ from: before, size, payloads, isReplayed: true }, readScope(flags), checks),
         {
           json: { path: resolve(path), size, missing, appended, mode, checkpoint: note, payloads },
           heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,

@@ -14,7 +14,6 @@ import {
   locationOptions,
   writingOptions,
   readScope,
-  waitForSource,
 } from './locations.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
@@ -29,11 +28,6 @@ const options = {
   vkey: {
     type: 'string',
     describe: 'Verifier key or key file of the log; required unless --from is a local node',
-  },
-  repair: {
-    type: 'boolean',
-    default: false,
-    describe: 'First verify existing files against the log and rewrite corrupt ones',
   },
   ...scopeOptions,
   follow: { type: 'boolean', default: false, describe: 'Keep archiving until interrupted' },
@@ -66,6 +60,7 @@ export const sync: Command<typeof options> = {
     const log = flags.vkey === undefined ? await localVkey(flags.from, flags, context) : readVkey(flags.vkey);
     const everyMs = readSeconds(flags.every, '--every', 0.1);
     const { createArchiver } = await import('../../src/archive/archiver.ts');
+    const { waitForArchiver } = await import('../../src/archive/largest-checkpoint.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
     const files = await openWritable(flags.to, '--to', flags);
     const source = await openSource(flags.from, '--from', log, flags, context.network);
@@ -84,15 +79,13 @@ export const sync: Command<typeof options> = {
       isContinuous: flags.follow,
     });
     try {
-      const repaired = flags.repair ? await archiver.repair() : [];
-      for (const path of repaired) context.err(`repaired: ${path}`);
-      await waitForSource(source.source, log, context);
+      await waitForArchiver(source.source, log, context.network?.sleep);
       const archived = await archiver.advance();
       bar.stop();
       if (archived) {
         const { from, size, note, payloads } = archived;
         printVerdict(context, flags.json, copyVerdict(archived, scope), {
-          json: { archive: files.name, from, size, payloads, repaired, checkpoint: note },
+          json: { archive: files.name, from, size, payloads, checkpoint: note },
           heading: `${describeStep(archived)}: ${files.name} holds ${size} events of ${log.name}`,
         });
       } else if (flags.follow) context.err(`waiting for the first event of ${flags.from}`);

@@ -1,12 +1,10 @@
-// Tampers with each file of an archive, then audits, verifies, backs up, copies and restores it.
+// Tampers with each file of an archive, then audits, copies and restores it.
 // Invariant: a result is true of the real log or is not a success, and nothing yields evidence.
 import { join } from 'node:path';
 import { audit } from '../../agents/auditor/one-shot/audit.ts';
 import { createArchiver } from '../../src/archive/archiver.ts';
-import { createBackup, verifyBackup, type VerifiedBackup } from '../../src/archive/backups.ts';
 import { openTileSource } from '../../src/node/archive/tile-source.ts';
 import { restore } from '../../src/node/recovery/restore.ts';
-import { resolveCurrentKey } from '../../src/archive/rotations.ts';
 import { concatAll, decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { thresholdPolicy, type Policy } from '../../src/crypto/policy.ts';
@@ -20,8 +18,6 @@ import { withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { rotateKey } from '../../src/features/rotation/service.ts';
-import { closeLog } from '../../src/features/closing/service.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { type PayloadItem } from '../../src/replay/log-source.ts';
 import { type PayloadCounts, emptyCounts } from '../../src/replay/payload-rules.ts';
@@ -32,6 +28,7 @@ import { decodeChunk, encodeChunk, PAYLOADS } from '../../src/archive/chunks.ts'
 import { versionsFrom } from '../../src/state/payloads.ts';
 import { KIND } from '../../src/protocol/entry-kinds.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
+import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
 
 type Content = Map<string, Uint8Array>;
 type Mutation = readonly [description: string, bytes: Uint8Array | undefined];
@@ -59,49 +56,26 @@ beforeAll(() =>
       await node.writer.add({ key: undefined, eventDigests: concatAll(events.map(hash.digest)), events });
     }
 
-    async function rotate(): Promise<void> {
-      // The first call only generates the next key.
-      await rotateKey(node, { until: 0 });
-      expect((await rotateKey(node, { until: 0 })).kind).toBe('rotated');
-    }
-
-    async function backUp(name: string, present: number): Promise<void> {
+    async function archive(present: number): Promise<void> {
       older.push(new Map(honest.content));
       size = node.reader.version! + 1;
       note = await found('the checkpoint is published', async () => {
         const text = await (await fetch(`http://${addresses.httpAddr}/checkpoint`)).text();
         return text.includes(`\n${size}\n`) ? text : undefined;
       });
-      await createBackup(location, archiver, name);
+      await archiver.advance();
       truth.set(size, { present, erased: 1, expired: 0, withheld: 0 });
     }
 
     await append(5);
-    await rotate();
-    await backUp('first', 4);
+    await archive(4);
     await append(260);
     await eraseEvents(node, { ranges: [[2, 2]], reason: 'on request' });
-    await rotate();
-    await backUp('second', 264);
-    await closeLog(node, null);
-    await backUp('last', 264);
-    // The newest key opens the checkpoint even if the rotations are removed.
+    await archive(264);
     log = parseVkey(node.identity.signer.vkey);
     policy = thresholdPolicy([parseVkey(node.identity.cosigner.vkey)], 1);
   }),
 );
-
-function* withoutOneField(json: unknown): Generator {
-  if (Array.isArray(json)) {
-    for (const [index, item] of json.entries()) {
-      yield json.toSpliced(index, 1);
-      for (const changed of withoutOneField(item)) yield json.with(index, changed);
-    }
-  } else if (typeof json === 'object' && json !== null) {
-    for (const [key, value] of Object.entries(json))
-      for (const changed of [undefined, ...withoutOneField(value)]) yield { ...json, [key]: changed };
-  } else if (typeof json === 'string') yield* withoutOneSignature(json);
-}
 
 function withoutOneSignature(text: string): string[] {
   return (text.match(/^— .*\n/gm) ?? []).map((line) => text.replace(line, ''));
@@ -118,9 +92,6 @@ function* mutationsOf(path: string, bytes: Uint8Array): Generator<Mutation> {
     if (kindOf(other) === kindOf(path) || other === 'checkpoint') yield [`replaced by ${other}`, substitute];
   const text = decodeUtf8(bytes) ?? '';
   for (const changed of withoutOneSignature(text)) yield ['signature removed', encodeUtf8(changed)];
-  if (text.startsWith('{"'))
-    for (const json of withoutOneField(JSON.parse(text)))
-      yield ['field removed', encodeUtf8(JSON.stringify(json))];
 }
 
 interface Claim {
@@ -129,18 +100,11 @@ interface Claim {
 }
 
 const onProgress = (): void => undefined;
-const placeOf = async (files: MemoryFiles) => ({ files, hash, log: await resolveCurrentKey(files, log) });
-const verify = async (files: MemoryFiles, name?: string) =>
-  verifyBackup(await placeOf(files), name, onProgress);
-
-const ifVerified = (backup: VerifiedBackup) =>
-  copyVerdict({ ...backup, from: 0 }, 'payloads').status === 'verified' ? backup : undefined;
 
 /** Each resolves with what it claims on success, and with undefined or an error otherwise. */
 const operations = {
   async audit(files) {
-    const paths = ['next', ...[...files.content.keys()].filter((path) => path.startsWith('backups/'))];
-    const others = [{ files, paths, publishes: false }];
+    const others = [{ files, paths: ['next'], publishes: false }];
     const result = await audit({
       files,
       log,
@@ -156,20 +120,12 @@ const operations = {
     expect(result.note).toBe(decodeUtf8(honest.content.get('checkpoint')!));
     return result;
   },
-  'backup verify': (files) => verify(files).then(ifVerified),
-  'backup verify NAME': (files) => verify(files, 'last').then(ifVerified),
-  async 'backup create'(files) {
-    const location = await placeOf(files);
-    const backup = await createBackup(location, createArchiver({ ...location, source: honest }), 'new');
-    await expect(verify(files, 'new')).resolves.toEqual({ size, payloads: backup.payloads });
-    return ifVerified(backup);
-  },
   async archive(source) {
     const files = memoryFiles();
     const copy = await createArchiver({ source, files, log, hash }).advance();
     if (!copy || copyVerdict(copy, 'payloads').status !== 'verified') return undefined;
     // The copy is judged by its content: erasures are applied after payloads are counted.
-    const content = verify(files);
+    const content = auditArchive({ files, log });
     await expect(content).resolves.toMatchObject({ size: copy.size, payloads: { withheld: 0 } });
     return content;
   },
@@ -240,14 +196,12 @@ describe.each(Object.entries(operations))('%s', (_name, operation) => {
       }
     }
     expect(falseClaims).toEqual([]);
-  }, 300_000);
+  });
 
-  it.each(['format', 'rotations', 'private/headers/000/0', 'private/payloads/000/0'])(
+  it.each(['format', 'private/headers/000/0', 'private/payloads/000/0'])(
     'rejects an archive without %s',
     async (path) => {
-      // Only a new backup can copy the rotations again.
-      const isRepaired = operation === operations['backup create'] && path === 'rotations';
-      expect(await outcome(tampered(path, undefined))).toBe(isRepaired ? 'true' : 'rejected');
+      expect(await outcome(tampered(path, undefined))).toBe('rejected');
     },
   );
 
@@ -261,18 +215,7 @@ describe.each(Object.entries(operations))('%s', (_name, operation) => {
   });
 });
 
-it('repairs an archive in which an erased payload has reappeared', async () => {
+it('rejects an archive in which an erased payload has reappeared', async () => {
   const files = withItem(2, itemOf('event 2'));
-  await expect(verify(files)).rejects.toMatchObject({ code: 'archive-damaged' });
-  await createArchiver({ source: honest, files, log, hash }).repair();
-  expect(isTrue(await verify(files))).toBe(true);
-});
-
-it('reports the signed size of a backup, and that its name is unsigned', async () => {
-  const files = tampered('backups/last', honest.content.get('backups/second'));
-  const backup = await verify(files, 'last');
-  expect(backup.size).toBe(size - 1);
-  expect(copyVerdict({ ...backup, from: 0, name: 'last' }, 'payloads').notChecked.join()).toContain(
-    'names are unsigned',
-  );
+  await expect(auditArchive({ files, log })).rejects.toMatchObject({ code: 'archive-damaged' });
 });

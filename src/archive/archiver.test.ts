@@ -213,25 +213,6 @@ describe(`an archiver, seed ${seed}`, () => {
     expect(await sizeOfWhole(files, log)).toBe(log.balloon.size);
   });
 
-  it('repairs corrupt and missing files', async () => {
-    const files = memoryFiles();
-    await archiver(small, files, 5).advance();
-    const before = new Map(files.content);
-    files.content.get('tile/entries/001')![9]! ^= 1;
-    files.content.delete('tile/0/000');
-    before.set('tile/entries/001', (await filesOfLog(small).get('tile/entries/001'))!.bytes);
-    const one = archiver(small, files);
-    expect([...(await one.repair())].sort()).toEqual(['tile/0/000', 'tile/entries/001']);
-    expect(digestsOf(files.content)).toEqual(digestsOf(before));
-    expect(await one.repair()).toEqual([]);
-  });
-
-  it('does not report a source that is behind as damaged in a repair', async () => {
-    const files = memoryFiles();
-    await archiver(small, files).advance();
-    expect(await codeOf(archiver(small, files, 5).repair())).toBe('busy');
-  });
-
   it('adds private files to a public archive, at any crash point', async () => {
     const options = { source: serving(events), log: keeping.trust.log, hash };
     for (let dies = 0, isDone = false; !isDone; dies += 1) {
@@ -282,39 +263,6 @@ describe(`an archiver, seed ${seed}`, () => {
     }
   });
 
-  it('repairs corrupt and missing chunks', async () => {
-    const files = memoryFiles();
-    const options = { files, log: keeping.trust.log, hash };
-    for (const published of [2, 3, 5, 7])
-      await createArchiver({ ...options, source: serving(events, published) }).advance();
-    const one = createArchiver({ ...options, source: serving(events) });
-    const before = new Map(files.content);
-    const pieces = [...before.keys()].filter((path) => /^private\/\w+\//.test(path));
-    expect(pieces.length).toBeGreaterThan(5);
-    for (const path of pieces) {
-      files.content.delete(path);
-      expect(await one.repair()).toEqual([path]);
-      const corrupted = before.get(path)!.slice();
-      corrupted[random.below(corrupted.length)]! ^= 1 << random.below(8);
-      files.content.set(path, corrupted);
-      // If the flip drops items from the chunk, they go into a new one.
-      const repaired = await one.repair().catch((error: unknown) => {
-        expect(error).toMatchObject({ hint: expect.stringMatching(/out of the archive/) as string });
-        expect(files.content.get(path)).toEqual(corrupted);
-        files.content.delete(path);
-        return one.repair();
-      });
-      expect(repaired.filter((written) => before.has(written))).toEqual([path]);
-      expect(await eventsIn(files)).toEqual(await eventsIn(memoryFiles({ content: before })));
-      // A flip can also add items beyond the end of the log, which the next test covers.
-      const itemsOf = (content: typeof before) =>
-        (decodeChunk(PAYLOADS, content.get(path)!) ?? decodeChunk(HEADERS, content.get(path)!))?.length;
-      if (itemsOf(files.content) !== itemsOf(before)) files.content.set(path, before.get(path)!);
-      for (const added of repaired) if (!before.has(added)) files.content.delete(added);
-      expect(digestsOf(files.content)).toEqual(digestsOf(before));
-    }
-  });
-
   it('overwrites items beyond the end of the log when the log grows, except payloads', async () => {
     const files = memoryFiles();
     const options = { files, log: keeping.trust.log, hash };
@@ -327,12 +275,6 @@ describe(`an archiver, seed ${seed}`, () => {
     const advance = () => createArchiver({ ...options, source: serving(events, 7) }).advance();
     expect(await codeOf(advance())).toBe('archive-damaged');
     expect(files.content.get(chunkPath(PAYLOADS, 0))).toEqual(encodeChunk(PAYLOADS, forged));
-    const repaired = memoryFiles({ content: new Map(files.content) });
-    repaired.content.delete(chunkPath(PAYLOADS, 0));
-    const repairer = createArchiver({ ...options, files: repaired, source: serving(events, 7) });
-    await repairer.repair();
-    await repairer.advance();
-    expect(await eventsIn(repaired)).toEqual(events);
     files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, forged.with(254, undefined)));
     await advance();
     expect(await eventsIn(files)).toEqual(events);
@@ -426,7 +368,13 @@ describe(`an archiver, seed ${seed}`, () => {
 
   it('detects a store that ignores conditional writes', async () => {
     const files = memoryFiles();
-    const careless: WritableFiles = { ...files, put: (path, bytes) => files.put(path, bytes, 'any') };
+    const careless: WritableFiles = {
+      ...files,
+      put(path, bytes) {
+        files.content.set(path, bytes);
+        return Promise.resolve(true);
+      },
+    };
     expect(await codeOf(archiver(small, careless).advance())).toBe('store-failed');
     expect(files.content.has('checkpoint')).toBe(false);
   });

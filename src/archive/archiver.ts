@@ -1,53 +1,35 @@
 // Syncs an archive to the log's latest checkpoint; docs/guides/archive.md explains the write order.
 // All data is verified against the new checkpoint (tile-reader.ts) before it is written, and the
 // archive's previous checkpoint must be a prefix of it.
-import { Mutex } from '../base/mutex.ts';
-import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
+import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../crypto/note.ts';
-import { keyAfter } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../base/errors.ts';
 import { edgeTile, levelsAt, TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath } from '../trees/history/tlog-tiles.ts';
-import { type LogEnd } from '../protocol/proofs/succession.ts';
-import {
-  checkEnd,
-  checkWithinEnd,
-  copyClosure,
-  copyExceededEnd,
-  headIn,
-  readClosure,
-  requireOpen,
-  type Head,
-} from './successor-file.ts';
 import { type File, type Files } from '../storage/archive-files.ts';
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
-import { openRotationCopy, type RotationCopy } from './rotation-copy.ts';
-import { createRotationCheck, resolveCurrentKey, ROTATIONS } from './rotations.ts';
 import { openTree, widthAt, type Tree } from '../replay/tile-reader.ts';
 import { type PayloadCounts, emptyCounts } from '../replay/payload-rules.ts';
-import { CHECKPOINT, NEXT, readNote, textOf } from './signed-notes.ts';
+import { CHECKPOINT, readNote, textOf } from './signed-notes.ts';
 import {
-  checkRecords,
-  copyUnverified,
-  largestIn,
   largestOf,
   raiseNext,
   readDeclaredSizes,
-  readRecords,
   shortfallOf,
   type Largest,
+  checkNext,
+  markNextCorrupt,
+  readNext,
 } from './largest-checkpoint.ts';
 import { checkArchiveFormat } from './format-file.ts';
 import { claimArchive } from './owner-file.ts';
 import { createPrivateWriter, type PrivateWriterOptions } from './private-writer.ts';
-import { checkUnrecordedHeaders, checkUnrecordedTiles } from './unrecorded-tiles.ts';
+import { checkUnrecordedTiles } from './unrecorded-tiles.ts';
 
 export interface ArchiverOptions extends PrivateWriterOptions {
-  readonly log: Verifier;
   /**
    * The first checkpoint covering a version, if the source serves old ones. Lets a large log be
    * archived in resumable steps.
@@ -83,14 +65,9 @@ export interface Archiver {
   readonly size: number;
   /**
    * Archives everything published at the time of the call. Resolves with undefined for an empty
-   * log. Errors of kind `unavailable` are retryable.
+   * log. Errors of kind `unavailable` are retryable. Calls must not overlap.
    */
   readonly advance: () => Promise<Archived | undefined>;
-  /**
-   * Rewrites corrupt or missing tiles from the source and refetches missing payloads. Resolves with
-   * the written paths.
-   */
-  readonly repair: () => Promise<readonly string[]>;
 }
 
 /** Maximum concurrent writes. */
@@ -105,77 +82,61 @@ const FRESHER_S = 60;
 const RECHECK_MS = 60_000;
 
 export function createArchiver(options: ArchiverOptions): Archiver {
-  const { source, files, hash, onProgress = () => undefined, isLeader = false, now = Date.now } = options;
-  /** Tracks the latest verified key. */
-  let { log } = options;
+  const {
+    source,
+    files,
+    log,
+    hash,
+    onProgress = () => undefined,
+    isLeader = false,
+    now = Date.now,
+  } = options;
   let isClaimed = false;
-  /** A repair covers `checkpoint`. The next pass replaces the malformed chunks beyond it. */
-  let isRepairing = false;
   /** The largest archive size read or written, for rollback detection. */
   let sizeSeen = 0;
   /** When the archive last passed that check, and its size if it has failed since. */
   const lastRead: { time: number; shrunkTo?: number | undefined } = { time: 0 };
   /** The last processed `checkpoint` and `next` of the source, and the result. */
   let done: Pass | undefined;
-  /** Set once the archive has a successor file. */
-  let ownEnd: LogEnd | undefined;
-  const privateFiles = createPrivateWriter(options, () => log);
-  /** Serialises operations, which share the cached archive state. */
-  const mutex = new Mutex();
+  const privateFiles = createPrivateWriter(options);
 
   async function advance(): Promise<Archived | undefined> {
     // Read before the checkpoint, so that the growth of the source is no shortfall.
-    const records = await readRecords(source, !done);
+    const offered = await readNext(source, log);
     // Likewise, so that the progress of another archiver does not make the source appear behind.
     const held = await heldSize();
     const note = await readNote(source, CHECKPOINT);
     if (note === undefined) return undefined;
-    const next = records.get(NEXT)?.bytes ?? new Uint8Array(0);
     const payloads = emptyCounts();
     // Fast path: an unchanged source needs only an occasional check for a rollback.
-    let last = done?.note === note && equalBytes(done.next, next) ? done : undefined;
+    let last = done?.note === note && done.next === offered.note && !offered.isCorrupt ? done : undefined;
     let shortfall: string | undefined;
     if (last && (lastRead.shrunkTo !== undefined || now() - lastRead.time >= RECHECK_MS)) await readCurrent();
     if (!last) {
       if (!isClaimed) await checkFormats();
-      const rotations = await openRotationCopy({ source, files, hash });
-      const target = { ...(await openTarget(note, rotations)), note };
+      const target = { ...openWith(log, note, source), note };
       if (target.size === 0) return undefined;
       if (!isClaimed) await claimArchive(files, log);
       isClaimed = true;
-      const ownRecords = await readRecords(files, !done);
-      const stored = largestIn(ownRecords, log);
-      const offered = largestIn(records, log);
+      const stored = await readNext(files, log);
       const tree = await openTree({ files: source, hash, checkpoint: target });
-      await checkRecords(source, records, log, tree);
-      await checkRecords(files, ownRecords, log, tree);
+      await checkNext(source, offered, tree);
+      await checkNext(files, stored, tree);
       if (!done) await checkUnrecordedTiles(files, log, source, tree);
-      const verified = [stored, offered].filter(({ checkpoint }) => checkpoint);
-      const largest = largestOf([{ ...target, checkpoint: target }, ...verified]);
+      const largest = largestOf([{ ...target, checkpoint: target }, stored, offered]);
       // Precedes the entries, so that an interrupted copy never verifies better than its source.
-      const copyRecords = async (head: Head): Promise<void> => {
+      const copyNext = async (size: number): Promise<void> => {
         await recordLargest(largest, tree);
-        await copyUnverified(files, log, offered, head.size);
-        // Otherwise the end would be unverifiable, and the unknown key of `next` shows the gap.
-        if (rotations.isSaved()) await copyEnd(head);
+        if (offered.isCorrupt) await markNextCorrupt(files, log, size);
       };
-      const result = await syncTo(target, copyRecords, tree, rotations, payloads);
-      isRepairing = false;
-      last = { note, next, tree, result };
+      const result = await syncTo(target, copyNext, tree, payloads);
+      last = { note, next: offered.note, tree, result };
       shortfall =
         shortfallOf(source, offered, result.size) ??
         shortfallOf(files, isLeader ? { ...stored, isCorrupt: false } : stored, result.size) ??
         lagOf(source, target.size, Math.min(held, result.size));
     }
     const { tree, result } = last;
-    if (!ownEnd || last !== done) {
-      const head = headIn(files, parseCheckpoint(parseNote(result.note).text));
-      const end = await copyClosure(source, files, log, head, isLeader);
-      if (end?.size === result.size) ownEnd = end;
-      const known = end ?? ownEnd;
-      if (known) shortfall ??= shortfallOf(end ? source : files, { size: known.size, note: '' }, result.size);
-      else if (last !== done) await requireOpen(source, tree);
-    }
     done = shortfall === undefined ? { ...last, result: { ...result, from: result.size } } : undefined;
     const skipped = await privateFiles.maintain(tree, result.size, payloads);
     return { ...result, payloads, shortfall: shortfall ?? skipped.refetch, deferredExpiry: skipped.expiry };
@@ -188,20 +149,8 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     return (await readDeclaredSizes(files, log.name, false)).get(CHECKPOINT) ?? 0;
   }
 
-  /** The last entry of a closed log shows its end. No entry shows any other end. */
-  async function copyEnd(head: Head): Promise<void> {
-    const end = isLeader ? undefined : await readClosure(source, log);
-    if (end && (end.size > head.size || (end.size === head.size && end.closedAt === null)))
-      await copyClosure(source, files, log, head, false);
-  }
-
-  async function saveRotations(rotations: RotationCopy, head: Head): Promise<boolean> {
-    if (!rotations.isSaved()) await copyEnd(head);
-    return rotations.save();
-  }
-
   /** Records `largest` in `next`, unless that file has another history than the source's tree. */
-  function recordLargest(largest: Largest, tree: Tree, replacesCorrupt = isLeader): Promise<void> {
+  function recordLargest(largest: Largest, tree: Tree): Promise<void> {
     async function checkStored(stored: Checkpoint): Promise<void> {
       if (stored.size <= tree.size) {
         if (!equalBytes(await tree.rootAt(stored.size), stored.root)) throw forkError();
@@ -212,7 +161,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
         if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
       });
     }
-    return raiseNext({ files, log, checkStored, replacesCorrupt }, largest);
+    return raiseNext({ files, log, checkStored, replacesCorrupt: isLeader }, largest);
   }
 
   async function checkFormats(): Promise<void> {
@@ -223,49 +172,32 @@ export function createArchiver(options: ArchiverOptions): Archiver {
   /** Archives in steps until the target is covered. */
   async function syncTo(
     target: Signed,
-    copyRecords: (head: Head) => Promise<void>,
+    copyNext: (size: number) => Promise<void>,
     tree: Tree,
-    rotations: RotationCopy,
     counts: PayloadCounts,
   ): Promise<Synced> {
     let from: number | undefined;
     for (;;) {
-      // At every step: `qed successor --lost-key` can end the archive while this archiver runs.
-      ownEnd ??= await readClosure(files, log);
       const current = await readCurrent();
-      if (ownEnd) await checkWithinEnd(files, ownEnd, current);
       from ??= current.size;
       if (current.size >= target.size) {
-        // The archive's checkpoint may have a retired key only if it is a prefix of the target.
-        if (current.size > target.size) await openStored(current.note);
         await compare(current, target);
-        await copyRecords(current);
-        await privateFiles.write(tree, current.size, counts, isRepairing);
-        // A new rotation can retire the key of the stored checkpoint.
-        const isResigned = (await saveRotations(rotations, current)) && target.size === current.size;
-        if (!isResigned && !isFresher(target, current))
-          return { from, size: current.size, note: current.note };
+        await copyNext(current.size);
+        await privateFiles.write(tree, current.size, counts);
+        if (!isFresher(target, current)) return { from, size: current.size, note: current.note };
         if (!(await replace(current.file, target.note))) continue;
         return { from, size: target.size, note: target.note };
       }
-      if (ownEnd && target.size > ownEnd.size)
-        throw new QedError('archive-foreign', `cannot append to ${files.name}: ${log.name} has a successor`, {
-          hint: 'See the "successor" file in the archive.',
-        });
-      if (ownEnd) await checkEnd(files, ownEnd, tree);
       if (!equalBytes(await tree.rootAt(current.size), current.root) && current.size > 0) throw forkError();
-      await copyRecords(tree);
+      await copyNext(tree.size);
       const next = await nextStop(current.size, target, tree);
       const part =
         next === target
           ? tree
           : await openTree({ files: source, hash, checkpoint: next, laterSize: target.size });
-      await writeTiles(part, rotations, current.size, target.size);
+      await writeTiles(part, current.size, target.size);
       // Erased payloads must be removed before the checkpoint covers the erasure.
-      await privateFiles.write(part, current.size, counts, isRepairing, () => Promise.resolve(tree));
-      // Readers need the rotations to open the new checkpoint, but they retire the old one.
-      await saveRotations(rotations, tree);
-      if (next === target && !isLeader) await copyExceededEnd(source, files, log, target);
+      await privateFiles.write(part, current.size, counts, () => Promise.resolve(tree));
       if (!(await replace(current.file, next.note))) continue;
       sizeSeen = next.size;
       if (next === target) return { from, size: target.size, note: target.note };
@@ -278,27 +210,10 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     if (!checkpointAt || target.size - from <= stepEvents) return target;
     const note = await checkpointAt(from + stepEvents - 1);
     if (note === undefined) return target;
-    // The key may have been rotated since the target was read.
-    if (!parseNote(note).signatures.some(({ id }) => id === log.id)) return target;
     const stop = openWith(log, note, source);
     if (stop.size <= from || stop.size >= target.size) return target;
     if (!equalBytes(await tree.rootAt(stop.size), stop.root)) throw forkError();
     return { ...stop, note };
-  }
-
-  /** Opens the source's checkpoint, and follows its rotations once they match its entries. */
-  async function openTarget(note: string, rotations: RotationCopy): Promise<Checkpoint> {
-    const key = keyAfter(log, rotations.list);
-    try {
-      const target = openWith(key, note, source);
-      await rotations.verify(target);
-      log = key;
-      return target;
-    } catch (cause) {
-      if (!(cause instanceof QedError) || cause.code !== 'key-retired') throw cause;
-      // An honest log can rotate its key between the two requests, so this is retryable.
-      throw new QedError('busy', cause.message, { cause, hint: 'Retry, or use another source.' });
-    }
   }
 
   /** Compare-and-swap. Returns false if another archiver won the race. */
@@ -323,7 +238,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     const file = await files.get(CHECKPOINT);
     const note = file && textOf(file, CHECKPOINT);
     const { size, root } =
-      note === undefined ? { size: 0, root: new Uint8Array(0) } : await openStored(note, includingRetired);
+      note === undefined ? { size: 0, root: new Uint8Array(0) } : openWith(log, note, files);
     const origin = log.name;
     lastRead.shrunkTo = size < sizeSeen ? size : undefined;
     if (size < sizeSeen)
@@ -332,66 +247,13 @@ export function createArchiver(options: ArchiverOptions): Archiver {
       });
     sizeSeen = size;
     lastRead.time = now();
-    return { ...headIn(files, { size, root }), file, note: note ?? '', origin };
+    return { size, root, file, note: note ?? '', origin };
   }
 
-  async function repair(): Promise<readonly string[]> {
-    // Read first, so that the progress of another archiver does not make the source appear behind.
-    const records = await readRecords(files, false);
-    const note = await readNote(source, CHECKPOINT);
-    if (note === undefined) return [];
-    await checkFormats();
-    const rotations = await openRotationCopy({ source, files, hash, repair: true });
-    const target = await openTarget(note, rotations);
-    await claimArchive(files, log);
-    const current = await readCurrent();
-    const stored = largestIn(records, log);
-    // A rewritten file may hold entries beyond `checkpoint`, so the source must have these too.
-    const size = Math.max(current.size, stored.size);
-    if (target.size < size)
-      throw new QedError('busy', `cannot repair ${size} entries: ${source.name} has only ${target.size}`, {
-        hint: 'Use a source that has the whole log.',
-      });
-    const latest = await openTree({ files: source, hash, checkpoint: target });
-    if (current.size > 0 && !equalBytes(await latest.rootAt(current.size), current.root)) throw forkError();
-    await checkRecords(files, records, log, latest);
-    await checkUnrecordedTiles(files, log, source, latest);
-    await checkUnrecordedHeaders(files, log, source, latest);
-    const repaired: string[] = [];
-    isRepairing = true;
-    const recordTarget = async (): Promise<Tree> => {
-      await recordLargest({ size: target.size, note, checkpoint: target }, latest, true);
-      return latest;
-    };
-    if (stored.isCorrupt) {
-      await recordTarget();
-      repaired.push(NEXT);
-    }
-    if (current.size === 0) return repaired;
-    const tree = await openTree({ files: source, hash, checkpoint: current, laterSize: target.size });
-    await writeTiles(tree, rotations, 0, tree.size, async (path, bytes) => {
-      const found = await files.get(path);
-      if (found && equalBytes(found.bytes, bytes)) return;
-      await files.put(path, bytes, 'any');
-      repaired.push(path);
-    });
-    if (await rotations.save()) repaired.push(ROTATIONS);
-    return [...repaired, ...(await privateFiles.repair(tree, recordTarget))];
-  }
-
-  async function writeTiles(
-    tree: Tree,
-    rotations: RotationCopy,
-    from: number,
-    of: number,
-    put = create,
-  ): Promise<void> {
+  async function writeTiles(tree: Tree, from: number, of: number): Promise<void> {
     const limiter = createConcurrencyLimiter(CONCURRENCY);
-    const write = (path: string, bytes: Uint8Array): Promise<void> => limiter.run(() => put(path, bytes));
-    const checkRotations = createRotationCheck(source, rotations.list, hash);
-    for await (const bundle of tree.bundles(edgeTile(from, 0))) {
-      const { name, bytes, leafHashes, entries } = bundle;
-      checkRotations(bundle);
+    const write = (path: string, bytes: Uint8Array): Promise<void> => limiter.run(() => create(path, bytes));
+    for await (const { name, bytes, leafHashes, entries } of tree.bundles(edgeTile(from, 0))) {
       await write(formatTilePath(name), bytes);
       await write(formatTilePath({ ...name, level: 0 }), leafHashes);
       onProgress({ events: name.index * TILE_WIDTH + entries.length, of });
@@ -416,16 +278,6 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     });
   }
 
-  /** Another archiver may have stored a later rotation in the meantime. */
-  async function openStored(note: string, keyOf = (key: Verifier) => key): Promise<Checkpoint> {
-    try {
-      return openWith(keyOf(log), note, files);
-    } catch (error) {
-      if (!(error instanceof QedError) || error.code !== 'note-unsigned') throw error;
-      return openWith(keyOf(await resolveCurrentKey(files, log)), note, files);
-    }
-  }
-
   function forkError(): QedError {
     return new QedError(
       'consistency-mismatch',
@@ -440,8 +292,7 @@ export function createArchiver(options: ArchiverOptions): Archiver {
     get size() {
       return lastRead.shrunkTo ?? sizeSeen;
     },
-    advance: () => mutex.run(advance),
-    repair: () => mutex.run(repair),
+    advance,
   };
 }
 
@@ -463,7 +314,7 @@ type Synced = Omit<Archived, 'payloads' | 'shortfall' | 'deferredExpiry'>;
 
 interface Pass {
   readonly note: string;
-  readonly next: Uint8Array;
+  readonly next: string;
   readonly tree: Tree;
   readonly result: Synced;
 }

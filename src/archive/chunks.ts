@@ -154,10 +154,6 @@ export interface ChunkUpdate<Item> {
    * erasures would then miss them. By default, no chunk is created.
    */
   readonly createFrom?: number | undefined;
-  /** Enables the replacement of malformed chunks, and receives each written path. */
-  readonly onRepair?: ((path: string) => void) | undefined;
-  /** Throws if the malformed chunk that starts at this version must be kept. */
-  readonly checkReplaceable?: (first: number) => Promise<void>;
   /** Throws if a stored chunk must not be rewritten with these items. */
   readonly checkRewrite?: (first: number, items: readonly Item[], stored: readonly Item[]) => Promise<void>;
 }
@@ -168,9 +164,9 @@ export async function updateChunks<Item>(
   type: ChunkType<Item>,
   update: ChunkUpdate<NoInfer<Item>>,
 ): Promise<void> {
-  const { from, to, itemAt, createFrom = Infinity, onRepair, checkReplaceable, checkRewrite } = update;
+  const { from, to, itemAt, createFrom = Infinity, checkRewrite } = update;
   // A chunk may have been lost, so a new one must end where a stored one starts.
-  const paths = onRepair || createFrom < to ? await listFolder(files, type, from) : [];
+  const paths = createFrom < to ? await listFolder(files, type, from) : [];
   const starts = paths.map((path) => parseChunkPath(type, path) ?? 0);
   for (let at = bundleStart(from); at < to;) {
     const first = at;
@@ -178,9 +174,8 @@ export async function updateChunks<Item>(
     const end = Math.min(bundleEnd(first), ...starts.filter((start) => start > first));
     const file = await files.get(path);
     const stored = file && decodeChunk(type, file.bytes, end - first);
-    if (file && !stored && !onRepair) throw corruptFile(files, path, 'malformed chunk');
+    if (file && !stored) throw corruptFile(files, path, 'malformed chunk');
     if (!stored && first < Math.max(from, createFrom)) throw missingFile(files, path);
-    if (file && !stored) await checkReplaceable?.(first);
     const items =
       stored?.map((item, i) => (first + i >= from && first + i < to ? itemAt(first + i, item) : item)) ??
       Array.from({ length: Math.min(to, end) - first }, (_, i) => itemAt(first + i, undefined));
@@ -188,7 +183,6 @@ export async function updateChunks<Item>(
     if (bytes && !(file && equalBytes(bytes, file.bytes))) {
       if (stored) await checkRewrite?.(first, items, stored);
       if (!(await files.put(path, bytes, file ? { tag: file.tag } : 'new'))) continue;
-      onRepair?.(path);
     }
     at += items.length;
   }

@@ -1,4 +1,4 @@
-// The verdict on a copy of a log: an archive, a backup or a restored data directory.
+// The verdict on a copy of a log: an archive or a restored data directory.
 import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { payloadsCheck, type PayloadCounts } from '../replay/payload-rules.ts';
 import { type CopyScope } from './private-source.ts';
@@ -12,8 +12,6 @@ export interface CopyResult {
   readonly shortfall?: string | undefined;
   /** Why the copy keeps expired payloads. */
   readonly deferredExpiry?: string | undefined;
-  /** The name of the backup, if any. */
-  readonly name?: string | null | undefined;
   /** The log was replayed, as by a restore. */
   readonly isReplayed?: boolean | undefined;
 }
@@ -25,7 +23,7 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 };
 
 export function copyVerdict(
-  { from, size, payloads, name, shortfall, deferredExpiry, isReplayed }: CopyResult,
+  { from, size, payloads, shortfall, deferredExpiry, isReplayed }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
@@ -39,7 +37,6 @@ export function copyVerdict(
   ]);
   const notChecked = [
     ...(from > 0 ? [`the first ${from} entries and their payloads, which an earlier run copied`] : []),
-    ...(name ? [`whether ${name} always named this checkpoint: backup names are unsigned`] : []),
     ...NOT_CHECKED[scope],
     ...(isReplayed ? [] : ['the map, labels and other rules that a restore also checks: use qed audit']),
     `whether the log has more than ${size} entries`,

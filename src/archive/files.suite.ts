@@ -23,10 +23,10 @@ export function describeFiles(
     inPlace('lets only the first writer create a file', async (one, other) => {
       const texts = Array.from({ length: 20 }, (_, at) => encodeUtf8(`writer ${at}`));
       const results = await Promise.all(
-        texts.map((text, at) => (at % 2 ? one : other).put('backups/b', text, 'new')),
+        texts.map((text, at) => (at % 2 ? one : other).put('notes/b', text, 'new')),
       );
       expect(results.filter(Boolean)).toHaveLength(1);
-      expect((await one.get('backups/b'))?.bytes).toEqual(texts[results.indexOf(true)]);
+      expect((await one.get('notes/b'))?.bytes).toEqual(texts[results.indexOf(true)]);
     });
 
     inPlace('replaces a file only if its tag matches', async (one, other) => {
@@ -50,20 +50,18 @@ export function describeFiles(
       expect(results.filter(Boolean)).toHaveLength(1);
     });
 
-    inPlace('supports unconditional writes and empty files', async (one) => {
-      for (const bytes of [first, second, new Uint8Array(0)]) {
-        expect(await one.put('next', bytes, 'any')).toBe(true);
-        expect((await one.get('next'))?.bytes).toEqual(bytes);
-      }
+    inPlace('supports empty files', async (one) => {
+      expect(await one.put('next', new Uint8Array(0), 'new')).toBe(true);
+      expect((await one.get('next'))?.bytes).toEqual(new Uint8Array(0));
     });
 
     inPlace('lists by prefix and omits removed files', async (one, other) => {
-      for (const path of ['backups/b', 'backups/a', 'tile/0/000', 'tile/0/001.p/7'])
+      for (const path of ['notes/b', 'notes/a', 'tile/0/000', 'tile/0/001.p/7'])
         await one.put(path, first, 'new');
-      expect((await pathsOf(other.list('backups/'))).sort()).toEqual(['backups/a', 'backups/b']);
-      await one.remove('backups/a');
-      await one.remove('backups/a');
-      expect(await pathsOf(other.list('backups/'))).toEqual(['backups/b']);
+      expect((await pathsOf(other.list('notes/'))).sort()).toEqual(['notes/a', 'notes/b']);
+      await one.remove('notes/a');
+      await one.remove('notes/a');
+      expect(await pathsOf(other.list('notes/'))).toEqual(['notes/b']);
       expect((await pathsOf(other.list('tile/'))).sort()).toEqual(['tile/0/000', 'tile/0/001.p/7']);
       expect(await pathsOf(other.list('events/'))).toEqual([]);
     });

@@ -45,7 +45,7 @@ it.each([
   }),
 );
 
-it.each(['checkpoint', 'successor', 'backups/one'])('makes a new %s durable after the tiles', (name) =>
+it.each(['checkpoint', 'notes/one'])('makes a new %s durable after the tiles', (name) =>
   withTempDir(async (path) => {
     const files = openDirectory(path);
     await files.put('tile/0/000', Uint8Array.of(1), 'new');
@@ -111,17 +111,17 @@ describe('the list of a bucket', () => {
 
 describe('a symbolic link in a directory', () => {
   const bytes = Uint8Array.of(1);
-  const backup = (files: WritableFiles) => files.put('backups/one', bytes, 'new');
+  const write = (files: WritableFiles) => files.put('notes/one', bytes, 'new');
 
   it.each<[string, string, (files: WritableFiles) => Promise<unknown>]>([
     ['next', 'key', (files) => files.get('next')],
     ['private', '', (files) => files.get('private/key')],
-    ['backups', '', backup],
-    ['backups', '', (files) => files.remove('backups/key')],
+    ['notes', '', write],
+    ['notes', '', (files) => files.remove('notes/key')],
     ['tile', '', (files) => files.put('tile/0/000', bytes, 'new')],
     ['tile', '', (files) => files.get('tile/key')],
-    ['.lock', 'key', backup],
-    ['.lock', 'missing', backup],
+    ['.lock', 'key', write],
+    ['.lock', 'missing', write],
   ])('is not followed at %s (%#)', (link, target, operation) =>
     withTempDir(async (path) => {
       const [archive, outside] = [join(path, 'archive'), join(path, 'outside')];
@@ -150,9 +150,9 @@ describe('a symbolic link in a directory', () => {
       await fs.mkdir(join(path, 'archive'));
       await fs.symlink('archive', join(path, 'link'));
       const files = openDirectory(join(path, 'link'));
-      await backup(files);
-      expect((await files.get('backups/one'))?.bytes).toEqual(bytes);
-      await files.remove('backups/one');
+      await write(files);
+      expect((await files.get('notes/one'))?.bytes).toEqual(bytes);
+      await files.remove('notes/one');
     }));
 });
 

@@ -4,7 +4,7 @@ import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { createArchiver } from './archiver.ts';
-import { cleanUp } from './backups.ts';
+import { cleanUp } from './clean-up.ts';
 import { buildMirror } from './mirror-server.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 
@@ -16,7 +16,7 @@ it('serves immutable files like a node, and private files only with a key', asyn
   const trust = log.trust.log;
   for (const published of [1, 2])
     await createArchiver({ source: filesOfLog(log, published), files, log: trust, hash }).advance();
-  await cleanUp({ files, log: trust, hash }, Date.now());
+  await cleanUp(files, trust, Date.now());
   const node = filesOfLog(log);
   const key = 'a key that is long enough for everybody';
   for (const eventKeys of [undefined, [], [singleKey(key)]]) {
@@ -34,7 +34,7 @@ it('serves immutable files like a node, and private files only with a key', asyn
       expect([path, statusCode]).toEqual([path, 200]);
       expect(new Uint8Array(rawPayload)).toEqual((await node.get(path))!.bytes);
     }
-    for (const path of ['tile/0/002', 'tile/0/%2e%2e%2flog', 'backups/x', 'tile/0/1'])
+    for (const path of ['tile/0/002', 'tile/0/%2e%2e%2flog', 'tile/0/1'])
       expect((await get(`/${path}`)).statusCode).toBe(404);
     expect((await get('/private/headers/000/0')).statusCode).toBe(eventKeys?.length ? 401 : 404);
     expect((await get('/private/headers/000/0', { 'api-key': key })).statusCode).toBe(
@@ -44,16 +44,15 @@ it('serves immutable files like a node, and private files only with a key', asyn
   }
 });
 
-it('serves only checkpoints as backups, and only chunks as private files', async () => {
+it('serves only chunks as private files', async () => {
   const files = memoryFiles();
   await createArchiver({ source: filesOfLog(log), files, log: log.trust.log, hash }).advance();
-  await files.put('backups/one', (await files.get('checkpoint'))!.bytes, 'new');
-  const foreign = ['backups/key.pem', 'private/key.pem'];
+  const foreign = ['key.pem', 'private/key.pem'];
   for (const path of foreign) await files.put(path, Buffer.from('secret\n'), 'new');
   const key = 'a key that is long enough for everybody';
   const app = await buildMirror({ files, eventKeys: [singleKey(key)], logger: silent });
   const statuses: number[] = [];
-  for (const path of ['backups/one', 'private/payloads/000/0', ...foreign])
+  for (const path of ['checkpoint', 'private/payloads/000/0', ...foreign])
     statuses.push((await app.inject({ url: `/${path}`, headers: { 'api-key': key } })).statusCode);
   await app.close();
   expect(statuses).toEqual([200, 200, 404, 404]);

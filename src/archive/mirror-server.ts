@@ -3,14 +3,11 @@
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
-import { parseCheckpoint } from '../crypto/checkpoint.ts';
-import { decodeUtf8 } from '../crypto/encoding.ts';
-import { parseNote } from '../crypto/note.ts';
 import { parseTilePath } from '../trees/history/tlog-tiles.ts';
-import { type ApiKey, type Permission } from '../http/auth.ts';
+import { type ApiKey } from '../http/auth.ts';
 import { createApp, OCTETS, type App } from '../http/create-server.ts';
 import { requestSeconds } from '../http/metrics.ts';
-import { isPath, type File, type Files } from '../storage/archive-files.ts';
+import { type Files } from '../storage/archive-files.ts';
 import { readTile } from '../replay/tile-reader.ts';
 import { HEADERS, parseChunkPath, PAYLOADS, PRIVATE } from './chunks.ts';
 import { FORMAT } from './format-file.ts';
@@ -46,26 +43,14 @@ export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptio
     const bytes = (name && (await readTile({ files }, name))) ?? missing(path);
     return reply.header('content-type', OCTETS).header('cache-control', CACHE_IMMUTABLE).send(bytes);
   });
-  // Such a folder could be a link to any directory of this machine, so not every file is served.
-  const show = (folder: string, scope: Permission, belongs: (path: string, file: File) => boolean): App =>
-    app.get(`/${folder}/*`, { config: { scope } }, async (request, reply) => {
+  if (eventKeys.length > 0)
+    app.get(`/${PRIVATE}/*`, { config: { scope: 'read-private' } }, async (request, reply) => {
       const path = request.url.split('?', 1)[0]!.slice(1);
-      const file = isPath(path) ? await files.get(path) : undefined;
-      if (!file || !belongs(path, file)) missing(path);
-      return reply.header('content-type', OCTETS).header('cache-control', 'no-store').send(file.bytes);
+      // The folder could be a link to any directory of this machine, so only chunks are served.
+      const { bytes } = (isChunkPath(path) ? await files.get(path) : undefined) ?? missing(path);
+      return reply.header('content-type', OCTETS).header('cache-control', 'no-store').send(bytes);
     });
-  show('backups', 'read', (_path, file) => isCheckpoint(file));
-  if (eventKeys.length > 0) show(PRIVATE, 'read-private', isChunkPath);
   return app;
-}
-
-function isCheckpoint({ bytes }: File): boolean {
-  try {
-    parseCheckpoint(parseNote(decodeUtf8(bytes) ?? '').text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function isChunkPath(path: string): boolean {

@@ -38,7 +38,7 @@ import {
 import { checkErasure, checkExpiry } from './retention-check.ts';
 import { GROUP_VERSIONS, groupOf, viewOf, type SyncState } from './sync-state.ts';
 
-export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | 'onRepair'> {
+export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom'> {
   readonly files: WritableFiles;
   readonly source: PrivateSource;
   readonly state: SyncState;
@@ -48,7 +48,6 @@ export interface CopyContext extends Pick<ChunkUpdate<unknown>, 'createFrom' | '
   readonly now: () => number;
   /** Reads the largest size that the archive shows the log to have signed. */
   readonly signedSize: () => Promise<number>;
-  readonly isRepair?: boolean;
 }
 
 type RewriteCheck = NonNullable<ChunkUpdate<PayloadItem>['checkRewrite']>;
@@ -97,7 +96,7 @@ export async function copyRange(context: CopyContext, from: number, to: number):
 }
 
 function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undefined, counts: PayloadCounts) {
-  const { files, source, state, now, createFrom, onRepair, signedSize, isRepair } = context;
+  const { files, source, state, now, createFrom } = context;
   const account = createAccounting(source, { now });
   const tenantOf = createTenantCache(source.hash, secret);
 
@@ -110,7 +109,7 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     const problem = payloadProblem(source.hash, event, stored, tenant);
     if (problem === undefined) return stored;
     // Only the response may be corrupt, and the file may have the last copy.
-    if (!offered && !onRepair) throw corruptPayload(files, event.version, problem);
+    if (!offered) throw corruptPayload(files, event.version, problem);
     return offered;
   }
 
@@ -130,32 +129,8 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
     if (status === 'present') scheduleExpiry(state, event);
   }
 
-  /** Items beyond the log may be shifted payloads, which a later copy would overwrite. */
-  async function checkWithinLog(first: number, end: number): Promise<void> {
-    if (end <= source.tree.size) return;
-    await source.newestTree?.();
-    // Read after the chunk, because another archiver may be ahead.
-    if (end <= (await signedSize())) return;
-    throw new QedError(
-      'archive-foreign',
-      `cannot repair ${chunkPath(PAYLOADS, first)} of ${files.name}: it has more items than the log`,
-      { hint: 'Use a source that has more entries. Or move the file out of the archive, and retry.' },
-    );
-  }
-
-  /**
-   * A repair saves its deadlines last, so it leaves expired payloads to the retry that follows.
-   * Otherwise an interrupted repair could restore one that nothing deletes again.
-   */
-  function deferExpired({ version, header: { expiresAt } }: ReplayedEvent, item: PayloadItem): PayloadItem {
-    if (!item || 'erasedBy' in item || expiresAt === 0 || expiresAt > now()) return item;
-    state.withheld.add(groupOf(version));
-    return undefined;
-  }
-
-  async function writePage(events: readonly ReplayedEvent[], page: readonly PayloadItem[]): Promise<void> {
+  async function writePage(events: readonly ReplayedEvent[], items: readonly PayloadItem[]): Promise<void> {
     const { from, to } = rangeOf(events);
-    const items = isRepair ? page.map((item, i) => deferExpired(events[i]!, item)) : page;
     const merged: PayloadItem[] = [];
     const dropped = new Map<number, number>();
     function itemAt(version: number, stored: PayloadItem): PayloadItem {
@@ -165,16 +140,11 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       return merged[i];
     }
     // Later versions are verified with their own page.
-    const checkKept = createRewriteCheck(context, from);
-    const checkRewrite: RewriteCheck = async (first, kept, stored) => {
-      if (onRepair) await checkWithinLog(first, first + kept.length);
-      await checkKept(first, kept, stored);
-    };
-    const checkReplaceable = (first: number): Promise<void> => Promise.reject(keptChunk(files, first));
-    const update = { from, to, createFrom, onRepair, checkReplaceable, checkRewrite, itemAt };
+    const checkRewrite = createRewriteCheck(context, from);
+    const update = { from, to, createFrom, checkRewrite, itemAt };
     await updateChunks(files, PAYLOADS, update);
     // After the chunks were read, because another archiver may have erased a payload meanwhile.
-    const judge = createTombstoneCheck(source, isRepair ? signedSize : undefined);
+    const judge = createTombstoneCheck(source);
     const unproven = new Set<number>();
     for (const [i, event] of events.entries()) {
       const by = erasureIn(merged[i]);
@@ -194,7 +164,6 @@ function createBundleCopy(context: CopyContext, secret: () => Uint8Array | undef
       from,
       to,
       createFrom,
-      onRepair,
       itemAt: (version) => items[version - from]!,
       // A rewrite would make a corrupt response permanent.
       async checkRewrite(first, kept) {
@@ -222,7 +191,7 @@ function keptChunk({ name }: WritableFiles, first: number): QedError {
     'archive-damaged',
     `cannot replace the corrupt ${chunkPath(PAYLOADS, first)} of ${name}: it may hold the only copy of a payload`,
     {
-      hint: 'Move that file out of the archive, and run qed archive sync --repair. Before you delete it, see docs/guides/archive.md.',
+      hint: 'Keep this archive, and archive to a new location.',
     },
   );
 }
@@ -332,13 +301,12 @@ function trackConfig(state: SyncState, event: ReplayedEvent, now: number): void 
 }
 
 async function erase(context: CopyContext, event: ReplayedEvent): Promise<void> {
-  const { files, source, onRepair } = context;
+  const { files, source } = context;
   const checkRewrite = createRewriteCheck(context);
   for await (const versions of erasedBy(source, event))
     await updateChunks(files, PAYLOADS, {
       from: versions[0]!,
       to: versions.at(-1)! + 1,
-      onRepair,
       checkRewrite,
       itemAt: (version, stored) =>
         versions.includes(version) && !(stored && 'erasedBy' in stored)

@@ -49,7 +49,7 @@ export function openPrivateReaders(files: Files, scan?: Scan): PrivateReaders {
         'header-missing',
         `cannot read the header of version ${from}: ${path} of ${files.name} is missing`,
         {
-          hint: 'Use a source that has the private files, or repair this one with qed archive sync --repair.',
+          hint: 'Use a source that has the private files.',
         },
       );
     }),

@@ -6,7 +6,7 @@ import { erasureCovers, erasureEvent } from '../protocol/system-events/erasure.t
 import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { invalidItem, readEvents, type ReplayedEvent } from '../replay/events.ts';
 import { createPayloadCheck, type AccountingOptions, type OnPage } from '../replay/payload-rules.ts';
-import { type Bundle, type Tree } from '../replay/tile-reader.ts';
+import { type Tree } from '../replay/tile-reader.ts';
 import { readEntries, tileSource } from '../replay/tile-source.ts';
 import { ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
@@ -43,19 +43,17 @@ export async function* bundlesIn(
 
 /** The events of these kinds in [size, laterSize), each with a source that has it. */
 export async function* eventsAfter(
-  backup: PrivateSource,
+  older: PrivateSource,
   laterSize: number,
   kinds: readonly number[],
-  size = backup.tree.size,
-  checkBundle?: (bundle: Pick<Bundle, 'name' | 'entries'>) => void,
+  size: number,
 ): AsyncGenerator<readonly [PrivateSource, ReplayedEvent]> {
   if (laterSize <= size) return;
-  const tree = await backup.newestTree?.();
+  const tree = await older.newestTree?.();
   if (!tree || tree.size < laterSize)
     throw new QedError('archive-damaged', 'the newest tiles are missing, corrupt or from another history');
-  const source = { ...backup, tree };
+  const source = { ...older, tree };
   for await (const { name, entries } of tree.bundles(Math.floor(size / TILE_WIDTH), laterSize)) {
-    checkBundle?.({ name, entries: entries.slice(0, laterSize - name.index * TILE_WIDTH) });
     for (const [slot, entry] of entries.entries()) {
       const version = name.index * TILE_WIDTH + slot;
       if (version >= size && version < laterSize && kinds.includes(entry[ENTRY_KIND_AT]!))
@@ -137,7 +135,7 @@ export async function checkErased(source: PrivateSource, event: ReplayedEvent, w
         'busy',
         `cannot confirm the erasure at version ${event.version}: ${JSON.stringify(paths[0])} is not in the sequence of chunks`,
         {
-          hint: 'If a chunk is missing, run qed archive sync --repair. Otherwise move this file out of the archive.',
+          hint: 'If a chunk is missing, archive to a new location. Otherwise move this file out of the archive.',
         },
       );
   }

@@ -10,10 +10,10 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { createArchiver, type ArchiverOptions } from './archiver.ts';
-import { verifyBackup } from './backups.ts';
 import { chunkPath, decodeChunk, encodeChunk, HEADERS, PAYLOADS } from './chunks.ts';
 import { NO_PAYLOADS } from './private-reader.ts';
 import { SYNC_STATE, updateState, type SyncState } from './sync-state.ts';
+import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
 
 const [START, lifetimeMs] = [1_000_000, 10_000];
 const DUE = START + lifetimeMs + SKEW_MS;
@@ -49,7 +49,7 @@ it.each([false, true])(
       await archiver(files, published).advance();
       expect(await storedIn(files)).toEqual(stored);
     }
-    const { payloads } = await verifyBackup(location(files), undefined, () => undefined);
+    const { payloads } = await auditArchive(location(files));
     expect(payloads).toEqual({ present: 0, erased: 0, expired: 2, withheld: 0 });
   },
 );
@@ -95,9 +95,9 @@ it.each<[string, Record<string, Fault>]>([
   ['an unreachable checkpoint', { checkpoint: unreachable }],
   ['a missing checkpoint', { checkpoint: () => undefined }],
   ['a malformed checkpoint', { checkpoint: () => 'malformed' }],
-  ['a checkpoint of a new key', { checkpoint: withUnknownKey }],
+  ['a checkpoint of another key', { checkpoint: withUnknownKey }],
   ['an unreachable tile', { 'tile/0/000.p/6': unreachable }],
-  ['a next of a new key', { checkpoint: (_, copied) => copied, next: withUnknownKey }],
+  ['a next of another key', { checkpoint: (_, copied) => copied, next: withUnknownKey }],
 ])('expires nothing if %s may hide a hold', async (_, faults) => {
   expect(await storedAfterGrowth(retention({ hold: true }), faults)).toEqual([2, 3]);
 });
@@ -179,150 +179,14 @@ it('expires the payloads of an idle log after the state was lost', async () => {
   expect(await storedIn(files)).toEqual([]);
 });
 
-it('expires the payloads that an interrupted repair has copied again', async () => {
-  const files = memoryFiles();
-  await archiver(files, 6).advance();
-  const onPut = (path: string) => (path === SYNC_STATE ? 'lost' : undefined);
-  await archiver(memoryFiles({ content: files.content, onPut }), 6)
-    .repair()
-    .catch(() => undefined);
-  await archiver(files, 6).advance();
-  expect(await storedIn(files)).toEqual([]);
-});
-
-it('restores held payloads after a repair', async () => {
-  const files = memoryFiles();
-  await archiver(files, 4).advance();
-  files.content.delete(chunkPath(PAYLOADS, 0));
-  const one = archiver(files, 4);
-  await one.repair();
-  expect(await one.advance()).toMatchObject({ payloads: { withheld: 0 } });
-  expect(await storedIn(files)).toEqual([2, 3]);
-});
-
-it('finishes a repair although another archiver keeps advancing', async () => {
-  const growing = signedLog([secret, ...['a', 'b', 'c', 'd', 'e'].map((text) => payloadRequest([text]))]);
-  const files = memoryFiles();
-  let published = 2;
-  const advance = () => archiver(files, 0, { source: filesOfLog(growing, published) }).advance();
-  await advance();
-  const source = filesOfLog(growing, published);
-  async function get(path: string) {
-    const isDue = path.startsWith(published === 2 ? 'tile/entries/' : 'private/payloads/');
-    if (isDue && ++published <= 6) await advance();
-    return source.get(path);
-  }
-  await archiver(files, 0, { source: { ...source, get } }).repair();
-  expect(published).toBe(4);
-});
-
-it('keeps a malformed payload chunk until it is moved away', async () => {
+it('keeps a malformed payload chunk', async () => {
   const files = memoryFiles();
   await archiver(files, 3).advance();
   const path = chunkPath(PAYLOADS, 0);
   const truncated = files.content.get(path)!.slice(0, -1);
   files.content.set(path, truncated);
-  expect(await codeOf(archiver(files, 3).repair())).toBe('archive-damaged');
+  expect(await codeOf(archiver(files, 4).advance())).toBe('archive-damaged');
   expect(files.content.get(path)).toEqual(truncated);
-  files.content.delete(path);
-  expect(await archiver(files, 3).repair()).toEqual([path]);
-});
-
-it('keeps an intact payload with a corrupt label name that a repair cannot fetch', async () => {
-  const files = memoryFiles();
-  await archiver(files, 3).advance();
-  const path = chunkPath(PAYLOADS, 0);
-  const corrupt = Buffer.from(files.content.get(path)!);
-  corrupt.write('user:2', corrupt.lastIndexOf('user:1'));
-  files.content.set(path, corrupt);
-  const source = filesOfLog(log, 3, { ...readersOf(() => log), payloads: NO_PAYLOADS });
-  expect(await codeOf(archiver(files, 3, { source, now: () => START }).repair())).toBe('archive-damaged');
-  expect(files.content.get(path)).toEqual(corrupt);
-  expect(await archiver(files, 3, { now: () => START }).repair()).toEqual([path]);
-});
-
-describe('a repair of an archive that has the only copy of a payload', () => {
-  const plain = signedLog([payloadRequest(['one']), payloadRequest(['two', 'three'])]);
-  const path = chunkPath(PAYLOADS, 0);
-  const honest = readersOf(() => plain);
-  const lacksLast = {
-    ...honest,
-    payloads: {
-      ...honest.payloads,
-      items: async (from: number, to: number) =>
-        (await honest.payloads.items(from, to)).map((item, i) => (from + i === 2 ? undefined : item)),
-    },
-  };
-  const from = (files: MemoryFiles, published: number, readers = honest) =>
-    createArchiver({
-      ...location(files),
-      log: plain.trust.log,
-      source: filesOfLog(plain, published, readers),
-    });
-
-  async function damaged(damage: (chunk: Uint8Array) => Uint8Array, isRolledBack: boolean) {
-    const [files, other] = [memoryFiles(), memoryFiles()];
-    await from(other, 1).advance();
-    const older = other.content.get('checkpoint')!;
-    await from(files, 2).advance();
-    const intact = files.content.get(path)!;
-    expect(decodeChunk(PAYLOADS, intact)).toHaveLength(3);
-    if (isRolledBack) files.content.set('checkpoint', older);
-    files.content.set(path, damage(intact));
-    return { files, intact };
-  }
-  const truncate = (chunk: Uint8Array) => chunk.slice(0, -1);
-  const reorder =
-    (change: (items: readonly PayloadItem[]) => readonly PayloadItem[]) => (chunk: Uint8Array) =>
-      encodeChunk(PAYLOADS, change(decodeChunk(PAYLOADS, chunk)!));
-
-  it.each([
-    ['beyond the checkpoint', truncate, true],
-    ['moved to another version', reorder(([one, two, three]) => [one, three, two]), false],
-    ['moved over an absent item', reorder(([one, , three]) => [one, three, undefined]), false],
-  ])('keeps a payload that is %s', async (_name, damage, isRolledBack) => {
-    const { files, intact } = await damaged(damage, isRolledBack);
-    expect(await codeOf(from(files, 2, lacksLast).repair())).toBe('archive-damaged');
-    expect(files.content.get(path)).toEqual(damage(intact));
-    files.content.delete(path);
-    const complete = from(files, 2);
-    await complete.repair();
-    await complete.advance();
-    expect(await archivedPayloads(files, 3)).toEqual(decodeChunk(PAYLOADS, intact));
-  });
-
-  it('keeps a payload that is shifted beyond the log', async () => {
-    const shift = reorder((items) => [undefined, undefined, undefined, ...items]);
-    const { files, intact } = await damaged(shift, false);
-    expect(await codeOf(from(files, 2).repair())).toBe('archive-foreign');
-    expect(files.content.get(path)).toEqual(shift(intact));
-  });
-
-  it.each([truncate, (chunk: Uint8Array) => chunk])(
-    'keeps private files that are newer than the public ones (%#)',
-    async (damage) => {
-      const [{ files: newer, intact }, files] = [await damaged(damage, false), memoryFiles()];
-      await from(files, 1).advance();
-      for (const [name, bytes] of newer.content)
-        if (name.startsWith('private/')) files.content.set(name, bytes);
-      expect(await codeOf(from(files, 1).repair())).toBe('archive-foreign');
-      expect(files.content.get(path)).toEqual(damage(intact));
-    },
-  );
-
-  it.each([
-    ['busy', false],
-    ['archive-foreign', true],
-  ])(
-    'writes nothing from a source that lacks entries beyond the checkpoint: %s',
-    async (code, isNextCorrupt) => {
-      const { files } = await damaged(truncate, true);
-      if (isNextCorrupt) files.content.set('next', Uint8Array.of(1));
-      const before = new Map(files.content);
-      expect(await codeOf(from(files, 1).repair())).toBe(code);
-      expect(files.content).toEqual(before);
-    },
-  );
 });
 
 it('advances past withheld payloads, reports them on every run, and fills them later', async () => {
@@ -409,7 +273,7 @@ describe('with a missing chunk beyond the checkpoint', () => {
   const archiverOf = (files: MemoryFiles, size: number) =>
     archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size), { timeOf: () => START })) });
 
-  it.each([false, true])('an erasure reaches the later chunks (repair: %s)', async (repairs) => {
+  it('an erasure reaches the later chunks', async () => {
     const files = memoryFiles();
     await archiverOf(files, 1).advance();
     const early = files.content.get('checkpoint')!;
@@ -417,7 +281,6 @@ describe('with a missing chunk beyond the checkpoint', () => {
     files.content.set('checkpoint', early);
     files.content.delete(chunkPath(PAYLOADS, 1));
     const one = archiverOf(files, 4);
-    if (repairs) await one.repair();
     await one.advance();
     const stored = Buffer.concat([...files.content.values()]);
     expect(['kept', 'private'].filter((text) => stored.includes(text))).toEqual(['kept']);
@@ -430,12 +293,9 @@ it.each<PayloadItem>([{ erasedBy: 1 }, { payload: encodeUtf8('forged'), labels: 
     const files = memoryFiles();
     const source = filesOfLog(signedLog([secret]));
     await archiver(files, 0, { source }).advance();
-    const verify = () => verifyBackup(location(files), undefined, () => undefined);
+    const verify = () => auditArchive(location(files));
     files.content.set(chunkPath(PAYLOADS, 0), encodeChunk(PAYLOADS, [item]));
     await expect(verify()).rejects.toThrow('stores none');
-    files.content.delete(chunkPath(PAYLOADS, 0));
-    await archiver(files, 0, { source }).repair();
-    await verify();
   },
 );
 
@@ -447,7 +307,7 @@ it('detects an erased payload although an overlapping chunk has its tombstone', 
   await archiver(files, 0, { source: filesOfLog(signedLog(all)) }).advance();
   files.content.set(chunkPath(PAYLOADS, 0), early);
   files.content.set(chunkPath(PAYLOADS, 2), encodeChunk(PAYLOADS, [{ erasedBy: 3 }]));
-  await expect(verifyBackup(location(files), undefined, () => undefined)).rejects.toThrow(/still stored/);
+  await expect(auditArchive({ files, log: log.trust.log })).rejects.toThrow(/still stored/);
 });
 
 it.each([
@@ -459,31 +319,23 @@ it.each([
   const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
   const [files, source] = [memoryFiles(), filesOfLog(signedLog(all.slice(0, 2)))];
   await archiver(files, 0, { source: filesOfLog(signedLog(all, { timeOf: () => START })) }).advance();
-  const verify = () => verifyBackup(location(files), undefined, () => undefined);
+  const verify = () => auditArchive(location(files));
   expect((await verify()).payloads).toMatchObject({ erased: 1, withheld: 0 });
   files.content.set(`private/payloads/000/${name}`, (await source.get(chunkPath(PAYLOADS, 1)))!.bytes);
   expect(await codeOf(verify())).toBe(code);
 });
 
-it.each(['repair', 'advance'] as const)(
-  '%s keeps another payload that is at an erased version',
-  async (run) => {
-    const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
-    const [files, path] = [memoryFiles(), chunkPath(PAYLOADS, 0)];
-    const syncing = (size: number) =>
-      archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size))) });
-    await syncing(run === 'repair' ? 3 : 2).advance();
-    const items = decodeChunk(PAYLOADS, files.content.get(path)!)!;
-    const moved = encodeChunk(PAYLOADS, items.with(2, { payload: encodeUtf8('only copy'), labels: [] }));
-    files.content.set(path, moved);
-    expect(await codeOf(syncing(3)[run]())).toBe('archive-damaged');
-    expect(files.content.get(path)).toEqual(moved);
-    files.content.delete(path);
-    await syncing(3).repair();
-    await syncing(3).advance();
-    expect(await archivedPayloads(files, 3)).toEqual([undefined, items[1], { erasedBy: 3 }]);
-  },
-);
+it('keeps another payload that is at an erased version', async () => {
+  const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
+  const [files, path] = [memoryFiles(), chunkPath(PAYLOADS, 0)];
+  const syncing = (size: number) => archiver(files, 0, { source: filesOfLog(signedLog(all.slice(0, size))) });
+  await syncing(2).advance();
+  const items = decodeChunk(PAYLOADS, files.content.get(path)!)!;
+  const moved = encodeChunk(PAYLOADS, items.with(2, { payload: encodeUtf8('only copy'), labels: [] }));
+  files.content.set(path, moved);
+  expect(await codeOf(syncing(3).advance())).toBe('archive-damaged');
+  expect(files.content.get(path)).toEqual(moved);
+});
 
 describe('an erasure after the copied checkpoint', () => {
   const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2)];
@@ -501,15 +353,6 @@ describe('an erasure after the copied checkpoint', () => {
     await archiver(files, 0, { source: honest }).advance();
     expect((await archivedPayloads(files, 3))[2]).toMatchObject({ payload: encodeUtf8('private') });
   });
-
-  it('is recorded in next before a repair writes its tombstone', async () => {
-    const files = memoryFiles();
-    await archiver(files, 0, { source: honest }).advance();
-    files.content.delete(chunkPath(PAYLOADS, 0));
-    await archiver(files, 0, { source: erased }).repair();
-    expect((await archivedPayloads(files, 3))[2]).toEqual({ erasedBy: 3 });
-    expect((await archiver(files, 0, { source: honest }).advance())?.shortfall).toContain('signed 4 entries');
-  });
 });
 
 it.each([[4], [3, 4]])('does not trust the start of a postdated hold (%#)', async (...runs) => {
@@ -521,7 +364,7 @@ it.each([[4], [3, 4]])('does not trust the start of a postdated hold (%#)', asyn
   expect(results.at(-1)).toMatchObject({ payloads: { withheld: 2 } });
 });
 
-describe('a repair keeps a true tombstone', () => {
+describe('a repeated copy keeps a true tombstone', () => {
   const all = [secret, payloadRequest(['private']), erasureOf(1)];
   const sourceOf = (size: number) => filesOfLog(signedLog(all.slice(0, size)));
   const advance = (files: MemoryFiles, size: number) =>
@@ -530,12 +373,13 @@ describe('a repair keeps a true tombstone', () => {
   it('that another archiver writes in the meantime', async () => {
     const files = memoryFiles();
     await advance(files, 2);
+    files.content.delete(SYNC_STATE);
     const lagging = sourceOf(2);
     async function get(path: string) {
       if (path.startsWith('private/payloads/')) await advance(files, 3);
       return lagging.get(path);
     }
-    await archiver(files, 0, { source: { ...lagging, get } }).repair();
+    await archiver(files, 0, { source: { ...lagging, get } }).advance();
     expect((await archivedPayloads(files, 2))[1]).toEqual({ erasedBy: 2 });
   });
 
@@ -544,7 +388,11 @@ describe('a repair keeps a true tombstone', () => {
     await advance(files, 3);
     const [early, late] = [sourceOf(2), sourceOf(3)];
     const get = (path: string) => (path === 'private/payloads/000/0' ? early : late).get(path);
-    expect(await archiver(files, 0, { source: { ...late, get } }).repair()).toEqual([]);
+    files.content.delete(SYNC_STATE);
+    const written: string[] = [];
+    const watched = memoryFiles({ content: files.content, onPut: (path) => void written.push(path) });
+    await archiver(watched, 0, { source: { ...late, get } }).advance();
+    expect(written).not.toContain(chunkPath(PAYLOADS, 0));
   });
 });
 
@@ -598,7 +446,7 @@ describe.each(['erasure', 'expiry'])('a chunk that is rewritten for an %s', (cau
     ['a false tombstone', changed(3, { erasedBy: 6 })],
     ['a tombstone beyond the log', changed(2, { erasedBy: 99 })],
     ['a missing last item', (items: readonly PayloadItem[]) => items.slice(0, 5)],
-  ])('with %s', (kind, damage) => {
+  ])('with %s', (_kind, damage) => {
     it('is kept if only the response was corrupt', async () => {
       const { files, intact, bytes } = await archivedWith(damage);
       async function get(name: string) {
@@ -609,22 +457,6 @@ describe.each(['erasure', 'expiry'])('a chunk that is rewritten for an %s', (cau
       expect(files.content.get(path)).toEqual(intact);
       await later(files).advance();
       expect(textsIn(files)).toEqual(['kept', 'last']);
-    });
-
-    it('needs a repair if the file is corrupt', async () => {
-      const { files, bytes } = await archivedWith(damage);
-      files.content.set(path, bytes);
-      const one = later(files);
-      expect(await codeOf(one.advance())).toBe('archive-damaged');
-      if (kind === 'a wrong payload') {
-        expect(await codeOf(one.repair())).toBe('archive-damaged');
-        files.content.delete(path);
-      }
-      await one.repair();
-      await one.advance();
-      const { payloads } = await verifyBackup(location(files), undefined, () => undefined);
-      expect(payloads).toMatchObject({ withheld: 0 });
-      expect(textsIn(files)).not.toContain('private');
     });
   });
 });

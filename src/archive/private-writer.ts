@@ -11,7 +11,7 @@ import { readEntries } from '../replay/tile-source.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { bundleEnd, chunkPath, HEADERS } from './chunks.ts';
-import { largestIn, readAllRecords, readDeclaredSizes, readRecords } from './largest-checkpoint.ts';
+import { readDeclaredSizes, readLargest, readNext } from './largest-checkpoint.ts';
 import { LoggedConfig } from './logged-config.ts';
 import { openNewestTree } from './newest-tree.ts';
 import { copyRange, expireGroup, type CopyContext } from './private-copy.ts';
@@ -51,21 +51,15 @@ interface Skipped {
 }
 
 export interface PrivateWriter {
-  /**
-   * Copies from the archive's size `from`, or earlier if the private files end earlier. `repairs`
-   * replaces the malformed chunks in that range.
-   */
+  /** Copies from the archive's size `from`, or earlier if the private files end earlier. */
   readonly write: (
     tree: Tree,
     from: number,
     counts: PayloadCounts,
-    repairs: boolean,
     openRecorded?: OpenRecorded,
   ) => Promise<void>;
   /** Refetches withheld payloads and deletes expired ones. Needs no I/O if nothing is due. */
   readonly maintain: (tree: Tree, from: number, counts: PayloadCounts) => Promise<Skipped>;
-  /** Copies all again, but keeps true tombstones. Resolves with the written paths. */
-  readonly repair: (tree: Tree, openRecorded: OpenRecorded) => Promise<readonly string[]>;
 }
 
 /** A continuous archiver starts no further group after this time. */
@@ -81,26 +75,22 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   let known = emptyState();
   let pausedUntil = 0;
 
-  const signedSize = async () => largestIn(await readAllRecords(files), log()).size;
-
-  function contextOf(tree: Tree, state: SyncState, newestTree?: OpenRecorded): CopyContext {
-    return {
-      files,
-      state,
-      config,
-      isLeader,
-      now,
-      signedSize,
-      source: { ...readers, hash, tree, newestTree },
-    };
-  }
+  const signedSize = async () => (await readLargest(files, log())).size;
 
   async function update(
     tree: Tree,
     work: (context: CopyContext) => Promise<void>,
     openRecorded?: OpenRecorded,
   ): Promise<void> {
-    known = await updateState(files, (state) => work(contextOf(tree, state, openRecorded)));
+    const context = {
+      files,
+      config,
+      isLeader,
+      now,
+      signedSize,
+      source: { ...readers, hash, tree, newestTree: openRecorded },
+    };
+    known = await updateState(files, (state) => work({ ...context, state }));
   }
 
   async function copy(context: CopyContext, from: number): Promise<PayloadCounts> {
@@ -121,10 +111,10 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
   const retriesOf = (state: SyncState): number[] => (scope === 'payloads' ? [...state.withheld] : []);
 
   return {
-    async write(tree, from, counts, repairs, openRecorded) {
+    async write(tree, from, counts, openRecorded) {
       let copied = emptyCounts();
       async function work(context: CopyContext): Promise<void> {
-        copied = await copy({ ...context, onRepair: repairs ? () => undefined : undefined }, from);
+        copied = await copy(context, from);
       }
       await update(tree, work, openRecorded);
       for (const status of ['present', 'erased', 'expired', 'withheld'] as const)
@@ -153,15 +143,6 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
             ? `${files.name} keeps expired payloads until a later event is archived, because it may lack a hold`
             : undefined,
       };
-    },
-    async repair(tree, openRecorded) {
-      const paths = new Set<string>();
-      const rebuilt = emptyState();
-      const context = contextOf(tree, rebuilt, openRecorded);
-      await copy({ ...context, isRepair: true, onRepair: (path) => void paths.add(path) }, 0);
-      // Copied only once, because a running archiver replaces the state every few seconds.
-      await update(tree, ({ state }) => Promise.resolve(void Object.assign(state, rebuilt)));
-      return [...paths];
     },
   };
 }
@@ -237,7 +218,7 @@ function createPolicyCheck(tree: Tree, source: Parameters<typeof openNewestTree>
 
 /** The largest size that a source claims, under any key. Infinity if a claim is unreadable. */
 async function declaredSizeOf(files: Files, log: Verifier): Promise<number> {
-  const next = largestIn(await readRecords(files, false), log);
+  const next = await readNext(files, log);
   const sizes = [...(await readDeclaredSizes(files, log.name, false)).values()];
   return Math.max(next.isCorrupt ? Infinity : next.size, ...sizes.map((size) => size ?? Infinity));
 }
@@ -256,6 +237,5 @@ function publicOnly(files: Files): PrivateWriter {
         );
     },
     maintain: () => Promise.resolve({}),
-    repair: () => Promise.resolve([]),
   };
 }

@@ -9,7 +9,6 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type RetentionPolicy } from '../protocol/system-events/log-view.ts';
 import { emptyCounts } from '../replay/payload-rules.ts';
 import { createArchiver } from './archiver.ts';
-import { verifyBackup } from './backups.ts';
 import { copyVerdict } from './copy-verdict.ts';
 import { updateState } from './sync-state.ts';
 
@@ -25,10 +24,6 @@ function logWith(policy: Partial<RetentionPolicy>, age = 0): SignedLog {
 const optionsOf = (log: SignedLog) => ({ hash, log: log.trust.log, now: () => START });
 const archiver = (files: MemoryFiles, log: SignedLog, published?: number) =>
   createArchiver({ ...optionsOf(log), files, source: filesOfLog(log, published) });
-const verify = (log: SignedLog, published?: number) => {
-  const files = { ...filesOfLog(log, published), name: 'archive' };
-  return verifyBackup({ ...optionsOf(log), files }, undefined, () => undefined);
-};
 
 /** An archive of the first two events, written before the erasure. */
 async function earlierCopy(log: SignedLog): Promise<MemoryFiles> {
@@ -46,10 +41,9 @@ describe.each([
 ])('an erasure $name', ({ policy, age, code }) => {
   const log = logWith(policy, age);
 
-  it.each([false, true])('does not reach an existing copy (repair: %s)', async (repairs) => {
+  it('does not reach an existing copy', async () => {
     const files = await earlierCopy(log);
     const one = archiver(files, log);
-    if (repairs) await one.repair();
     expect(await codeOf(one.advance())).toBe(code);
     expect((await archivedPayloads(files, 2))[1]).toHaveProperty('payload');
   });
@@ -63,10 +57,6 @@ describe.each([
       expect((await archivedPayloads(files, 2))[1]).toHaveProperty('payload');
     },
   );
-
-  it('is not verified in a backup', async () => {
-    expect(await codeOf(verify(log))).toBe(code);
-  });
 });
 
 it('applies a valid erasure, even if the log has a wrong clock', async () => {
@@ -79,7 +69,6 @@ it('applies a valid erasure, even if the log has a wrong clock', async () => {
 it('rejects an expiry that no policy allows', async () => {
   const log = forgedEvents(signedLog(batches.slice(0, 2)), { 1: { header: { expiresAt: 1 } } });
   expect(await codeOf(archiver(memoryFiles(), log).advance())).toBe('log-invalid');
-  expect(await codeOf(verify(log))).toBe('log-invalid');
 });
 
 it('reports the checks that only a replay makes', () => {

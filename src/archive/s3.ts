@@ -139,7 +139,6 @@ export function openBucket(location: Bucket, { isConditional }: S3Options): Writ
   }
 
   async function holds(path: string, condition: Condition): Promise<boolean> {
-    if (condition === 'any') return true;
     const found = await get(path);
     return condition === 'new' ? found === undefined : found?.tag === condition.tag;
   }
@@ -193,7 +192,6 @@ function awsUrl(bucket: string, region: string): string {
 }
 
 function headersOf(condition: Condition): Record<string, string> {
-  if (condition === 'any') return {};
   return condition === 'new' ? { 'if-none-match': '*' } : { 'if-match': condition.tag };
 }
 

@@ -8,8 +8,7 @@ import { type Tree } from '../replay/tile-reader.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { edgeTile, TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath, parseTilePath } from '../trees/history/tlog-tiles.ts';
-import { findChunk, HEADERS } from './chunks.ts';
-import { largestIn, readAllRecords } from './largest-checkpoint.ts';
+import { readLargest } from './largest-checkpoint.ts';
 
 /** Throws if `files` has entries beyond all its checkpoints that are not in the source's tree. */
 export async function checkUnrecordedTiles(
@@ -18,7 +17,7 @@ export async function checkUnrecordedTiles(
   source: Files,
   tree: Tree,
 ): Promise<void> {
-  const readRecorded = async () => largestIn(await readAllRecords(files), log).size;
+  const readRecorded = async () => (await readLargest(files, log)).size;
   const recorded = await readRecorded();
   for (let index = edgeTile(recorded, 0); ; index++) {
     const tile = await widestTile(files, index);
@@ -38,30 +37,6 @@ export async function checkUnrecordedTiles(
       },
     );
   }
-}
-
-/** Throws if `files` has headers beyond all its checkpoints and the source's tree. */
-export async function checkUnrecordedHeaders(
-  files: WritableFiles,
-  log: Verifier,
-  source: Files,
-  tree: Tree,
-): Promise<void> {
-  const readSize = async () => Math.max(tree.size, largestIn(await readAllRecords(files), log).size);
-  const size = await readSize();
-  const chunk = await findChunk(files, HEADERS, size).catch((error: unknown) => {
-    // A repair replaces a malformed chunk.
-    if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
-  });
-  // Another archiver may have written the chunk since `size` was read.
-  if (!chunk?.items || size < (await readSize())) return;
-  throw new QedError(
-    'archive-foreign',
-    `${chunk.path} of ${files.name} has entries that ${source.name} lacks`,
-    {
-      hint: 'Use a source that has these entries. Or move the file out of the archive, and retry.',
-    },
-  );
 }
 
 async function widestTile(files: WritableFiles, index: number) {

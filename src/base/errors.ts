@@ -99,8 +99,6 @@ const rows = {
   'archive-damaged': { kind: 'verification', status: 500 },
   'archive-foreign': { kind: 'verification', status: 422 },
 
-  'backup-exists': { kind: 'caller', status: 409 },
-
   // --- unavailable: the replicated log
   'payloads-unavailable': { kind: 'unavailable', status: 503 },
   busy: { kind: 'unavailable', status: 503 },

@@ -1,4 +1,4 @@
-// Turns check results into a verdict. The SDK, CLI, console, audit, backup and restore all use this
+// Turns check results into a verdict. The SDK, CLI, console, audit and restore all use this
 // function, so they cannot disagree about what counts as success.
 import { QedError, reasonOf, type ErrorCode } from './errors.ts';
 

@@ -9,16 +9,12 @@ const CACHED_MAX = 65_536;
 export type TenantOf = (name: string | undefined) => Tenant | undefined;
 
 /** The secret must never change once it is defined. */
-export function createTenantCache(
-  hash: Hash,
-  secretOf: () => Uint8Array | undefined,
-  aliases?: ReadonlyMap<string, Tenant>,
-): TenantOf {
+export function createTenantCache(hash: Hash, secretOf: () => Uint8Array | undefined): TenantOf {
   const cache = new Map<string, Tenant>();
   return (name) => {
     const secret = secretOf();
     if (name === undefined || !secret) return undefined;
-    let tenant = cache.get(name) ?? aliases?.get(name);
+    let tenant = cache.get(name);
     if (tenant) return tenant;
     if (cache.size >= CACHED_MAX) cache.clear();
     // The name is copied, because a substring would retain all names of its request.

@@ -53,10 +53,9 @@ const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: st
   { allowed: [...ADMINS, 'erase', 'acme', 'globex'], post: '/erasures' },
   {
     allowed: ADMINS,
-    get: '/keys /members /alerts /trace /backups',
+    get: '/keys /members /alerts /trace',
     post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules /rotate /close
-      /join /leave /transfer-leadership /drills/delay /drills/cut
-      /backups /backups/:name/delete /backups/:name/verify`,
+      /join /leave /transfer-leadership /drills/delay /drills/cut`,
   },
 ];
 

@@ -1,11 +1,9 @@
 // The management and metrics listeners, each on its own port.
 import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
-import { type Backups } from '../node/archive/node-archive.ts';
 import { QedError } from '../base/errors.ts';
 import { checkNode, formatJson } from '../consensus/peers/members.ts';
 import { type Fault } from '../consensus/peers/fault-injection.ts';
-import { backupRoutes } from './backup-routes.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/create-server.ts';
 import { healthRoutes, infoRoutes, type InfoOptions } from './info-routes.ts';
 import { membersRoute } from './members-route.ts';
@@ -24,8 +22,6 @@ import { type RouteOptions } from '../features/feature.ts';
 export interface ManagementOptions extends AppOptions, InfoOptions, RouteOptions {
   /** Enables network fault injection between this node and its peers. */
   readonly hasDrills?: boolean | undefined;
-  /** Undefined without an archive. */
-  readonly backups?: Backups | undefined;
 }
 
 /** Timeout and poll interval for a leader's change to reach this node. */
@@ -49,7 +45,7 @@ const cutBody = z.strictObject({ nodeId: nodeId.optional(), cutTo: z.boolean(), 
 export async function buildManagement(node: Node, given: ManagementOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access, FEATURES) };
   const app = await createApp(options);
-  // Backups and drills have no system event, so only this line names their credential.
+  // Drills have no system event, so only this line names their credential.
   app.addHook('onSend', ({ method, url, credential, log }, { statusCode }, _payload, done) => {
     if (method === 'POST' && statusCode < 300)
       log.info({ url, credential: credential.name }, 'admin command');
@@ -60,7 +56,6 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   memberRoutes(app, node);
   for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);
   if (options.hasDrills === true) drillRoutes(app, node);
-  backupRoutes(app, options.backups);
   return app;
 }
 

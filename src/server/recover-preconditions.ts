@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
-import { readPending, readRecords, verifiedIn } from '../archive/largest-checkpoint.ts';
+import { readNext } from '../archive/largest-checkpoint.ts';
 import { readClosure } from '../archive/successor-file.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from '../archive/rotations.ts';
@@ -76,14 +76,10 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
         throw new QedError('head-rollback', 'a successor log has replaced this log');
       const key = await resolveCurrentKey(files, log);
       const archived = openNote(await readNote(files, CHECKPOINT), key);
-      const { size, isCorrupt } = await readPending(files, key, archived.size);
+      const { checkpoint, isCorrupt } = await readNext(files, log);
       if (isCorrupt)
-        throw new QedError(
-          'busy',
-          `its file ${NEXT} or a backup is corrupt, so the log may have signed more`,
-        );
-      const records = verifiedIn(await readRecords(files), includingRetired(key));
-      return [archived, ...records.map(({ checkpoint }) => checkpoint), { size, root: undefined }];
+        throw new QedError('busy', `its file ${NEXT} is corrupt, so the log may have signed more`);
+      return checkpoint ? [archived, checkpoint] : [archived];
     },
   };
 }

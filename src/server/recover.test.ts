@@ -22,8 +22,8 @@ import { nodeDisk } from '../storage/disk.ts';
 import { openWal } from '../consensus/wal/wal.ts';
 import { recover, type RecoverOptions } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
-import { closeLog } from '../features/closing/service.ts';
 import { TABLES } from '../features/tables.ts';
+import { setRetention } from '../features/retention/service.ts';
 
 const recoverIn = ({ path }: TestCluster, name: string, more: Partial<RecoverOptions> = {}) =>
   recover({ path: join(path, name), logKeyPath: join(path, 'log_key.pem'), ...more });
@@ -204,9 +204,6 @@ describe('quorum loss', () => {
       archive.files.content.set('next', new Uint8Array(0));
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
       archive.files.content.set('next', next);
-      archive.files.content.set('backups/cut', next.subarray(0, 20));
-      expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
-      archive.files.content.set('backups/cut', next);
       expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ isRecovered: true });
     }));
 
@@ -329,7 +326,7 @@ describe('total loss', () => {
       expect(has(server, 'one')).toBe(true);
       expect(codeOf(server)).toBe('read-only');
       expect((await add(server, 'two')).code).toBe('read-only');
-      expect(await codeOfPromise(closeLog(node, null))).toBe('read-only');
+      expect(await codeOfPromise(setRetention(node, { hold: true }))).toBe('read-only');
       expect(
         await codeOfPromise(node.cluster.admin.join({ ...node.cluster.members()[0]!, isFresh: true })),
       ).toBe('read-only');
@@ -352,15 +349,13 @@ describe('total loss', () => {
       });
     }));
 
-  it('never makes a superseded backup writable', () =>
+  it('never makes a restore writable that lacks signed entries', () =>
     withTestCluster(async (cluster) => {
       const { archive, options } = await archived(cluster);
-      const { content } = archive.files;
-      content.set('backups/old', content.get('checkpoint')!);
-      const backup = { ...options, checkpointPath: 'backups/old', acceptsDataLoss: true };
-      expect(await restore(backup)).toMatchObject({ mode: 'writable' });
-      await appendOnce(cluster, 'two', { archive });
-      expect(await restore(backup)).toMatchObject({ mode: 'superseded' });
+      const accepted = { ...options, acceptsDataLoss: true };
+      expect(await restore(accepted)).toMatchObject({ mode: 'writable' });
+      archive.files.content.set('next', encodeUtf8(await appendOnce(cluster, 'two')));
+      expect(await restore(accepted)).toMatchObject({ mode: 'superseded' });
       expect(codeOf(await cluster.start('new'))).toBe('read-only');
     }));
 

@@ -182,7 +182,6 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
     publishing = await openPublishing({ ...options, mirrors, node, metrics });
     const { outbox } = publishing;
-    const { backups } = archive ?? {};
     archive?.start(() => outbox.newest()?.checkpoint);
     const { corsOrigins, embedOrigins, console: pages } = options;
     const api = await buildApi(node, {
@@ -205,7 +204,6 @@ export async function startServer(options: ServerOptions): Promise<Server> {
         tls,
         isTls,
         hasDrills: options.hasDrills,
-        backups,
         archivedSize: archive?.size,
       }),
       ports.management,

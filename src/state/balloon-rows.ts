@@ -65,7 +65,7 @@ export function readState(reader: HistoryReader): StoredState {
 
 export function corrupt(why: string, cause?: unknown): QedError {
   return new QedError('store-corrupt', `the stored log is corrupt: ${why}`, {
-    hint: 'Do not use this copy. Rebuild it from a peer or a backup.',
+    hint: 'Do not use this copy. Rebuild it from a peer or the archive.',
     ...(cause === undefined ? {} : { cause }),
   });
 }

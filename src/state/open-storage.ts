@@ -74,7 +74,7 @@ async function openContent(
     onEvent,
   });
   const balloon = Balloon.open(history, hyperStore.hyper, hyperStore.index);
-  const tenantOf = createTenantCache(hash, () => view.tenantSecret, options.tenantAliases);
+  const tenantOf = createTenantCache(hash, () => view.tenantSecret);
   const payloads = openPayloadStore({ segments, balloon, tenantOf, view: () => view });
 
   /** Ranges are read from the store itself, so the buffered writes are flushed first. */

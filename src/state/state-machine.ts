@@ -27,7 +27,6 @@ import { type EntrySegments, type SegmentFiles } from '../storage/segments/types
 import { type EncodedBatch } from './batch.ts';
 import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
-import { type Tenant } from '../protocol/tenant.ts';
 
 export type { BalloonEvent } from './hyper-disk/open-hyper.ts';
 
@@ -54,8 +53,6 @@ export interface StateMachineOptions {
    * How many records are retained (applied-records.ts). Must be the same on all nodes of a cluster.
    */
   readonly recordWindow?: number;
-  /** For a restore, which logs erasures of tenants whose names are unknown. */
-  readonly tenantAliases?: ReadonlyMap<string, Tenant>;
   /** Reports rebuild progress, corrupt images and failed image writes. */
   readonly onEvent?: (event: BalloonEvent) => void;
 }
@@ -130,8 +127,6 @@ export interface StateMachine {
   readonly find: (id: string, requests: readonly AppendRequest[]) => Applied | undefined;
   /** The outcome of a request at `time`, by default the last entry's, unless it is `logged`. */
   readonly findOutcome: (request: AppendRequest, time?: number) => Outcome | undefined;
-  /** The error for a record that was not applied before the log was closed. */
-  readonly closedErrorFor: (id: string) => QedError | undefined;
   /** The state digest after this many records, or undefined if it is not known. */
   readonly stateDigest: (number: number) => Uint8Array | undefined;
   /**

@@ -19,8 +19,8 @@ export interface Files {
   readonly close: () => Promise<void>;
 }
 
-/** Write precondition: the file must not exist, none, or the file must have this tag. */
-export type Condition = 'new' | 'any' | { readonly tag: string };
+/** Write precondition: the file must not exist, or must have this tag. */
+export type Condition = 'new' | { readonly tag: string };
 
 export interface WritableFiles extends Files {
   /**
@@ -53,12 +53,10 @@ export function isPath(path: string): boolean {
   return PATH.test(path);
 }
 
-const REPAIR = 'Repair it from a node or another archive: qed archive sync --repair --from … --to …';
+const REPLACE = 'Replace the file from an intact copy, or archive to a new location.';
 
 export function corruptFile({ name }: Files, path: string, reason: string): QedError {
-  return new QedError('archive-damaged', `${path} of ${name} is corrupt: ${reason}`, {
-    hint: REPAIR,
-  });
+  return new QedError('archive-damaged', `${path} of ${name} is corrupt: ${reason}`, { hint: REPLACE });
 }
 
 export function missingFile({ name }: Files, path: string): QedError {
@@ -66,12 +64,5 @@ export function missingFile({ name }: Files, path: string): QedError {
     return new QedError('not-found', `there is no archive at ${name}: it has no checkpoint`, {
       hint: 'Check the location. If files were lost, recreate them from a node with qed archive sync.',
     });
-  // No signed file refers to a backup, so its absence is no damage.
-  if (path.startsWith('backups/'))
-    return new QedError('not-found', `${name} has no backup ${path.slice('backups/'.length)}`, {
-      hint: 'Run qed archive backup list to see the available backups.',
-    });
-  return new QedError('archive-damaged', `${path} of ${name} is missing`, {
-    hint: REPAIR,
-  });
+  return new QedError('archive-damaged', `${path} of ${name} is missing`, { hint: REPLACE });
 }

@@ -39,10 +39,10 @@ function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
 /** The command has reported success by now, so an unreadable copy is a false claim. */
 const unreadable = (error: unknown) => ({ unreadable: String(error) });
 
-async function readArchive({ directory, logs }: Context, checkpointPath: string) {
+async function readArchive({ directory, logs }: Context) {
   const files = openDirectory(directory);
   const log = await resolveCurrentKey(files, parseVkey(logs[0]!.vkey));
-  const checkpoint = openCheckpoint((await files.get(checkpointPath))!.bytes, log, verify);
+  const checkpoint = openCheckpoint((await files.get('checkpoint'))!.bytes, log, verify);
   const entries: Entry[] = [];
   for await (const bundle of (await openTree({ files, hash, checkpoint })).bundles(0))
     entries.push(...bundle.entries.map((bytes) => decodeEntry(bytes)!));
@@ -113,28 +113,9 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
     profiles: ['key'],
     async run(c) {
       const size = sizeOf(await qed(c, ['archive', 'sync', '--from', urlOf(c), '--to', c.directory]));
-      return { size, ...(await readArchive(c, 'checkpoint').catch(unreadable)) };
+      return { size, ...(await readArchive(c).catch(unreadable)) };
     },
     truth: (state) => ({ size: state.size, ...archiveOf(state) }),
-  },
-  {
-    operation: 'qed archive backup create',
-    logs: ['closed'],
-    profiles: ['key'],
-    async run(c) {
-      await qed(c, [
-        'archive',
-        'backup',
-        'create',
-        '--name=daily',
-        '--source',
-        urlOf(c),
-        '--to',
-        c.directory,
-      ]);
-      return readArchive(c, 'backups/daily').catch(unreadable);
-    },
-    truth: archiveOf,
   },
   {
     operation: 'qed archive restore',

@@ -1,6 +1,4 @@
 // Every SDK method, verifier and command needs an adversarial scenario, or a reason to have none.
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { flatten } from '../../cmd/cli/command-tree.ts';
 import { describeCommands, run } from '../../cmd/main.ts';
 import * as sdk from '../../src/client/index.ts';
@@ -24,7 +22,6 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     ...commands('client info', 'generate', 'version', 'completion', ...MANAGEMENT),
   ],
   'is a chain query, which the find scenarios cover': ['client.tenantKey', 'qed retention'],
-  'confirms its change with client.end or client.find': commands('close', 'rotate'),
   'verifies only the tenant secret, like the named-tenant scenario': [
     'client.createViewerToken',
     ...commands('key', 'token'),
@@ -42,14 +39,7 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     'verifyMemberships',
     'verifySignedSnapshot',
   ],
-  'works on local data or through the management connection': commands(
-    'archive backup list',
-    'archive backup delete',
-    'archive backup verify',
-    'archive backup clean',
-    'rebuild',
-    'recover',
-  ),
+  'works on local data or through the management connection': commands('archive clean', 'rebuild', 'recover'),
   'is a server or a test tool': commands(
     'start',
     'gateway',
@@ -74,7 +64,6 @@ it('has a scenario or an exemption for every operation', async () => {
   const options = { endpoints: ['http://127.0.0.1:1'], trust: 'none' };
   const operations = [
     ...methodsOf('client.', sdk.createClient(options)),
-    ...methodsOf('series.', sdk.openSeries({ ...options, trust: createLogSigner('log', keyOfSeed(1)).vkey })),
     ...methodsOf('', sdk).filter((name) => name.startsWith('verify')),
   ];
   for (const command of await describeCommands()) {

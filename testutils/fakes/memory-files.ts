@@ -45,8 +45,7 @@ export function memoryFiles({
     async put(path, bytes, condition) {
       const broken = await onPut?.(path);
       if (broken === 'lost') throw new QedError('store-failed', `the write of ${path} was made to fail`);
-      const holds =
-        condition === 'any' || (condition === 'new' ? !content.has(path) : tagOf(path) === condition.tag);
+      const holds = condition === 'new' ? !content.has(path) : tagOf(path) === condition.tag;
       if (holds) content.set(path, bytes.slice());
       if (broken) throw new QedError('store-failed', `the write of ${path} was made to look as if it failed`);
       return holds;

@@ -27,6 +27,8 @@ export async function post(url: string, body: object): Promise<unknown> {
   return json;
 }
 
+const sizeOf = (checkpoint: string): number => Number(checkpoint.split('\n')[1]);
+
 export class Deployment {
   readonly #cluster: TestCluster;
   readonly #etcdUrl: string | undefined;
@@ -127,8 +129,17 @@ export class Deployment {
       `${name} has published all events`,
       async () => {
         const checkpoint = await (await fetch(`${this.url(name)}/checkpoint`)).text();
-        return Number(checkpoint.split('\n')[1]) >= size;
+        return sizeOf(checkpoint) >= size;
       },
+      TIMEOUT_MS,
+    );
+  }
+
+  async untilArchived(size: number): Promise<void> {
+    const files = openDirectory(this.path('archive'));
+    await until(
+      'the archive has all events',
+      async () => sizeOf(Buffer.from((await files.get('checkpoint'))?.bytes ?? []).toString()) >= size,
       TIMEOUT_MS,
     );
   }

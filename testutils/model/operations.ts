@@ -40,7 +40,6 @@ export const OPERATIONS: readonly Operation[] = [
   { run: rotate, count: 1 },
   { run: catchUp, count: 1 },
   { run: restart, count: 1, whileClosed: true },
-  { run: backUp, count: 1, whileClosed: true },
   { run: restore, count: 1 },
 ];
 
@@ -191,31 +190,15 @@ async function restart(context: Context): Promise<void> {
   await context.deployment.start(...names);
 }
 
-async function createBackup(context: Context): Promise<string> {
-  const name = `backup-${context.random.below(2 ** 32)}`;
-  const node = anyNode(context);
-  // A backup covers only what its node has published.
-  await context.deployment.untilPublished(node, context.model.events.length);
-  const backup = await post(`${context.deployment.url(node, 'mgmtAddr')}/backups`, { name });
-  assert.equal(fieldOf(backup, 'events'), context.model.events.length);
-  return name;
-}
-
-async function backUp(context: Context): Promise<void> {
-  const name = await createBackup(context);
-  await post(`${context.deployment.url(anyNode(context), 'mgmtAddr')}/backups/${name}/verify`, {});
-}
-
-/** Replaces the cluster from a new backup. That suspends the keys, and two nodes join. */
-async function restore(context: Context): Promise<void> {
-  const { deployment, model, random } = context;
-  const name = await createBackup(context);
-  const source = ['--from', deployment.path('archive'), ...(random.chance(0.5) ? ['--backup', name] : [])];
+/** Replaces the cluster from its archive. That suspends the keys, and two nodes join. */
+async function restore({ deployment, model }: Context): Promise<void> {
+  await deployment.untilArchived(model.events.length);
   await deployment.bootstrap(async (path) => {
     const args = [
       'archive',
       'restore',
-      ...source,
+      '--from',
+      deployment.path('archive'),
       '--path',
       path,
       '--vkey',

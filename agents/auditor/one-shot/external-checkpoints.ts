@@ -1,4 +1,4 @@
-// Verifies checkpoints and published snapshots from nodes, stores, archives and backups against the
+// Verifies checkpoints and published snapshots from nodes, stores and archives against the
 // replayed tree. One signature over a different history proves a fork.
 import { fieldOf } from '../../../src/base/json.ts';
 import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
@@ -67,7 +67,7 @@ export async function observe(
         else if (path !== NEXT) throw new QedError('unreachable', 'not found');
       } catch (error) {
         const check = errorCheck('compare', error, `${path} of ${files.name}`);
-        // The caller may have named the wrong log. A backup always belongs to this one.
+        // The caller may have named the wrong log. `next` always belongs to this one.
         // The archiver writes `next` before the rotation that names its key.
         const isPending = path === NEXT && check.code === 'note-unsigned';
         const status = path === CHECKPOINT || isPending ? 'incomplete' : check.status;

@@ -4,11 +4,9 @@ import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { add, anyPort, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { sleep } from '../../base/sleep.ts';
-import { verifyBackup } from '../../archive/backups.ts';
 import { SYNC_STATE } from '../../archive/sync-state.ts';
-import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { setRetention } from '../../features/retention/service.ts';
+import { auditArchive } from '../../../testutils/fixtures/audit-archive.ts';
 
 it('archives bare digests promptly, also while a follower hangs', () =>
   withTestCluster(async ({ start, stop }) => {
@@ -42,11 +40,7 @@ it('archives bare digests promptly, also while a follower hangs', () =>
       hung.close();
       for (const socket of sockets) socket.destroy();
     }
-    const { payloads } = await verifyBackup(
-      { files, hash, log: leader.node.identity.signer.verifier, sleep },
-      undefined,
-      () => undefined,
-    );
+    const { payloads } = await auditArchive({ files, log: leader.node.identity.signer.verifier });
     expect(payloads).toEqual({ present: 1, erased: 0, expired: 0, withheld: 0 });
   }));
 

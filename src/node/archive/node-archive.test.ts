@@ -31,20 +31,20 @@ it('waits for the first published snapshot without reporting a failure', () =>
     expect(await registry.metrics()).toContain('qed_archive_failures_total 0');
   }));
 
-it('shows a backup that is newer than the checkpoint to the rollback check', () =>
+it('shows a next that is newer than the checkpoint to the rollback check', () =>
   withApi({}, async (api) => {
     const { node, metrics } = api;
     const files = memoryFiles();
     const latest = () => node.reader.latest().signedSnapshot.checkpoint;
-    for (const path of ['checkpoint', 'backups/new']) {
+    for (const path of ['checkpoint', 'next']) {
       await clientOf(api).add(path);
       files.content.set(path, encodeUtf8(latest()));
     }
     const { registry } = metrics;
     const archive = createNodeArchive({ files, everyMs: 5, node, logger: silent, now: Date.now, registry });
-    expect(await archive.mirror.checkpoint()).toBe(decodeUtf8(files.content.get('backups/new')!));
+    expect(await archive.mirror.checkpoint()).toBe(decodeUtf8(files.content.get('next')!));
     // A file that cannot be decoded must not disable the check.
-    files.content.set('next', Uint8Array.of(0xff));
+    files.content.set('checkpoint', Uint8Array.of(0xff));
     expect(await archive.mirror.checkpoint()).toBe(latest());
   }));
 

@@ -1,5 +1,5 @@
 // A node's archive. Before the node signs, the archive is checked for a checkpoint ahead of the
-// local log. After that the leader keeps it in sync. It also holds backups.
+// local log. After that the leader keeps it in sync.
 import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
 import { Counter, Gauge, type Registry } from 'prom-client';
@@ -7,27 +7,16 @@ import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { type LoggedRotation } from '../../crypto/log-key.ts';
-import { includingRetired } from '../../crypto/retired-key.ts';
 import { QedError } from '../../base/errors.ts';
-import { sleep } from '../../base/sleep.ts';
 import { type Node } from '../node.ts';
 import { confirmCurrent } from '../safety/confirm-current.ts';
 import { createArchiver, type Archiver } from '../../archive/archiver.ts';
-import {
-  createBackup,
-  deleteBackup,
-  listBackups,
-  defaultBackupName,
-  verifyBackup,
-  type Backup,
-  type VerifiedBackup,
-} from '../../archive/backups.ts';
 import { readClosure } from '../../archive/successor-file.ts';
 import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
 import { openTileSource } from './tile-source.ts';
-import { resolveCurrentKey, readRotations } from '../../archive/rotations.ts';
-import { largestOf, readAllRecords, verifiedIn } from '../../archive/largest-checkpoint.ts';
+import { readRotations } from '../../archive/rotations.ts';
+import { readLargest } from '../../archive/largest-checkpoint.ts';
 import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
 
 export interface ArchiveConfig {
@@ -43,16 +32,6 @@ export interface NodeArchiveOptions extends ArchiveConfig {
   readonly now: () => number;
 }
 
-export { type Backup } from '../../archive/backups.ts';
-
-/** Backup operations for the management API. */
-export interface Backups {
-  readonly create: (name: string | undefined) => Promise<Backup & VerifiedBackup>;
-  readonly list: () => Promise<readonly Backup[]>;
-  readonly remove: (name: string) => Promise<void>;
-  readonly verify: (name: string) => Promise<VerifiedBackup>;
-}
-
 export interface NodeArchive {
   /** Queried before the node signs. */
   readonly mirror: {
@@ -64,7 +43,6 @@ export interface NodeArchive {
   readonly start: (published: () => string | undefined) => void;
   /** A lower bound on the number of archived entries. Never waits for the archive. */
   readonly size: () => number;
-  readonly backups: Backups;
   readonly close: () => Promise<void>;
 }
 
@@ -73,7 +51,6 @@ const LINEARIZE_MS = 10_000;
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const { files, everyMs, node, logger, registry } = options;
   const log = node.identity.signer.verifier;
-  const archive = { files, log, hash, now: options.now, sleep };
   const failures = new Counter({
     name: 'qed_archive_failures_total',
     help: 'Failed archive syncs. They are retried.',
@@ -134,7 +111,10 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   function makeArchiver(published: () => string | undefined): Archiver {
     return createArchiver({
       source: openTileSource(node, published),
-      ...archive,
+      files,
+      log,
+      hash,
+      now: options.now,
       isContinuous: true,
       isLeader: true,
       checkpointAt: async (version) => (await node.reader.covering(version)).signedSnapshot.checkpoint,
@@ -146,22 +126,10 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     });
   }
 
-  /** The largest signed checkpoint in the archive. */
-  async function newest(): Promise<string | undefined> {
-    // If the local data was rolled back, the key may have been rotated since.
-    const key = await resolveCurrentKey(files, log);
-    const records = await readAllRecords(files);
-    // A retired key may be stolen, so its checkpoints must not hide those of the current key.
-    const current = verifiedIn(records, key);
-    return (
-      largestOf(current.length > 0 ? current : verifiedIn(records, includingRetired(key))).note || undefined
-    );
-  }
-
   return {
     mirror: {
       name: `the archive ${files.name}`,
-      checkpoint: () => checkReplaced().then(newest),
+      checkpoint: async () => (await readLargest(files, log)).note || undefined,
       rotations: () => readRotations(files),
     },
     start(published) {
@@ -193,12 +161,6 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     size() {
       if (!node.cluster.status().isLeader && performance.now() >= nextPollAt) void pollSize();
       return Math.max(archiver?.size ?? 0, polledSize);
-    },
-    backups: {
-      create: (name = defaultBackupName(options.now())) => createBackup(archive, archiver!, name),
-      list: () => listBackups(archive),
-      remove: (name) => deleteBackup(archive, name),
-      verify: (name) => verifyBackup(archive, name, () => undefined),
     },
     async close() {
       stop.abort();

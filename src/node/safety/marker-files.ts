@@ -7,11 +7,10 @@ import { QedError } from '../../base/errors.ts';
 
 /**
  * `read-only`: the data was restored from an archive that may lack acknowledged events.
- * `superseded`: that archive shows that the log has ended, or continued after the restored backup.
  * `recovering`: `qed recover` has begun to change the data and has not finished.
  * `succeeding`: `qed successor` has not yet logged all of the predecessor's configuration.
  */
-type Marker = 'read-only' | 'superseded' | 'recovering' | 'succeeding';
+type Marker = 'read-only' | 'recovering' | 'succeeding';
 
 export function hasMarker(path: string, marker: Marker): boolean {
   return existsSync(join(path, marker));
