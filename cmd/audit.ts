@@ -95,7 +95,7 @@ const auditCommand: Command<typeof options> = {
       return files;
     }
     const narrower = (['foreign', 'history-only'] as const).find((name) => flags[name]);
-    const scope = await readScope(flags, narrower, open, true);
+    const scope = readScope(flags, narrower);
     const bar = await openProgressBar(context, 'events');
     try {
       const files = await open(target, 'TARGET');
@@ -147,7 +147,6 @@ function commandLine(vkey: string, flags: ReportFlags): string {
     ...(flags.policy === undefined ? [] : [`--policy ${shellQuote(flags.policy)}`]),
     ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
     ...(flags['public-only'] ? ['--public-only'] : []),
-    ...(flags.predecessor === undefined ? [] : [`--predecessor ${shellQuote(flags.predecessor)}`]),
     ...(flags.foreign ? ['--foreign'] : []),
     ...(flags['history-only'] ? ['--history-only'] : []),
   ].join(' ');

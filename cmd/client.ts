@@ -12,7 +12,6 @@ import { incremental } from './client/incremental.ts';
 import { info } from './client/info.ts';
 import { list } from './client/list.ts';
 import { membership } from './client/membership.ts';
-import { series } from './client/series.ts';
 import { tail } from './client/tail.ts';
 import { verify } from './client/verify.ts';
 import { verifyEvidence } from './client/verify-evidence.ts';
@@ -33,7 +32,6 @@ export function addClient(main: Argv, context: ProcessContext): Argv {
       addCommand(client, importFiles, context);
       addCommand(client, membership, context);
       addCommand(client, find, context);
-      addCommand(client, series, context);
       addCommand(client, list, context);
       addCommand(client, tail, context);
       addCommand(client, exportEvents, context);

@@ -2,7 +2,6 @@
 import { z } from 'zod';
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { RANGE_MAX } from '../src/protocol/writer-identity.ts';
-import { policyFor } from '../src/crypto/policy.ts';
 import { parseBoundCredential } from '../src/client/bound-credential.ts';
 import { QedError } from '../src/base/errors.ts';
 import { fieldsOf } from '../src/base/json.ts';
@@ -12,16 +11,7 @@ import type { GatewayEvent } from '../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from './cli/command.ts';
 import { createLogger, hardenProcess, logOption, waitForShutdown } from './cli/daemon.ts';
 import { EXIT_FAILED, EXIT_INCOMPLETE } from './cli/exit-codes.ts';
-import {
-  readPolicy,
-  readText,
-  readUrls,
-  acceptLossOption,
-  readSuccessorKeys,
-  readVkey,
-  splitList,
-  usage,
-} from './cli/flags.ts';
+import { readPolicy, readText, readUrls, readVkey, splitList, usage } from './cli/flags.ts';
 import { withSettings } from './cli/settings.ts';
 import { formatTable } from './cli/table.ts';
 import { type ProcessContext } from './cli/process-context.ts';
@@ -34,6 +24,7 @@ import {
   withExitCodes,
 } from './cli/admin.ts';
 import { software } from './version.ts';
+import { checkCovers } from '../src/crypto/policy.ts';
 
 const MEGABYTE = 1024 * 1024;
 const LISTEN = '127.0.0.1:9000';
@@ -79,23 +70,7 @@ const options = {
     describe: 'Verifier key or key file of the log',
     defaultDescription: 'trust on first use',
   },
-  policy: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'C2SP tlog-policy with the required witnesses; requires --vkey. Repeat for successor logs',
-  },
-  'follow-successor': {
-    type: 'boolean',
-    default: false,
-    describe: 'Switch to the successor when the log is closed; include its nodes in --to',
-  },
-  ...acceptLossOption,
-  'forget-rotations': {
-    type: 'boolean',
-    default: false,
-    describe: 'Once, after a restore has lost a key rotation or the closing: trust the earlier state again',
-  },
+  policy: { type: 'string', describe: 'C2SP tlog-policy with the required witnesses; requires --vkey' },
   'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
   ...logOption,
 } as const;
@@ -281,10 +256,9 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
   const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
   if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
   const log = flags.vkey === undefined ? undefined : readVkey(flags.vkey);
-  const policies = (flags.policy ?? []).map((path) => readPolicy(path, '--policy')!);
-  if (policies.length > 0 && !log) throw usage('--policy needs --vkey');
-  if (flags['accept-loss'] && !flags['follow-successor'])
-    throw usage('--accept-loss requires --follow-successor');
+  const policy = readPolicy(flags.policy, '--policy');
+  if (policy && !log) throw usage('--policy needs --vkey');
+  if (log) checkCovers(policy, log);
   const { createGateway } = await import('../src/gateway/gateway.ts');
   const { buildGatewayApi } = await import('../src/gateway/api.ts');
   let fail = (_error: QedError): void => undefined;
@@ -297,11 +271,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
     tenant: flags.tenant,
     sendEvents: flags['send-events'],
     abandonRange: flags['abandon-range'],
-    trust: log && { log, policy: policyFor(policies, log) },
-    policies,
-    follow: flags['follow-successor'],
-    acceptLoss: readSuccessorKeys(flags['accept-loss']),
-    forgetRotations: flags['forget-rotations'],
+    trust: log && { log, policy },
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     bytesMax: flags['spool-max'] * MEGABYTE,
     onEvent(event) {
@@ -357,8 +327,6 @@ function describeEvent(event: GatewayEvent): readonly ['info' | 'warn' | 'error'
         'error',
         `the log is missing events before offset ${event.offset} that are no longer in the spool`,
       ];
-    case 'followed':
-      return ['info', `${event.next.old} was closed: delivering to ${event.next.vkey}`];
     case 'refused':
       return [
         'error',

@@ -91,10 +91,9 @@ async function deploy(processes: Processes, directory: string, settings: object 
       await services.get(host)?.kill(signal);
       rmSync(localize(host, '/var/lib/qed'), { recursive: true });
     },
-    /** `command` replaces `qed start`. */
-    async follow(heading: string, command = 'start') {
+    async follow(heading: string) {
       for (const [host, line] of commandsOf(heading))
-        await (line === 'systemctl start qed' ? start(host, 'qed', command) : run(host, line));
+        await (line === 'systemctl start qed' ? start(host) : run(host, line));
     },
     run,
     start,
@@ -103,10 +102,6 @@ async function deploy(processes: Processes, directory: string, settings: object 
         const file = localize(host, '/etc/qed/qed.json');
         writeFileSync(file, JSON.stringify({ ...readSettings(file), ...changes }));
       }
-    },
-    /** Copies a file of node1 to the other hosts. */
-    share(file: string) {
-      for (const host of HOSTS.slice(1)) cpSync(localize('node1', file), localize(host, file));
     },
     /** Returns the error output of a rebuild that must be refused. */
     async failToRebuild(host: string) {
@@ -118,14 +113,6 @@ async function deploy(processes: Processes, directory: string, settings: object 
       run(host, `qed erase --version ${version} --reason test --endpoint ${url(host)}`),
     hasPayload: async (host: string, version: number) =>
       (await (await fetch(`${url(host)}/events/${version}`)).text()).includes('"paid"'),
-    /** Nodes on etcd still need the old key. */
-    async rotate(host: string) {
-      const file = '/etc/qed/log_key-2.pem';
-      createKeyFiles(localize(host, file), { name: 'example.org/audit', type: LOG_KEY });
-      for (const other of HOSTS) if (other !== host) cpSync(localize(host, file), localize(other, file));
-      await run(host, `qed rotate --mgmt-endpoint ${addresses.get(host)!['mgmt-addr']}`);
-      if (!('engine' in settings)) rmSync(localize(host, '/etc/qed/log_key.pem'));
-    },
     /** Returns the version of the new event. */
     async append(host: string): Promise<number> {
       const request = {
@@ -135,9 +122,8 @@ async function deploy(processes: Processes, directory: string, settings: object 
       };
       return added.parse(await (await fetch(`${url(host)}/events`, request)).json()).version;
     },
-    archived: (path = 'archive') =>
-      until('the archive has a checkpoint', () => existsSync(join(directory, path, 'checkpoint'))),
-    info: async (host: string): Promise<unknown> => (await fetch(`${url(host)}/info`)).json(),
+    archived: () =>
+      until('the archive has a checkpoint', () => existsSync(join(directory, 'archive/checkpoint'))),
   };
 }
 
@@ -150,19 +136,6 @@ it('quorum loss: keeps the events that only the survivor has', () =>
     await Promise.all(['node2', 'node3'].map((host) => cluster.destroy(host, 'SIGKILL')));
     await cluster.follow('Quorum loss');
     expect(await cluster.append('node3')).toBe(last + JOINS + 1);
-  }));
-
-it('total loss: continues in a successor log after a key rotation', () =>
-  withProcesses(async (processes, directory) => {
-    const cluster = await deploy(processes, directory);
-    await cluster.append('node1');
-    await cluster.rotate('node1');
-    await cluster.destroy('node1', 'SIGTERM');
-    await cluster.follow('Continue in a successor log');
-    await cluster.append('node1');
-    expect(await cluster.info('node1')).toMatchObject({ origin: 'example.org/audit-2' });
-    // The systemd unit can write only below /mnt/archive.
-    await cluster.archived('archive/audit-2');
   }));
 
 it('total loss: continues the same log', () =>
@@ -190,10 +163,9 @@ function onEtcd(name: string, work: (cluster: Deployment, etcd: TestEtcd) => Pro
   itUnless(etcdMissing)(name, run, 480_000);
 }
 
-/** Erases version 0 and rotates the key. Returns the version of a later event. */
-async function eraseAndRotate(cluster: Deployment): Promise<number> {
+/** Erases version 0. Returns the version of a later event. */
+async function eraseFirst(cluster: Deployment): Promise<number> {
   await cluster.erase('node1', 0);
-  await cluster.rotate('node1');
   return cluster.append('node1');
 }
 
@@ -205,11 +177,11 @@ async function expectRecovered(cluster: Deployment, last: number): Promise<void>
   ]);
 }
 
-onEtcd('etcd loss: keeps the events, erasure and rotation that the snapshot lacks', async (cluster, etcd) => {
+onEtcd('etcd loss: keeps the events and the erasure that the snapshot lacks', async (cluster, etcd) => {
   await cluster.append('node1');
   await Promise.all([cluster.startOthers(), cluster.archived()]);
   const restoreSnapshot = etcd.snapshot();
-  const last = await eraseAndRotate(cluster);
+  const last = await eraseFirst(cluster);
   await restoreSnapshot();
   await cluster.follow('Etcd loss');
   await expectRecovered(cluster, last);
@@ -217,25 +189,11 @@ onEtcd('etcd loss: keeps the events, erasure and rotation that the snapshot lack
 
 onEtcd('total loss on etcd: continues the same log', async (cluster) => {
   await cluster.append('node1');
-  const last = await eraseAndRotate(cluster);
+  const last = await eraseFirst(cluster);
   await cluster.destroy('node1', 'SIGTERM');
   cluster.configure({ 'etcd-prefix': 'recovered' });
   await cluster.follow('Continue the same log');
   await expectRecovered(cluster, last);
-});
-
-onEtcd('total loss on etcd: continues in a successor log', async (cluster) => {
-  await cluster.append('node1');
-  await eraseAndRotate(cluster);
-  await cluster.destroy('node1', 'SIGTERM');
-  await cluster.follow('Continue in a successor log', 'start --move-log');
-  const last = await cluster.append('node1');
-  cluster.share('/etc/qed/audit-2.pem');
-  const [edit] = commandsOf('Continue in a successor log').filter(([, line]) => line.startsWith('sed '));
-  for (const host of HOSTS.slice(1)) await cluster.run(host, edit![1]);
-  await cluster.startOthers();
-  expect(await cluster.append('node3')).toBe(last + 1);
-  expect(await cluster.info('node3')).toMatchObject({ origin: 'example.org/audit-2' });
 });
 
 onEtcd(
@@ -243,7 +201,7 @@ onEtcd(
   async (cluster, etcd) => {
     await cluster.append('node1');
     // The erasure compacts the records.
-    const last = await eraseAndRotate(cluster);
+    const last = await eraseFirst(cluster);
     await cluster.startOthers();
     await expectRecovered(cluster, last);
     await until('records are compacted', async () => {

@@ -23,7 +23,7 @@ it('logs, applies and verifies rules, with inheritance', () =>
       const found = await client('find --label actor:alice --label day:2026-03-02');
       expect(JSON.parse(found.out)).toMatchObject({ events: [{ version: 1 }] });
       await client('add --event unparsed');
-      expect((await client('series --label actor:alice')).out).toContain('(qed:unparsed): 1');
+      expect((await client('find --label actor:alice')).out).toContain('(qed:unparsed): 1');
 
       expect(await rules(`set --none --tenant acme ${admin}`)).toMatchObject({ exitCode: 0 });
       const defaults = {

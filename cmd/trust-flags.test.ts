@@ -22,7 +22,6 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   'client import': '--format text',
   'client membership': '--event a --save $DIR/proof',
   'client find': '--label x',
-  'client series': '--event a --vkey $VKEY',
   'client list': '',
   'client tail': '',
   'client export': '',
@@ -45,11 +44,10 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   'retention show': '',
   erase: '--version 0 --reason r',
   rotate: '--mgmt-endpoint $URL',
-  close: '--origin example.org/log --final --mgmt-endpoint $URL',
 };
 
 /** These do not use the shared connection flags with one log, and have their own tests. */
-const OTHERS = /^(?:gateway|agent|store|sink|audit|archive|successor|notifierstore|client verify-evidence)\b/;
+const OTHERS = /^(?:gateway|agent|store|sink|audit|archive|notifierstore|client verify-evidence)\b/;
 
 async function qed(log: TestServer, line: string, options: RunOptions = {}) {
   const args = line
@@ -132,36 +130,4 @@ it('does not confirm a rotation with --stolen that a proxy replays after an olde
     const forged = await qed({ ...log, url }, 'rotate --stolen --vkey $VKEY --mgmt-endpoint $URL');
     proxy.close().closeAllConnections();
     expect([forged.exitCode, forged.out]).toEqual([2, expect.stringContaining('an earlier rotation')]);
-  }));
-
-it('does not confirm a replayed rotation or the closing of a fork', () =>
-  withTestServer(async (log) => {
-    await qed(log, 'client add --event a');
-    const rotate = 'rotate --stolen --json --vkey $VKEY --mgmt-endpoint';
-    const { vkey } = JSON.parse((await qed(log, `${rotate} $URL`)).out) as { vkey: string };
-    const rotated = await qed(log, `${rotate} $URL --next ${vkey}`);
-    const close = 'close --origin example.org/log --final --json --vkey $VKEY --mgmt-endpoint';
-    const closed = await withTestServer((fork) => qed(fork, `${close} $URL`));
-    for (const [line, { exitCode, out }] of [
-      [rotate, rotated],
-      [close, closed],
-    ] as const) {
-      const { verified, verdict, ...response } = JSON.parse(out) as Record<string, unknown>;
-      expect([exitCode, verified, verdict]).toEqual([
-        0,
-        true,
-        expect.objectContaining({ status: 'verified' }),
-      ]);
-      const proxy = createServer((_request, reply) =>
-        reply.setHeader('content-type', 'application/json').end(JSON.stringify(response)),
-      );
-      await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-      const forged = await qed(log, `${line} 127.0.0.1:${(proxy.address() as AddressInfo).port}`);
-      proxy.closeAllConnections();
-      proxy.close();
-      expect([forged.exitCode, forged.out]).toEqual([
-        2,
-        expect.stringContaining('does not have this change'),
-      ]);
-    }
   }));

@@ -12,7 +12,6 @@ import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
 import { tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
-import { closedOf } from '../runtime/log-closure.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
@@ -32,7 +31,7 @@ import { withTime, forgedLog } from '../../testutils/adversarial/forgeries/forge
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { digestOf } from '../../testutils/reference/balloon.ts';
 import { type ArchivedEntries } from '../../src/replay/log-source.ts';
-import { closing, readersOf, userRule } from '../../testutils/fixtures/replay-inputs.ts';
+import { readersOf, userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
 import { rotatedLog } from '../../testutils/fixtures/rotated-log.ts';
@@ -466,30 +465,6 @@ describe('an outdated snapshot (threat 3)', () => {
     expect((await raised(at, 'stale')).code).toBe('head-stale');
     await looksOn(at);
     expect(kinds(at)).toEqual(['stale head head-stale']);
-  });
-});
-
-describe('a closed log', () => {
-  const closed = signedLog([[digestOf('a'), digestOf('b'), digestOf('c')], closing]);
-
-  it('needs no heartbeat', async () => {
-    const at = world({ log: closed, size: 4 });
-    const { audit, coverage } = await start(at);
-    await reaches(coverage, 4);
-    audit.recordHeartbeat();
-    at.skewMs += 120_000;
-    await looksOn(at);
-    expect([kinds(at), closedOf(coverage.head)]).toEqual([[], { size: 4, time: closed.snapshots[1]!.time }]);
-  });
-
-  it.each([false, true])('raises tampering if it signs more entries (sample: %s)', async (sample) => {
-    const at = world({ log: closed, size: 4 });
-    const { audit, coverage } = await start(at, { sample });
-    await reaches(coverage, 4);
-    audit.offer(snapshotOf(last), 'gossip');
-    const alert = await raised(at, 'tampering');
-    expect(alert.message).toContain('more after it was closed');
-    expect(conclusive(alert)).toBe('after-closing');
   });
 });
 

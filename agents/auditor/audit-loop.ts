@@ -9,7 +9,6 @@
 // - `lag`: the auditor is behind.
 import { repeat, sleep } from '../../src/base/sleep.ts';
 import { backoffMs } from '../../src/base/retry.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
@@ -79,8 +78,6 @@ export interface Audit {
   readonly stats: () => AuditStats;
   /** The largest signed size, including snapshots that the loop has not handled yet. */
   readonly knownSize: () => number;
-  /** True if the log's list is read and no snapshot awaits a comparison. */
-  readonly isSettled: () => boolean;
   /**
    * Runs a request. On a missing or invalid response, sets an alert condition and returns
    * undefined.
@@ -128,8 +125,6 @@ export function startAudit(options: AuditOptions): Audit {
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
   let newestOffered = -1;
-  /** The size of the replica when the log's list last ended. */
-  let listEndedAt = 0;
   let compared = 0;
   const drops = trackDrops(conditions, now);
   const unsettled = openUnsettled(options, { durable: false, onFull: () => drops.add(1) });
@@ -181,8 +176,7 @@ export function startAudit(options: AuditOptions): Audit {
     if (version > newest && heartbeatAt !== undefined) heartbeatAt = now();
     const older = `${log.name} reports version ${version} as its latest, but has signed version ${newest}`;
     const still = `no heartbeat or new snapshot from ${log.name}; expected one every 10 s`;
-    const continues = !isClosed(coverage.head?.snapshot);
-    const isSilent = continues && heartbeatAt !== undefined && now() - heartbeatAt >= timing.staleMs;
+    const isSilent = heartbeatAt !== undefined && now() - heartbeatAt >= timing.staleMs;
     if (version < newest) {
       client.failover();
       conditions.set('stale', 'head', { code: 'head-rollback', message: older }, timing.rollbackMs);
@@ -363,9 +357,7 @@ export function startAudit(options: AuditOptions): Audit {
       }
       if (listed > before)
         await state.write([{ type: 'put', key: LISTED, value: encodeU64(listed + 1) }], { durable: false });
-      if (page.length === PAGE) continue;
-      if (!stop.signal.aborted) listEndedAt = coverage.size;
-      return;
+      if (page.length !== PAGE) return;
     }
   }
 
@@ -465,8 +457,6 @@ export function startAudit(options: AuditOptions): Audit {
     },
     attempt,
     knownSize: () => Math.max(newest, newestOffered) + 1,
-    isSettled: () =>
-      unsettled.isEmpty() && (!coverage.isFull || Math.max(listed + 1, listEndedAt) >= coverage.size),
     stats: () => ({
       newest,
       behindEvents: Math.max(0, newest + 1 - coverage.size),

@@ -4,13 +4,11 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { sleep } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
 import { type BalloonEvent } from '../../src/state/hyper-disk/open-hyper.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { closedOf } from '../runtime/log-closure.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
@@ -54,7 +52,6 @@ export interface Auditor {
   readonly head: () => SignedSnapshot | undefined;
   /** The largest signed size, even if it is not replayed yet. */
   readonly knownSize: () => number;
-  readonly isSettled: () => boolean;
   /**
    * Approves a checkpoint for cosigning once it is replayed. Waits briefly, because the request
    * usually arrives before the replay has caught up.
@@ -124,7 +121,6 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
       return head && head.snapshot.version < size ? head : undefined;
     },
     knownSize: () => (running ? Math.max(running.coverage.size, running.audit.knownSize()) : 0),
-    isSettled: () => running?.audit.isSettled() === true && running.stores.every((one) => one.isSettled()),
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
     observe: (checkpoint) => running?.coverage.observe(checkpoint),
     status,
@@ -217,7 +213,6 @@ async function start(
       }),
       onSigned: (signed) => audit.offer(signed, 'store'),
       hasRoom: audit.hasRoom,
-      isLogClosed: () => isClosed(coverage.head?.snapshot),
     }),
   );
   agent.onUrls(() => audit.recheck());
@@ -261,7 +256,7 @@ interface FetchContext {
 
 async function openCoverage(
   agent: Agent,
-  { isSample, statePath, memory, bootstrapFrom, publicOnly, skipsPayloads, predecessor }: AuditorOptions,
+  { isSample, statePath, memory, bootstrapFrom, publicOnly, skipsPayloads }: AuditorOptions,
   watch: WatchContext,
   { client, limiter, signal, onSigned }: FetchContext,
 ): Promise<Coverage> {
@@ -294,7 +289,6 @@ async function openCoverage(
       ...parts,
       publicOnly,
       skipsPayloads,
-      predecessor,
       files: { ...client.files, get: (path) => limiter.run(() => client.files.get(path)) },
       limiter,
       replica,
@@ -367,7 +361,6 @@ function statusOf(running: Running | undefined, wrong: readonly string[]): Reado
     wrong,
     verified: { version: coverage.size === 0 ? null : coverage.size - 1, ...coverage.stats() },
     head: headOf(coverage.head),
-    closed: closedOf(coverage.head),
     newest: newest < 0 ? null : newest,
     behind: { events: behindEvents, seconds: Math.round(behindMs / 100) / 10 },
     states: { compared, waiting, dropped },

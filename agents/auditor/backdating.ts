@@ -6,7 +6,6 @@ import { repeat } from '../../src/base/sleep.ts';
 import { SKEW_MS } from '../../src/protocol/limits.ts';
 import { parseList, verifyList } from '../../src/protocol/proofs/list-proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type LinearizableReads } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -41,7 +40,6 @@ export function watchBackdating(
 export function createBackdatingCheck(options: BackdatingOptions): () => Promise<void> {
   const { log, primitives, reads, audit, raise, wallClock } = options;
   let observed: Observation | undefined;
-  let isFinal = false;
 
   /** Entry times never decrease, so the first new entry is the oldest. */
   async function checkFirstAfter({ size, time }: Observation): Promise<void> {
@@ -57,20 +55,18 @@ export function createBackdatingCheck(options: BackdatingOptions): () => Promise
   }
 
   return async () => {
-    if (isFinal) return;
     // Read before the request, so that a slow response cannot cause an alert.
     const time = wallClock();
     const knownSize = options.newest() + 1;
     const latest = await reads.latest();
     if (latest) {
       checkSignedSnapshot(latest, { log }, primitives);
-      // Otherwise a larger or closed fork would end these checks unnoticed.
+      // Otherwise a larger fork would end these checks unnoticed.
       audit.offer(latest, 'log');
     }
     const size = (latest?.snapshot.version ?? -1) + 1;
     // The log could hide its growth from these reads only.
     if (observed && Math.max(size, knownSize) > observed.size) await checkFirstAfter(observed);
     observed = { size, time };
-    isFinal = isClosed(latest?.snapshot);
   };
 }

@@ -1,12 +1,6 @@
 // Full coverage: replays every event. The replica grows only by batches that pass all checks, so
 // its size bounds what the agent cosigns. Other snapshots are compared locally.
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
-import {
-  afterClosing,
-  inconsistent,
-  splitView,
-  type Evidence,
-} from '../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView, type Evidence } from '../../src/protocol/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
@@ -30,7 +24,6 @@ import {
   headOf,
   payloadsByVersion,
   type LogSource,
-  type SignedHead,
   type ArchivedEntries,
 } from '../../src/replay/log-source.ts';
 import { replay } from '../../src/replay/replay.ts';
@@ -93,10 +86,6 @@ export function openFullCoverage(options: FullOptions): Coverage {
   checkOwnCopy();
   /** Retried first after a restart, so that an invalid segment yields the same evidence. */
   let unfinished = head === undefined ? reached : undefined;
-  /** The size up to which the replica has passed the take-over check. It bounds cosigning. */
-  let confirmed = options.predecessor ? 0 : Infinity;
-  /** The last head that passed that check. It may belong to a fork that is never replayed. */
-  let checked: { readonly head: SignedHead; readonly isDone: boolean } | undefined;
 
   /** Detects local corruption by checking the replica against the stored head. */
   function checkOwnCopy(): void {
@@ -115,21 +104,6 @@ export function openFullCoverage(options: FullOptions): Coverage {
     );
   }
 
-  async function checkTakeOver(target: SignedSnapshot): Promise<Step | undefined> {
-    const result = await privateData.checkTakeOver(headOf(target));
-    if (typeof result !== 'string') return report(result);
-    checked = { head: headOf(target), isDone: result === 'verified' };
-    confirmTakeOver();
-    return undefined;
-  }
-
-  function confirmTakeOver(): void {
-    if (!checked || checked.head.size > replica.size) return;
-    const { size, root } = checked.head;
-    if (equalBytes(replica.rootAt(size), root))
-      confirmed = Math.max(confirmed, checked.isDone ? Infinity : size);
-  }
-
   function reportHeld(): void {
     const message = `${log.name} has withheld a payload as expired, but a hold covers it. Nothing is cosigned. Once the payload is served, remove the "replica" directory in --state`;
     const failure = { code: 'payload-withheld', message } as const;
@@ -141,11 +115,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     const { version, historyDigest } = signed.snapshot;
     const root = replica.rootAt(version + 1);
     // The audit proof has already tied the entry with the hyper digest to that root.
-    if (equalBytes(root, historyDigest)) {
-      // An idle log is polled, but never replayed.
-      if (confirmed < replica.size && !stopped && version + 1 === replica.size) await checkTakeOver(signed);
-      return true;
-    }
+    if (equalBytes(root, historyDigest)) return true;
     const known = head ?? reached;
     const evidence =
       evidenceAgainst(version + 1, signed.checkpoint) ?? (known && (await prove(signed, known)));
@@ -260,11 +230,6 @@ export function openFullCoverage(options: FullOptions): Coverage {
         version: replica.size,
         error: new QedError('log-invalid', rejected),
       });
-    if (reached && reached.snapshot.version < replica.size && isClosed(reached.snapshot)) {
-      const evidence = afterClosing(log, reached, target.checkpoint);
-      raise(forkAlert(log, evidence, [target.snapshot.version]));
-      return 'refused';
-    }
     try {
       return await replaySegment(unfinished ?? target);
     } catch (error) {
@@ -278,8 +243,6 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function replaySegment(target: SignedSnapshot): Promise<Step> {
     unfinished = undefined;
-    const skipped = run || checked?.isDone ? undefined : await checkTakeOver(target);
-    if (skipped) return skipped;
     const current = run ?? (await startReplay(target));
     run = undefined;
     try {
@@ -288,7 +251,6 @@ export function openFullCoverage(options: FullOptions): Coverage {
       if (event.kind === 'violation')
         return event.rule === 'history-root' ? await rejectSegment(event.head.signed) : report(event);
       head = event.head.signed;
-      confirmTakeOver();
       reportHeld();
       if (event.size < current.size) run = current;
       return 'grown';
@@ -348,8 +310,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       return reached;
     },
     isFull: true,
-    rootAt: (size) =>
-      size <= Math.min(replica.size, confirmed) && !expired.isAnyHeld() ? replica.rootAt(size) : undefined,
+    rootAt: (size) => (size <= replica.size && !expired.isAnyHeld() ? replica.rootAt(size) : undefined),
     restMs: 0,
     compare,
     observe({ size, root, note }) {

@@ -1,19 +1,15 @@
 // The auditor agent's access to headers and payloads, which need a key with the `read` scope.
 import { withPolicy } from '../../src/archive/holds.ts';
-import { readDeclaredSizes } from '../../src/archive/largest-checkpoint.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../src/archive/private-reader.ts';
 import { eventsAfter } from '../../src/archive/private-source.ts';
-import { CHECKPOINT } from '../../src/archive/signed-notes.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
-import { type Hash } from '../../src/crypto/hash.ts';
 import { KIND } from '../../src/protocol/entry-kinds.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { type LogView } from '../../src/protocol/system-events/index.ts';
 import { AUDIT_ENTRIES } from '../../src/replay/audit-replica.ts';
 import { headOf, type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
-import { checkTakeOver, type OpenPredecessor } from '../../src/replay/handover-rules.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
 import { readEntries } from '../../src/replay/tile-source.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
@@ -25,8 +21,6 @@ export interface AuditScope {
   /** Reads neither headers nor payloads. */
   readonly publicOnly?: boolean | undefined;
   readonly skipsPayloads?: boolean | undefined;
-  /** Requires the log to have taken over this log's configuration. */
-  readonly predecessor?: OpenPredecessor | undefined;
   /** Default: the private files of the audited log. */
   readonly readers?: PrivateReaders | undefined;
 }
@@ -47,10 +41,9 @@ interface ConfigAt {
 
 export interface PrivateData {
   /** The private half of the source for a replay up to this head. */
-  readonly open: (head: SignedHead) => Promise<Pick<LogSource, 'headers' | 'payloads' | 'provenEntry'>>;
+  readonly open: (head: SignedHead) => Pick<LogSource, 'headers' | 'payloads' | 'provenEntry'>;
   /** The retention policies at this head or later, which the replay may not have reached. */
   readonly policiesAt: (head: SignedHead, replayed: ConfigAt) => Promise<LogView>;
-  readonly checkTakeOver: (head: SignedHead) => ReturnType<typeof checkTakeOver>;
 }
 
 export const PRIVATE_CHECKS = 'headers, links, the label index, retention, erasures and payloads';
@@ -58,7 +51,7 @@ export const READ_KEY_HINT =
   'A full audit needs the private data, and on a node an unbound API key with the read scope. Pass --public-only to check only the public data.';
 
 export function createPrivateData(options: PrivateDataOptions): PrivateData {
-  const { files, client, log, primitives, publicOnly, skipsPayloads, predecessor } = options;
+  const { files, client, log, primitives, publicOnly, skipsPayloads } = options;
   const { hash } = primitives;
   const { headers, payloads } = options.readers ?? openPrivateReaders(files);
 
@@ -108,52 +101,10 @@ export function createPrivateData(options: PrivateDataOptions): PrivateData {
     policiesAt,
     open(head) {
       latest = undefined;
-      if (publicOnly) return Promise.resolve({});
-      return Promise.resolve(
-        skipsPayloads
-          ? { headers }
-          : { headers, payloads, provenEntry: (version) => provenEntry(head, version) },
-      );
+      if (publicOnly) return {};
+      if (skipsPayloads) return { headers };
+      return { headers, payloads, provenEntry: (version) => provenEntry(head, version) };
     },
-    async checkTakeOver(checkpoint) {
-      if (!predecessor) return 'verified';
-      return checkTakeOver(hash, { tree: await openTree({ files, hash, checkpoint }), headers }, predecessor);
-    },
-  };
-}
-
-/**
- * `countsLost` includes the entries that only `next` or a backup shows. The agent omits them,
- * because it could never audit the successor of a log that has lost entries.
- */
-export function predecessorIn(files: Files, hash: Hash, countsLost = false): OpenPredecessor {
-  return async (checkpoint) => {
-    const { origin, size } = checkpoint;
-    const unconfirmed = (reason: string, hint: string, cause?: unknown): QedError =>
-      new QedError('busy', `cannot confirm the take-over: ${reason}`, { hint, cause });
-    const retry = 'Retry, or use a source that has the whole log.';
-    // A successor could drop a hold by naming an earlier size. Without the old key the sizes are
-    // unverified, so they can only make the check incomplete.
-    const sizes = await readDeclaredSizes(files, origin, countsLost);
-    for (const [path, declared] of sizes) {
-      if (declared === undefined)
-        throw unconfirmed(`${path} of ${files.name} is missing, corrupt or not of ${origin}`, retry);
-      if (declared > size)
-        throw unconfirmed(
-          `the log continues after ${size} entries of ${origin}, but ${path} of ${files.name} has ${declared}`,
-          'Check the later entries for holds, rules and revocations that the successor lacks.',
-        );
-    }
-    const tree = await openTree({ files, hash, checkpoint }).catch((cause: unknown) => {
-      const archived = sizes.get(CHECKPOINT)!;
-      if (!(cause instanceof QedError) || cause.code !== 'archive-damaged' || archived >= size) throw cause;
-      throw unconfirmed(
-        `${files.name} has only ${archived} of the ${size} entries of ${origin}`,
-        retry,
-        cause,
-      );
-    });
-    return { tree, headers: openPrivateReaders(files).headers };
   };
 }
 

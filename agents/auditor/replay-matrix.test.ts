@@ -6,14 +6,12 @@ import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { concatAll, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { signRotation } from '../../src/crypto/signer.ts';
 import { KIND } from '../../src/protocol/entry-kinds.ts';
-import { SKEW_MS } from '../../src/protocol/limits.ts';
 import { encodeHeaderPage, encodePayloadPage } from '../../src/node/recovery/catch-up-protocol.ts';
 import { createCatchUpServer } from '../../src/node/recovery/catch-up-server.ts';
 import { catchUp } from '../../src/node/recovery/catch-up.ts';
 import { restore } from '../../src/node/recovery/restore.ts';
 import { isOwed } from '../../src/node/read/withheld-payloads.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { predecessorEvent } from '../../src/protocol/system-events/closing.ts';
 import { rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { openReplica } from '../../src/replay/audit-replica.ts';
 import { type PayloadReader } from '../../src/replay/log-source.ts';
@@ -38,23 +36,10 @@ import { type AuditOptions, audit } from './one-shot/audit.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
-import { credentialEvent } from '../../src/protocol/system-events/credential.ts';
-import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
-import { type OpenPredecessor } from '../../src/replay/handover-rules.ts';
-import { openTree } from '../../src/replay/tile-reader.ts';
-import { systemRequest } from '../../src/state/request.ts';
 import { versionsFrom } from '../../src/state/payloads.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { entryAt } from '../../src/trees/history/reader.ts';
-import {
-  closing,
-  erasureOf,
-  readersOf,
-  retention,
-  salt,
-  secret,
-  userRule,
-} from '../../testutils/fixtures/replay-inputs.ts';
+import { erasureOf, readersOf, retention } from '../../testutils/fixtures/replay-inputs.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
 import { ruleViolations, type Scenario } from '../../testutils/adversarial/forgeries/rule-violations.ts';
 import { type AuditScope } from './private-data.ts';
@@ -251,163 +236,6 @@ describe.each(Object.entries(callers))('%s', (caller, run) => {
 });
 
 const event = payloadRequest(['event'], { labels: [['a']] });
-
-describe('the take-over by a successor', () => {
-  const key = (name: string, action: 'create' | 'revoke') => {
-    const fields =
-      action === 'create'
-        ? { keyHash: hash.digest(encodeUtf8(name)), scopes: ['read' as const] }
-        : { keyHash: null, scopes: [] };
-    return systemRequest(hash, credentialEvent, { salt, name, action, tenant: null, ...fields });
-  };
-  const config = [
-    secret,
-    key('app', 'create'),
-    key('old', 'revoke'),
-    retention({ minimumAgeMs: 9 }),
-    retention({ hold: true }),
-    userRule,
-  ];
-  const old = build({ batches: [key('old', 'create'), ...config, event, closing] });
-  const first = systemRequest(hash, predecessorEvent, {
-    origin: 'example.org/old',
-    size: old.size,
-    root: old.signed.snapshot.historyDigest,
-  });
-  const predecessor: OpenPredecessor = async (checkpoint) => ({
-    ...old.readers,
-    tree: await openTree({ files: old.files, hash, checkpoint }),
-  });
-
-  it.each(['audit', 'agent', 'agent, batch by batch'] as const)('is checked by the %s', async (caller) => {
-    const judge = async (logged: Scenario['batches']) =>
-      summary(await callers[caller](build({ batches: [first, ...logged, event] }), { predecessor }));
-    expect(await judge(config)).toBe('accepted');
-    expect(await judge([...config, key('app', 'revoke')])).toBe('accepted');
-    const parts = [
-      'tenant secret',
-      'credential app',
-      'credential old',
-      'minimum age',
-      'retention policy',
-      'label rules',
-    ];
-    for (const [at, part] of parts.entries())
-      expect(await judge(config.toSpliced(at, 1))).toContain(`predecessor's ${part}`);
-    expect(await judge(config.toSpliced(1, 0, retention({ tenant: 'acme' })))).toContain('minimum age');
-  });
-
-  it.each(['audit', 'agent'] as const)('must precede the closing for the %s', async (caller) => {
-    const judge = async (logged: Scenario['batches']) =>
-      summary(await callers[caller](build({ batches: [first, ...logged, closing] }), { predecessor }));
-    // An audit would also need the closing statement, which the fixture lacks.
-    if (caller === 'agent') expect(await judge(config)).toBe('accepted');
-    expect(await judge([])).toContain('closes the log, but');
-  });
-
-  it("includes the superseded minimum age of a tenant's policy", async () => {
-    const lowered = [retention({ tenant: 'acme', minimumAgeMs: 9 }), retention({ tenant: 'acme' })];
-    const { size, signed, readers, files } = build({ batches: [secret, ...lowered, closing] });
-    const checkpoint = { origin: 'example.org/old', size, root: signed.snapshot.historyDigest };
-    const tree = await openTree({ files, hash, checkpoint });
-    const scope = { predecessor: () => Promise.resolve({ ...readers, tree }) };
-    const start = [systemRequest(hash, predecessorEvent, checkpoint), secret];
-    const judge = async (logged: Scenario['batches']) =>
-      summary(await callers.audit(build({ batches: [...start, ...logged, event] }), scope));
-    expect(await judge(lowered)).toBe('accepted');
-    expect(await judge(lowered.slice(1))).toContain('minimum age');
-    expect(await judge([retention()])).toContain('retention policy');
-  });
-
-  it.each([
-    ['retention policy', retention({ hold: true }), retention({ tenant: 'acme', hold: true })],
-    [
-      'label rules',
-      userRule,
-      systemRequest(hash, rulesEvent, { salt, tenant: 'acme', rules: [] }, { tenant: 'acme' }),
-    ],
-  ])('neither adds nor drops the %s of a tenant', async (part, inherited, own) => {
-    async function judge(before: Scenario['batches'], after: Scenario['batches']) {
-      const { size, signed, readers, files } = build({ batches: [secret, ...before, closing] });
-      const checkpoint = { origin: 'example.org/old', size, root: signed.snapshot.historyDigest };
-      const tree = await openTree({ files, hash, checkpoint });
-      const batches = [systemRequest(hash, predecessorEvent, checkpoint), secret, ...after, event];
-      const scope = { predecessor: () => Promise.resolve({ ...readers, tree }) };
-      return summary(await callers.audit(build({ batches }), scope));
-    }
-    expect(await judge([inherited, own], [own, inherited])).toBe('accepted');
-    expect(await judge([inherited], [inherited, own])).toBe('accepted');
-    expect(await judge([inherited], [own, inherited])).toContain(part);
-    expect(await judge([inherited, own], [inherited])).toContain(part);
-  });
-
-  it.each(['audit', 'agent'] as const)('is not confirmed by the %s if it is backdated', async (caller) => {
-    const { time } = old.signed.snapshot;
-    const logged = [first, ...config, retention()];
-    const judge = async (earlierMs: number) => {
-      const batches = [...logged.map((one) => ({ ...one, time: time - earlierMs })), { ...event, time }];
-      const forged = build({ batches });
-      if (caller === 'agent') return summary(await callers.agent(forged, { predecessor }));
-      return summary(
-        (await auditOf(forged, { predecessor })).checks.filter((one) => one.status !== 'verified'),
-      );
-    };
-    expect(await judge(SKEW_MS)).toBe('accepted');
-    expect(await judge(SKEW_MS + 1)).toMatch(/^busy.*dated before/);
-  });
-
-  it.each([true, false])('is checked after a restart without new entries (%s)', async (isTakenOver) => {
-    const forged = build({ batches: [first, ...(isTakenOver ? config : []), event] });
-    const saved = {
-      replica: await openReplica({ hash, onEvent: () => undefined }),
-      state: openMemoryStore(),
-    };
-    await (await openAgent(forged, {}, saved)).coverage.advance(forged.signed);
-    const { coverage, alerts } = await openAgent(forged, { predecessor }, saved);
-    expect(coverage.rootAt(forged.size)).toBeUndefined();
-    await coverage.compare(forged.signed, false);
-    expect(summary(alerts)).toMatch(isTakenOver ? 'accepted' : 'has not taken over');
-    expect(coverage.rootAt(forged.size) !== undefined).toBe(isTakenOver);
-  });
-
-  it('is checked after a restart within a segment', async () => {
-    const forged = build({ batches: [first, event, event], payload: [2, null] });
-    const replica = await openReplica({ hash, onEvent: () => undefined });
-    const saved = { replica, state: openMemoryStore() };
-    await expect((await openAgent(forged, {}, saved)).coverage.advance(forged.signed)).rejects.toThrow(
-      'withheld',
-    );
-    const { coverage } = await openAgent(forged, { predecessor }, saved);
-    expect([coverage.size, coverage.rootAt(2)]).toEqual([2, undefined]);
-    expect([await coverage.advance(forged.signed), coverage.rootAt(2)]).toEqual(['stopped', undefined]);
-  });
-
-  it('is not confirmed by a fork that the agent does not replay', async () => {
-    const [fork, real] = [build({ batches: [first, ...config] }), build({ batches: [first, event] })];
-    let shown = fork;
-    const { coverage, alerts } = await openAgent(
-      {
-        ...real,
-        files: { ...real.files, get: (path) => shown.files.get(path) },
-        readers: readersOf(() => shown.served),
-      },
-      { predecessor },
-    );
-    await reported(() => coverage.advance(fork.signed).then(() => []));
-    shown = real;
-    await coverage.advance(real.signed);
-    expect(coverage.rootAt(real.size)).toBeUndefined();
-    await coverage.compare(real.signed, false);
-    expect([summary(alerts), coverage.rootAt(real.size)]).toEqual([
-      expect.stringContaining('has not taken over'),
-      undefined,
-    ]);
-  });
-
-  it('is reported as not checked without the predecessor', async () => {
-    expect((await auditOf(build({ batches: [first, event] }))).notChecked.join()).toContain('--predecessor');
-  });
-});
 
 it('does not accept a rotation between keys that the log never had', async () => {
   const note = encodeUtf8(signRotation('example.org/log', keyOfSeed(7), keyOfSeed(8), 0));

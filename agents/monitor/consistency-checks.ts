@@ -28,8 +28,6 @@ export interface ConsistencyChecker {
   readonly tryVerify: (signed: SignedSnapshot) => Promise<void>;
   /** Saves a snapshot, and verifies it if the journal is late: a log can stall a backfill. */
   readonly expect: (signed: SignedSnapshot) => Promise<void>;
-  /** True if no snapshot awaits a proof. */
-  readonly isSettled: () => boolean;
   /** Queues the snapshots that an earlier run left unproven. */
   readonly resume: () => Promise<void>;
   readonly retry: () => Promise<void>;
@@ -48,7 +46,6 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
   const { log, history, raise, conditions, watermarks, now } = options;
   const unproven = new Map<string, SavedSnapshot>();
   const expected = new Map<string, { readonly signed: SignedSnapshot; readonly at: number }>();
-  let verifying = 0;
   let knownSize = (history.head?.snapshot.version ?? -1) + 1;
   const drops = trackDrops(conditions, now);
   const unsettled = openUnsettled(options, { durable: true, onFull: () => drops.add(1) });
@@ -71,8 +68,7 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
   async function verify(signed: SignedSnapshot): Promise<void> {
     const { version } = signed.snapshot;
     recordSize(signed);
-    verifying += 1;
-    const result = await history.verify(signed).finally(() => (verifying -= 1));
+    const result = await history.verify(signed);
     expected.delete(idOf(signed));
     if (result.kind === 'contradicts') {
       raise(forkAlert(log, result.evidence, [result.known.snapshot.version, version]));
@@ -122,7 +118,6 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
         expected.set(idOf(signed), { signed, at: now() });
       await unsettled.add(signed);
     },
-    isSettled: () => verifying === 0 && unsettled.isEmpty(),
     async resume() {
       for (const one of await unsettled.load()) {
         unproven.set(idOf(one.signed), one);

@@ -9,7 +9,6 @@ import { SKEW_MS } from '../../src/protocol/limits.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { quorumTimeOf, type Policy } from '../../src/crypto/policy.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { isClosed as isClosing } from '../../src/protocol/system-events/closing.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
@@ -26,8 +25,8 @@ export interface Heartbeat {
   readonly onGossip: (received: Received) => void;
   /** Records a snapshot fetched from a node. */
   readonly onPolled: (signed: SignedSnapshot) => void;
-  /** `gossips` is true if any node advertises gossip. A closed log needs no heartbeat. */
-  readonly watch: (state: { readonly gossips: boolean; readonly isClosed: boolean }) => void;
+  /** `gossips` is true if any node advertises gossip. */
+  readonly watch: (gossips: boolean) => void;
   /** Time since the last heartbeat, or undefined before the first one. */
   readonly heardMs: () => number | undefined;
 }
@@ -39,8 +38,6 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
   const startedAt = now();
   let heartbeatAt: number | undefined;
   let size = 0;
-  /** Any holder of the log key can sign a closing, so it counts only with the quorum. */
-  let isClosingCosigned = false;
 
   function beat(at: number): void {
     heartbeatAt = Math.max(at, heartbeatAt ?? at);
@@ -53,7 +50,6 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
     if (at === undefined) return;
     // A future time would suppress the alert until that time.
     if (at <= now() + SKEW_MS) beat(at);
-    isClosingCosigned ||= isClosing(snapshot);
   }
 
   return {
@@ -67,8 +63,8 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
       if (policy === undefined) beat(now());
     },
     onPolled,
-    watch({ gossips, isClosed }) {
-      const isExpected = policy ? !isClosingCosigned : !isClosed && (gossips || heartbeatAt !== undefined);
+    watch(gossips) {
+      const isExpected = policy !== undefined || gossips || heartbeatAt !== undefined;
       const age = now() - (heartbeatAt ?? startedAt);
       // An empty log has no head. That it is empty is an unsigned claim, which a policy rejects.
       const hasHead = policy !== undefined || watermarks.sizeBefore(maxAgeMs) > 0;
@@ -78,7 +74,7 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
       conditions.set('stale', 'heads', isStale ? { message: stale, code: 'head-stale' } : undefined, 0);
       const expected = watermarks.sizeBefore(maxLagMs);
       const late = `gossip is behind: at ${size} events, expected at least ${expected} (${watermarks.describe(expected - size)})`;
-      const isLate = !isClosed && (gossips || size > 0) && size < expected;
+      const isLate = (gossips || size > 0) && size < expected;
       // After startup, the first head may take a full heartbeat interval.
       conditions.set('lag', 'gossip', isLate ? { message: late } : undefined, maxLagMs);
     },

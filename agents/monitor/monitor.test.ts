@@ -29,7 +29,6 @@ import { startMonitor, type Monitor } from './monitor.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
-import { closing } from '../../testutils/fixtures/replay-inputs.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
@@ -404,7 +403,7 @@ describe('two histories', () => {
     const at = world({ a: {} });
     at.published.push(...range(0, 10));
     const first = await start(at);
-    await until('the journal is verified', first.isSettled);
+    await until('the journal is verified', () => JSON.stringify(first.status()).includes('"snapshots":0'));
     await open.pop()!.close();
     at.disk.holder = undefined;
     const monitor = await start(at);
@@ -575,18 +574,6 @@ describe('an outdated snapshot', () => {
     at.hear(received(cosigned(at.now / 1000 + 3600), 'repeated'));
     await pass(at, 70);
     expect(alertsOf(at)).toEqual(['stale heads head-stale']);
-  });
-
-  it('of a closed log is accepted only once the quorum has cosigned the closing', async () => {
-    const closed = signedLog([...lumps(1, [3]), closing]);
-    const at = world({ a: { log: closed, size: 4 } });
-    at.policy = policy;
-    await start(at);
-    await pass(at, 70);
-    expect(alertsOf(at)).toEqual(['stale heads head-stale']);
-    at.nodes.get('http://a')!.forgeries = (path, truth) =>
-      path === '/snapshots/latest' ? cosigned(1, 3, closed) : truth;
-    await until('the end', () => at.cleared.includes('stale heads'));
   });
 
   it('is detected with a policy when the log claims to be empty', async () => {
@@ -919,23 +906,6 @@ describe('a snapshot that is not verified', () => {
     at.alerts.length = 0;
     await start(at);
     await isReported(at, TAMPERING);
-  });
-
-  it('delays the switch to a successor, also after a restart', async () => {
-    const at = world({ a: { size: 20 } });
-    at.published.push(snapshot(19));
-    const monitor = await start(at);
-    await until('it is settled', monitor.isSettled);
-    at.nodes.get('http://a')!.rejection = rejection;
-    at.hear(received(snapshot(12)));
-    await until('the attempt', () => /"snapshots":0,"unproven":1/.test(JSON.stringify(monitor.status())));
-    expect(monitor.isSettled()).toBe(false);
-    await open.pop()!.close();
-    at.disk.holder = undefined;
-    const restarted = await start(at, 0);
-    expect(restarted.isSettled()).toBe(false);
-    at.nodes.get('http://a')!.rejection = undefined;
-    await until('it is settled', restarted.isSettled);
   });
 
   it.each([

@@ -4,7 +4,6 @@
 //
 // Tampering alerts carry evidence that is verifiable with the vkey alone.
 import { repeat } from '../../src/base/sleep.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Policy } from '../../src/crypto/policy.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
@@ -69,7 +68,6 @@ export interface Monitor {
   readonly head: () => SignedSnapshot | undefined;
   /** The largest signed size, even if it is not proven yet. */
   readonly knownSize: () => number;
-  readonly isSettled: () => boolean;
   /** Submits a checkpoint that the log has signed. */
   readonly observe: (checkpoint: SignedCheckpoint) => void;
   readonly status: () => Readonly<Record<string, unknown>>;
@@ -115,10 +113,6 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
   return {
     head: () => parts?.history.head,
     knownSize: () => parts?.checker.knownSize() ?? 0,
-    isSettled: () =>
-      parts?.worker.stats().waiting === 0 &&
-      journal.complete >= (parts.history.head?.snapshot.version ?? -1) &&
-      [parts.intake, parts.stores, parts.checker].every((part) => part.isSettled()),
     observe({ size, root, note }) {
       const { log } = trustResolver;
       if (!log || size === 0) return;
@@ -184,7 +178,6 @@ function openParts(
     ...shared,
     urls: options.stores,
     apiKey: options.storeKey,
-    isLogClosed: () => isClosed(history.head?.snapshot),
     onOlder: checker.tryVerify,
     onDropped: () => checker.drop(1),
     onFailure,
@@ -263,7 +256,7 @@ function trackBacklog(worker: DeliveryWorker, conditions: Conditions, now: () =>
 
 /** Runs all periodic checks until the returned function is called. */
 function startPolling(
-  { checker, nodes, heartbeat, history, worker }: MonitorComponents,
+  { checker, nodes, heartbeat, worker }: MonitorComponents,
   { logger, conditions }: Agent,
   everyMs: number,
   now: () => number,
@@ -276,8 +269,7 @@ function startPolling(
       isResumed = true;
       await nodes.poll();
       await checker.retry();
-      const gossips = nodes.list().some((node) => node.gossips);
-      heartbeat.watch({ gossips, isClosed: isClosed(history.head?.snapshot) });
+      heartbeat.watch(nodes.list().some((node) => node.gossips));
       polledAt = now();
     } catch (error) {
       logger.error({ err: error }, 'cannot poll the log');

@@ -1,6 +1,5 @@
 // The monitor's GET /status fields and metrics.
 import { type Registry } from 'prom-client';
-import { closedOf } from '../runtime/log-closure.ts';
 import { gauge, gauges } from '../../src/base/metrics.ts';
 import { type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
@@ -35,7 +34,6 @@ export function statusOf(parts: MonitorComponents): Readonly<Record<string, unkn
       version: version < 0 ? null : version,
       complete: journal.complete < 0 ? null : journal.complete,
     },
-    closed: closedOf(history.head),
     behind: {
       events: Math.max(0, watermarks.sizeBefore(0) - version - 1),
       snapshots: worker.stats().waiting,

@@ -16,7 +16,6 @@ export interface StoresOptions extends WatchContext {
   readonly apiKey: string | undefined;
   readonly transport: Transport;
   readonly journal: Journal;
-  readonly isLogClosed: () => boolean;
   /** Called with snapshots already evicted from the journal. */
   readonly onOlder: (signed: SignedSnapshot) => Promise<void>;
   /** Called when too many older snapshots await a proof. */
@@ -34,8 +33,6 @@ export interface Stores {
   readonly expect: (signed: SignedSnapshot) => void;
   /** Verifies an old snapshot from gossip, which the journal may no longer accept. */
   readonly offerOlder: (signed: SignedSnapshot) => void;
-  /** True if every store is settled and its snapshots are in the journal or checked. */
-  readonly isSettled: () => boolean;
   readonly stats: () => readonly ReturnType<StoreWatch['stats']>[];
   readonly close: () => Promise<void>;
 }
@@ -52,7 +49,6 @@ export function watchStores(options: StoresOptions): Stores {
   const { log, journal, raise, primitives, now } = options;
   /** The number of snapshots that wait for a proof. */
   let older = 0;
-  let taking = 0;
   const sources = options.urls.map((url) => createSnapshotSource({ ...options, urls: [url] }));
 
   async function take(signed: SignedSnapshot): Promise<void> {
@@ -87,10 +83,7 @@ export function watchStores(options: StoresOptions): Stores {
           raise({ kind: 'inconsistent', subject, code: 'snapshot-conflict', message });
         }
         last = version;
-        taking += 1;
-        take(signed)
-          .finally(() => (taking -= 1))
-          .catch(options.onFailure);
+        take(signed).catch(options.onFailure);
       },
       async afterPoll() {
         for (const one of await conflictsOf(sources[at]!, log, primitives, now)) {
@@ -116,7 +109,6 @@ export function watchStores(options: StoresOptions): Stores {
   return {
     expect,
     offerOlder: (signed) => void takeOlder(signed).catch(options.onFailure),
-    isSettled: () => taking === 0 && watches.every((one) => one.isSettled()),
     stats: () => watches.map((one) => one.stats()),
     async close() {
       await Promise.all(watches.map((one) => one.close()));

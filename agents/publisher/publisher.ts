@@ -8,7 +8,6 @@ import { type Verifier } from '../../src/crypto/vkey.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { startFailure } from '../runtime/alerts/alerts.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { closedOf } from '../runtime/log-closure.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
@@ -38,8 +37,6 @@ export interface PublisherOptions {
 
 export interface Publisher {
   readonly head: () => SignedSnapshot | undefined;
-  /** True if all sinks have every snapshot up to the head. */
-  readonly isSettled: () => boolean;
   readonly close: () => Promise<void>;
 }
 
@@ -97,7 +94,6 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
   agent.setStatus(() => statusOf(journal, workers, servers, ingester));
   return {
     head: () => journal.head,
-    isSettled: () => ingester?.isSettled() === true && workers.every((one) => one.stats().waiting === 0),
     async close() {
       isClosed = true;
       await Promise.all([stopWatchdog(), stopLatestCheck?.()]);
@@ -235,7 +231,6 @@ function statusOf(
       version: journal.versionLast < 0 ? null : journal.versionLast,
       complete: journal.complete < 0 ? null : journal.complete,
     },
-    closed: closedOf(journal.head),
     intake: ingester?.stats() ?? null,
     sinks: [
       ...workers.map((one) => ({ name: sinkOf(one), ...one.stats() })),

@@ -275,7 +275,7 @@ async function listener(directory: string): Promise<void> {
   second.alert(another);
   expect(await health(second)).toBe(409);
   // While a case is open, a forked log cannot fill the disk with more.
-  second.alert({ ...proven, evidence: { kind: 'after-closing' } });
+  second.alert({ ...proven, evidence: { kind: 'false-time' } });
   expect(readdirSync(evidence).filter((name) => name.endsWith('.json'))).toHaveLength(1);
 }
 

@@ -23,7 +23,6 @@ interface World {
   lookupFails?: QedError | undefined;
   turns: number;
   hasRoom: boolean;
-  isLogClosed: boolean;
   skewMs: number;
   readonly signed: number[];
   readonly alerts: AlertInput[];
@@ -41,7 +40,6 @@ function start(holds: SignedSnapshot[], key = log.trust.log): { at: World; watch
     fails: undefined,
     turns: 0,
     hasRoom: true,
-    isLogClosed: false,
     skewMs: 0,
     signed: [],
     alerts: [],
@@ -66,7 +64,6 @@ function start(holds: SignedSnapshot[], key = log.trust.log): { at: World; watch
     primitives: NATIVE,
     onSigned: ({ snapshot }) => void at.signed.push(snapshot.version),
     hasRoom: () => at.hasRoom,
-    isLogClosed: () => at.isLogClosed,
     raise,
     conditions: watchConditions({
       raise,
@@ -242,16 +239,6 @@ it.each([
   expect(kinds(at)).toEqual([`${kind} store http://store ${code}`]);
   at.fails = undefined;
   if (kind === 'outage') await until('it is over', () => at.cleared.includes('outage store http://store'));
-});
-
-it('is settled only after reading the whole store again once the log is closed', async () => {
-  const { at, watch } = start(range(1, 5));
-  await until('a relisting', () => at.turns > 12);
-  expect(watch.isSettled()).toBe(false);
-  at.holds.unshift(snapshotOf(0, other));
-  at.isLogClosed = true;
-  await until('the last pass', watch.isSettled);
-  expect(at.signed).toEqual([1, 2, 3, 4, 0]);
 });
 
 it.each([

@@ -35,7 +35,6 @@ export interface StoreWatchOptions extends WatchContext {
   readonly onSigned: (signed: SignedSnapshot) => void;
   /** Whether `onSigned` can take another page. Otherwise reading waits, so nothing is dropped. */
   readonly hasRoom: () => boolean;
-  readonly isLogClosed: () => boolean;
   /** Further requests to the store in each poll. Their failures are reported like the others. */
   readonly afterPoll?: () => Promise<void>;
   readonly timing?: Partial<StoreTiming>;
@@ -44,8 +43,6 @@ export interface StoreWatchOptions extends WatchContext {
 export interface StoreWatch {
   /** Records a snapshot received over gossip. */
   readonly expect: (signed: SignedSnapshot) => void;
-  /** True once the whole store has been read after the log was closed. */
-  readonly isSettled: () => boolean;
   readonly stats: () => {
     readonly url: string;
     readonly read: number;
@@ -91,10 +88,6 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   const ranges: Range[] = [rangeFrom(0)];
   let relisted = 0;
   let polls = 0;
-  /** The last pass over all ranges. It starts at the closing, before a switch. */
-  let lastPass: 'waiting' | 'running' | 'done' = 'waiting';
-  let isAtEnd = false;
-  let isSettled = false;
   let read = 0;
   let missing = 0;
   /** The trusted key when the store first served a snapshot of an unknown one. */
@@ -175,13 +168,11 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     for (let pages = 0; pages < PAGES_AT_ONCE && !signal.aborted; pages++) {
       const from = versionLast + 1;
       const page = await store.published(from, PAGE, REQUEST_TIMEOUT_MS);
-      isAtEnd = false;
       if (!options.hasRoom()) return false;
       const isTaken = page.every(append);
       await expectJournaled(from);
       if (!isTaken) return false;
-      isAtEnd = page.length < PAGE;
-      if (isAtEnd) break;
+      if (page.length < PAGE) break;
     }
     return true;
   }
@@ -219,14 +210,6 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     const rest = found[PAGE - 1]?.snapshot.version ?? range.from;
     if (rest > range.from) ranges.splice(relisted + 1, 0, rangeFrom(rest));
     relisted = (relisted + 1) % ranges.length;
-    if (relisted === 0 && lastPass === 'running') lastPass = 'done';
-  }
-
-  async function relist(signal: AbortSignal): Promise<void> {
-    if (lastPass === 'running') {
-      const isRunning = (): boolean => lastPass === 'running' && !signal.aborted;
-      for (let pages = 0; pages < PAGES_AT_ONCE && isRunning(); pages++) await relistRange();
-    } else if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
   }
 
   /** Checks that the store has every gossiped snapshot older than the grace period. */
@@ -271,16 +254,14 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
 
   if (journal?.head) expect(journal.head);
   const close = repeat(timing.everyMs, async (signal) => {
-    if (lastPass === 'waiting' && options.isLogClosed()) [lastPass, relisted] = ['running', 0];
     try {
       if (await readNew(signal)) {
         await compareGossiped();
         // Counted only on success, so that a failing request is repeated and raises the outage.
-        await relist(signal);
+        if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
         polls += 1;
       }
       await options.afterPoll?.();
-      isSettled = lastPass === 'done';
       conditions.set('outage', subject);
     } catch (error) {
       if (signal.aborted) return;
@@ -297,7 +278,6 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
 
   return {
     expect,
-    isSettled: () => isSettled && isAtEnd,
     stats: () => ({ url, read, versionLast, missing }),
     close,
   };

@@ -1,8 +1,6 @@
 // Proves that what the witness has cosigned is a prefix of the agent's verified head. Otherwise a
 // log could show one history to the witness and another to the agent, each consistent by itself.
-import { afterClosing } from '../../src/protocol/evidence/evidence.ts';
 import { parseIncremental } from '../../src/protocol/proofs/proof.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency } from '../../src/trees/history/verify.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
@@ -18,17 +16,11 @@ export interface CosignedCheckOptions extends Pick<
   readonly conditions: Pick<Conditions, 'set'>;
 }
 
-export interface CosignedCheck {
-  /** Must be called regularly. */
-  readonly run: () => Promise<void>;
-  /** True if the last cosigned checkpoint is proven or refuted. */
-  readonly isSettled: () => boolean;
-}
-
 /** A witness usually sees a checkpoint before the agent has verified it. */
 const GRACE_MS = 30_000;
 
-export function createCosignedCheck(options: CosignedCheckOptions): CosignedCheck {
+/** The returned function must be called regularly. */
+export function createCosignedCheck(options: CosignedCheckOptions): () => Promise<void> {
   const { latest, client, conditions, primitives, onConflict } = options;
   /** Kept until it is settled, because the head of a busy log never reaches the last one. */
   let target: SignedCheckpoint | undefined;
@@ -38,10 +30,6 @@ export function createCosignedCheck(options: CosignedCheckOptions): CosignedChec
     const [log, head] = [options.log(), options.head()];
     const { size, root, note } = cosigned;
     const headSize = (head?.snapshot.version ?? -1) + 1;
-    if (log && head && size > headSize && isClosed(head.snapshot)) {
-      onConflict(afterClosing(log, head, note), size - 1);
-      return;
-    }
     if (!log || !head || size > headSize)
       throw new QedError('version-unknown', `only ${headSize} events are verified`);
     const verified = checkpointOf(log, head);
@@ -58,28 +46,18 @@ export function createCosignedCheck(options: CosignedCheckOptions): CosignedChec
     }
   }
 
-  return {
-    async run() {
-      try {
-        const last = latest();
-        target ??= last && last.size > settledSize ? last : undefined;
-        if (target) await settle(target);
-        settledSize = target?.size ?? settledSize;
-        target = undefined;
-        conditions.set('outage', 'witness');
-      } catch (error) {
-        if (!(error instanceof QedError)) throw error;
-        const message = `cannot link the last cosigned checkpoint to the verified history: ${error.message}`;
-        conditions.set('outage', 'witness', { code: error.code, message }, GRACE_MS);
-      }
-    },
-    isSettled() {
-      try {
-        return (latest()?.size ?? 0) === settledSize;
-      } catch {
-        // `run` reports it.
-        return false;
-      }
-    },
+  return async () => {
+    try {
+      const last = latest();
+      target ??= last && last.size > settledSize ? last : undefined;
+      if (target) await settle(target);
+      settledSize = target?.size ?? settledSize;
+      target = undefined;
+      conditions.set('outage', 'witness');
+    } catch (error) {
+      if (!(error instanceof QedError)) throw error;
+      const message = `cannot link the last cosigned checkpoint to the verified history: ${error.message}`;
+      conditions.set('outage', 'witness', { code: error.code, message }, GRACE_MS);
+    }
   };
 }

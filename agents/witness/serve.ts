@@ -9,7 +9,6 @@ import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
-import { createClosingWait } from './closing-wait.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
@@ -36,8 +35,6 @@ export interface ServeWitnessOptions extends Pick<
   >;
   /** True if `approve` accepts only checkpoints that the agent has replayed. */
   readonly replays?: boolean;
-  /** False while the agent's history is not linked to the predecessor log. */
-  readonly isSuccessionProven?: () => boolean;
   readonly wanted: ListenConfig;
   /** The name in its vkey. The default is the name of the agent's key. */
   readonly name?: string | undefined;
@@ -47,8 +44,6 @@ export interface ServeWitnessOptions extends Pick<
 export interface ServedWitness {
   /** The witness's part of the agent's status. */
   readonly status: () => Readonly<Record<string, unknown>>;
-  /** False while a cosigned checkpoint is not linked to the head, or the closing is uncosigned. */
-  readonly isSettled: () => boolean;
   readonly close: () => Promise<void>;
 }
 
@@ -65,16 +60,6 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
   const parts: WitnessOptions = {
     ...options,
     log: () => trustResolver.log?.verifier,
-    async approve(checkpoint) {
-      const verdict = (await options.approve?.(checkpoint)) ?? 'yes';
-      // The checkpoint may be signed by the holder of a retired key. The grace period only
-      // delays the alert: a cosignature cannot be withdrawn.
-      const isKeyUnproven = ['rotation', 'rotations'].some((subject) =>
-        conditions.isActive('outage', subject),
-      );
-      const isUnproven = isKeyUnproven || options.isSuccessionProven?.() === false;
-      return verdict === 'yes' && isUnproven ? 'later' : verdict;
-    },
     onConflict(evidence, version) {
       const { log } = trustResolver;
       if (log) options.agent.alert(forkAlert(log.verifier, evidence, [version]));
@@ -94,12 +79,10 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
   const check = options.replays
     ? undefined
     : createCosignedCheck({ ...parts, latest: witness.latest, client, conditions });
-  const stopCheck = check && repeat(CHECK_MS, check.run);
+  const stopCheck = check && repeat(CHECK_MS, check);
   const recording = setInterval(witness.recordHead, RECORD_MS).unref();
-  const awaitsClosing = createClosingWait(options.now);
   return {
     status: () => ({ witness: { vkey: cosigner.vkey, address, size: witness.size() } }),
-    isSettled: () => !awaitsClosing(options.head(), witness.size()) && (check?.isSettled() ?? true),
     async close() {
       clearInterval(recording);
       await Promise.all([app.close(), stopCheck?.()]);

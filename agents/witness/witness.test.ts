@@ -29,7 +29,6 @@ import {
   type SignedLog,
 } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
-import { closing } from '../../testutils/fixtures/replay-inputs.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
@@ -242,14 +241,6 @@ describe('responses', () => {
     expect(at.conflicts).toEqual([]);
     expect((await witness.addCheckpoint(grow(5, 9, forked))).status).toBe(422);
     expect(at.conflicts.map(verdictOf)).toMatchObject([{ kind: 'inconsistent', conclusive: true }]);
-  });
-
-  it('reports and rejects a checkpoint after the closing', async () => {
-    const at = world();
-    const witness = await opened(at);
-    at.head = parseSignedSnapshot(signedLog([[new Uint8Array(32)], closing]).signedSnapshot(1));
-    expect((await witness.addCheckpoint(grow(5, 9))).status).toBe(422);
-    expect(at.conflicts.map(verdictOf)).toMatchObject([{ kind: 'after-closing', conclusive: true }]);
   });
 
   it('cosigns only approved checkpoints', async () => {
@@ -492,9 +483,9 @@ describe('a cosigned checkpoint of size 5', () => {
     async function verify(size: number, of: SignedLog, proofs = of): Promise<void> {
       at.head = parseSignedSnapshot(of.signedSnapshot(size - 1));
       served.log = proofs;
-      await check.run();
+      await check();
     }
-    return { at, witness, served, check, verify };
+    return { at, witness, served, verify };
   }
 
   it.each([
@@ -507,15 +498,17 @@ describe('a cosigned checkpoint of size 5', () => {
   });
 
   it('is an outage until it is proven, even if the witness stays ahead', async () => {
-    const { at, witness, served, check, verify } = await checked();
+    const { at, witness, served, verify } = await checked();
     await verify(3, log);
     expect(served.failure).toBe('version-unknown');
     await verify(9, log, forked);
     expect(served.failure).toBe('consistency-mismatch');
     await witness.addCheckpoint(grow(5, 12));
     await verify(9, log);
-    expect([served.failure, check.isSettled()]).toEqual([undefined, false]);
+    expect(served.failure).toBeUndefined();
+    await verify(9, log);
+    expect(served.failure).toBe('version-unknown');
     await verify(12, log);
-    expect([served.failure, check.isSettled(), at.conflicts]).toEqual([undefined, true, []]);
+    expect([served.failure, at.conflicts]).toEqual([undefined, []]);
   });
 });

@@ -8,14 +8,8 @@
 // Anyone can submit an old checkpoint, and clients take the time of a cosignature as its age. The
 // time is therefore the last at which the agent knew no larger tree.
 import { Mutex } from '../../src/base/mutex.ts';
-import {
-  afterClosing,
-  inconsistent,
-  splitView,
-  type Evidence,
-} from '../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView, type Evidence } from '../../src/protocol/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { openCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';
 import {
@@ -56,7 +50,7 @@ export interface WitnessOptions {
    * unauthenticated.
    */
   readonly onSigned?: ((checkpoint: SignedCheckpoint) => void) | undefined;
-  /** The agent's latest verified snapshot. Nothing larger than a closing is cosigned. */
+  /** The agent's latest verified snapshot. */
   readonly head: () => SignedSnapshot | undefined;
   /** The largest signed size that the agent knows, if `head` can be behind it. 0 if none. */
   readonly knownSize?: (() => number) | undefined;
@@ -134,10 +128,6 @@ export function openWitness(options: WitnessOptions): Witness {
     const forkFrom = (known: SignedCheckpoint) => forkOf(log, known, signed, request.proof, primitives);
     const fork = (latest && forkFrom(latest)) ?? (head && forkFrom(checkpointOf(log, head)));
     if (fork) options.onConflict(fork, signed.size - 1);
-    if (head && isClosed(head.snapshot) && signed.size > head.snapshot.version + 1) {
-      options.onConflict(afterClosing(log, head, signed.note), signed.size - 1);
-      return rejected(422, 'the log is closed');
-    }
     const rejection = rejectionOf(request, signed, latest, primitives);
     if (rejection) return rejection;
     const verdict = await approve(signed);

@@ -3,7 +3,7 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import { openFiles } from '../archive/locations.ts';
 import { memoryOption, readMemory, readSeconds, readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
-import { agentOptions, pubUrlsOption, qedUrlsOption, runAgent, runSeries } from './flags.ts';
+import { agentOptions, pubUrlsOption, qedUrlsOption, runAgent } from './flags.ts';
 import { checkWitnessFlags, withWitness, witnessOptions } from './witness-flags.ts';
 import { readScope, scopeOptions } from './audit-flags.ts';
 
@@ -44,14 +44,12 @@ function build(command: Argv) {
 }
 
 export function addAuditor(agent: Argv): Argv {
-  return agent.command('auditor', 'Replay the log and verify its snapshots and proofs', build, (flags) =>
-    runSeries(options, flags, run),
-  );
+  return agent.command('auditor', 'Replay the log and verify its snapshots and proofs', build, run);
 }
 
 type Flags = InferredOptionTypes<typeof options>;
 
-async function run(flags: Flags, following: Flags | undefined): ReturnType<typeof runAgent> {
+async function run(flags: Flags): Promise<void> {
   const { startAuditor } = await import('../../agents/auditor/auditor.ts');
   const qedUrls = readUrls(flags.qedUrls, '--qedUrls');
   const pubUrls = readUrls(flags.pubUrls, '--pubUrls');
@@ -62,12 +60,8 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
     archive === undefined
       ? undefined
       : await openFiles(archive, '--bootstrap-from', { 'tls-ca': flags['tls-ca'] });
-  const scope = await readScope(flags, flags.sample ? 'sample' : undefined, (location, flag) =>
-    openFiles(location, flag, flags),
-  );
-  const next = following && { urls: readUrls(following.qedUrls, '--qedUrls') };
-  const role = { role: 'auditor', port: PORT, qedUrls, next, provesRotations: flags.sample } as const;
-  return runAgent(flags, role, async (agent, isSuccessionProven) => {
+  const scope = readScope(flags, flags.sample ? 'sample' : undefined);
+  return runAgent(flags, { role: 'auditor', port: PORT, qedUrls }, async (agent) => {
     const auditor = startAuditor(agent, {
       pubUrls,
       storeKey: flags['store-key'],
@@ -84,7 +78,6 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
       approve,
       onSigned,
       replays: !flags.sample,
-      isSuccessionProven,
     });
   });
 }

@@ -1,21 +1,11 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
-import { existsSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
-import { type InferredOptionTypes, type Options } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
-import type { ClosureOptions, Successor } from '../../agents/runtime/log-closure.ts';
-import { syncDirectory, writeFileAtomic } from '../../src/base/atomic-file.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { fieldsOf } from '../../src/base/json.ts';
-import { vkeysOf } from '../../src/crypto/log-key.ts';
-import { formatVkey, parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import type { SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { readCount, readPolicy, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
-import { createParser } from '../cli/parser.ts';
-import { readSettings } from '../cli/settings.ts';
+import { readCount, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
 import { software } from '../version.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { coversLog, type Policy } from '../../src/crypto/policy.ts';
@@ -58,10 +48,6 @@ export function agentOptions(port: number) {
       type: 'string',
       describe: 'Agent key file, created if missing',
       defaultDescription: '<state>/agent_key.pem',
-    },
-    'successor-config': {
-      type: 'string',
-      describe: 'JSON file with flags for the successor log, used once this log is closed and fully verified',
     },
     'metrics-addr': {
       type: 'string',
@@ -119,151 +105,28 @@ export const qedUrlsOption = {
 
 export const endpointsOption = (describe: string) => ({ endpoints: { ...list, describe } }) as const;
 
-export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>> & {
-  /** Not a flag: set after a switch to a successor log. */
-  readonly succession?: Successor['head'];
-  /** Only the monitor has this flag. */
-  readonly policy?: string | undefined;
-};
+export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>>;
 
 export interface RoleOptions {
   readonly role: AgentOptions['role'];
   readonly port: number;
   readonly qedUrls: readonly string[];
-  /** The successor log to switch to when this one is closed. */
-  readonly next: ClosureOptions['next'];
   readonly policy?: Policy | undefined;
-  /** True for agents that do not replay the log. */
-  readonly provesRotations?: boolean;
 }
 
 export interface Role {
   /** The latest head, once everything up to it has been processed. */
-  readonly head: ClosureOptions['head'];
-  readonly isSettled: () => boolean;
+  readonly head: () => SignedSnapshot | undefined;
   readonly close: () => Promise<void>;
 }
 
-/**
- * Runs an agent and, with --successor-config, another for each successor log. `run` resolves with
- * the successor, or undefined on shutdown.
- */
-export async function runSeries<Table extends Record<string, Options>>(
-  table: Table,
-  flags: InferredOptionTypes<Table> & AgentFlags,
-  run: (
-    flags: InferredOptionTypes<Table> & AgentFlags,
-    next: (InferredOptionTypes<Table> & AgentFlags) | undefined,
-  ) => Promise<Successor | undefined>,
-): Promise<void> {
-  for (let now = flags; ;) {
-    const config = now['successor-config'];
-    const next = config === undefined ? undefined : await readFollowing(table, now, config);
-    const expected = next?.vkey === undefined ? undefined : vkeysOf(readVkey(next.vkey));
-    const checks = checksOf(table, now);
-    let successor = await readFollowed(now, checks);
-    if (!successor) {
-      // This run can find tampering, which an earlier switch must not hide.
-      await removeFollowed(now);
-      successor = await run(now, next);
-    }
-    if (!successor || !next) return;
-    const { vkey, head } = successor;
-    if (expected && !expected.includes(vkey))
-      throw new QedError('node-mismatch', `the successor is ${vkey}, but ${config} names another vkey`, {
-        hint: 'Confirm the successor with the log operator. After a key rotation, name a file with the output of qed client vkey.',
-      });
-    if (now.state !== undefined)
-      await writeFileAtomic(join(now.state, FOLLOWED), `${JSON.stringify({ ...successor, checks })}\n`);
-    if (stop.signal.aborted) return;
-    now = { ...next, vkey: next.vkey ?? vkey, succession: head };
-  }
-}
-
-/** Shared by the agents of a series, so that a signal between two of them is not lost. */
-const stop = new AbortController();
-let stopped: Promise<void> | undefined;
-
-/** File in the state directory that records the successor after a switch. */
-const FOLLOWED = 'followed.json';
-
-/** The flags that decide what an agent verifies before it switches. */
-const CHECK_FLAGS = ['sample', 'public-only', 'events', 'predecessor', 'pubUrls', 'policy'];
-
-/** Includes unset flags, so that the result differs between roles. */
-function checksOf(table: Record<string, Options>, flags: AgentFlags): Record<string, unknown> {
-  const policy = flags.policy && readText(flags.policy, '--policy');
-  const values = fieldsOf({ ...flags, policy });
-  const names = CHECK_FLAGS.filter((name) => name in table);
-  return Object.fromEntries(names.map((name) => [name, values[name] ?? null]));
-}
-
-async function removeFollowed({ state }: AgentFlags): Promise<void> {
-  if (state === undefined || !existsSync(join(state, FOLLOWED))) return;
-  await rm(join(state, FOLLOWED), { force: true });
-  await syncDirectory(state);
-}
-
-/**
- * A switch counts only for the checks that preceded it. It does not count once the closing key is
- * retired, because a thief may have signed it.
- */
-async function readFollowed(flags: AgentFlags, checks: unknown): Promise<Successor | undefined> {
-  const { state, 'successor-config': config } = flags;
-  if (state === undefined || config === undefined || !existsSync(join(state, FOLLOWED))) return undefined;
-  const followed = await parseFollowed(join(state, FOLLOWED));
-  if (!isDeepStrictEqual(followed.checks, checks)) return undefined;
-  const trusted = readLogKey(flags.vkey, readPolicy(flags.policy, '--policy'));
-  return !trusted || followed.closedBy.includes(formatVkey(trusted)) ? followed : undefined;
-}
-
-async function parseFollowed(path: string): Promise<Successor & { readonly checks: unknown }> {
-  const { formatSignedSnapshot, parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
-  const text = await readFile(path, 'utf8');
-  try {
-    const { vkey, head, closedBy, checks } = fieldsOf(JSON.parse(text));
-    if (!Array.isArray(closedBy)) throw new Error('the keys of the closed log are missing');
-    return {
-      vkey: formatVkey(parseVkey(String(vkey))),
-      head: formatSignedSnapshot(parseSignedSnapshot(head)),
-      closedBy: closedBy.map(String),
-      checks,
-    };
-  } catch (cause) {
-    throw new QedError('store-corrupt', `${path} is corrupt: ${reasonOf(cause)}`, {
-      cause,
-      hint: 'Remove the file. The agent then proves the succession again from the closed log.',
-    });
-  }
-}
-
-/** API keys, CA certificates and alert receivers are inherited unless the file overrides them. */
-async function readFollowing<Table extends Record<string, Options>>(
-  table: Table,
-  { 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, alertsUrls, state }: AgentFlags,
-  path: string,
-): Promise<InferredOptionTypes<Table> & AgentFlags> {
-  const inherited = Object.entries({ 'api-key': apiKey, 'store-key': storeKey, 'tls-ca': ca, alertsUrls });
-  const settings = {
-    // The parser would turn an unset list into a list of one undefined value.
-    ...Object.fromEntries(inherited.filter(([, value]) => value !== undefined)),
-    ...readSettings(path, '--successor-config', table),
-  };
-  const next = await createParser([]).options(table).config(settings).parseAsync();
-  const read = next as unknown as InferredOptionTypes<Table> & AgentFlags;
-  if (state === undefined || read.state === undefined || resolve(read.state) !== resolve(state)) return read;
-  throw usage(`--successor-config: ${path} uses the same state directory as this agent`, {
-    hint: 'Each log needs its own state directory.',
-  });
-}
-
-/** Runs an agent until shutdown or a switch to a successor log. `start` starts its role. */
+/** Runs an agent until shutdown. `start` starts its role. */
 export async function runAgent(
   flags: AgentFlags,
   options: RoleOptions,
-  start: (agent: Agent, isSuccessionProven: () => boolean) => Promise<Role>,
-): Promise<Successor | undefined> {
-  const { role, port, qedUrls, next, policy, provesRotations = false } = options;
+  start: (agent: Agent) => Promise<Role>,
+): Promise<void> {
+  const { role, port, qedUrls, policy } = options;
   hardenProcess(`qed agent ${role}`);
   const name = flags.node ?? `${role}0`;
   const bind = readListenAddress('--bind', flags.bind, port, { allowPortFallback: true });
@@ -275,8 +138,6 @@ export async function runAgent(
       hint: `Specify log nodes with ${role === 'monitor' ? '--endpoints' : '--qedUrls'}, or members of gossip with --join.`,
     });
   const state = flags.state;
-  const { parseSignedSnapshot } = await import('../../src/protocol/proofs/proof.ts');
-  const proven = flags.succession && parseSignedSnapshot(flags.succession);
   const { openAgent } = await import('../../agents/runtime/agent.ts');
   const agent = await openAgent({
     role,
@@ -305,33 +166,13 @@ export async function runAgent(
     software,
   });
   try {
-    let isSuccessionProven = (): boolean => proven === undefined;
-    const running = await start(agent, () => isSuccessionProven());
-    stopped ??= waitForShutdown().then(() => stop.abort());
-    const { waitForSuccessor } = await import('../../agents/runtime/log-closure.ts');
-    const { watchHead } = await import('../../agents/runtime/log/head-watcher.ts');
-    const { watchSuccession } = await import('../../agents/runtime/log/succession-watcher.ts');
-    const { head } = running;
-    const succession = watchSuccession({ agent, head, proven });
-    isSuccessionProven = succession.isSettled;
-    const isSettled = (): boolean => running.isSettled() && succession.isSettled();
-    const stopWatch = watchHead({ agent, head, provesRotations });
-    const closure = { agent, head, isSettled, next, policy, signal: stop.signal };
-    const successor = await waitForSuccessor(closure).finally(() =>
-      Promise.all([stopWatch(), succession.stop()]),
-    );
+    const { watchFirstSnapshot } = await import('../../agents/runtime/log/first-snapshot.ts');
+    const running = await start(agent);
+    const stopWatch = watchFirstSnapshot(agent.conditions, running.head);
+    await waitForShutdown();
+    await stopWatch();
     await running.close();
-    // Closing waits for the last responses, and the log can put a fork in them.
-    if (!successor || (agent.health() === 'ready' && isSettled())) return successor;
-    if (stop.signal.aborted) return undefined;
-    if (state === undefined && agent.health() === 'tampering')
-      throw new QedError('consistency-mismatch', 'tampering was proven before the switch to the successor');
-    if (state === undefined)
-      throw new QedError('server-failed', 'the last responses of the closed log could not be verified', {
-        hint: 'An agent without --state cannot check them again.',
-      });
   } finally {
     await agent.close();
   }
-  return runAgent(flags, options, start);
 }

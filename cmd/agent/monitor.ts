@@ -3,15 +3,7 @@
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { readPolicy, readSeconds, readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
-import {
-  agentOptions,
-  endpointsOption,
-  keepOption,
-  pubUrlsOption,
-  readKeep,
-  runAgent,
-  runSeries,
-} from './flags.ts';
+import { agentOptions, endpointsOption, keepOption, pubUrlsOption, readKeep, runAgent } from './flags.ts';
 import { checkWitnessFlags, withWitness, witnessOptions } from './witness-flags.ts';
 
 const PORT = 8200;
@@ -55,14 +47,12 @@ function build(command: Argv) {
 }
 
 export function addMonitor(agent: Argv): Argv {
-  return agent.command('monitor', 'Monitor the log and raise alerts', build, (flags) =>
-    runSeries(options, flags, run),
-  );
+  return agent.command('monitor', 'Monitor the log and raise alerts', build, run);
 }
 
 type Flags = InferredOptionTypes<typeof options>;
 
-async function run(flags: Flags, following: Flags | undefined): ReturnType<typeof runAgent> {
+async function run(flags: Flags): Promise<void> {
   const { startMonitor } = await import('../../agents/monitor/monitor.ts');
   const endpoints = readUrls(flags.endpoints, '--endpoints');
   const stores = readUrls(flags.pubUrls, '--pubUrls');
@@ -74,19 +64,7 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
   };
   const policy = readPolicy(flags.policy, '--policy');
   checkWitnessFlags(flags);
-  const next = following && {
-    urls: readUrls(following.endpoints, '--endpoints'),
-    policy: readPolicy(following.policy, '--policy'),
-  };
-  const role = {
-    role: 'monitor',
-    port: PORT,
-    qedUrls: endpoints,
-    next,
-    policy,
-    provesRotations: true,
-  } as const;
-  return runAgent(flags, role, async (agent, isSuccessionProven) => {
+  return runAgent(flags, { role: 'monitor', port: PORT, qedUrls: endpoints, policy }, async (agent) => {
     const monitor = await startMonitor(agent, {
       endpoints,
       stores,
@@ -98,6 +76,6 @@ async function run(flags: Flags, following: Flags | undefined): ReturnType<typeo
       jitter: Math.random,
     });
     const { observe: onSigned, knownSize } = monitor;
-    return withWitness(monitor, flags, agent, { onSigned, knownSize, isSuccessionProven });
+    return withWitness(monitor, flags, agent, { onSigned, knownSize });
   });
 }

@@ -3,15 +3,7 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import { parseSinkName } from '../../agents/publisher/sink.ts';
 import { readUrls, splitList } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
-import {
-  agentOptions,
-  endpointsOption,
-  keepOption,
-  qedUrlsOption,
-  readKeep,
-  runAgent,
-  runSeries,
-} from './flags.ts';
+import { agentOptions, endpointsOption, keepOption, qedUrlsOption, readKeep, runAgent } from './flags.ts';
 
 const PORT = 8300;
 
@@ -42,20 +34,17 @@ function build(command: Argv) {
 }
 
 export function addPublisher(agent: Argv): Argv {
-  return agent.command('publisher', 'Deliver verified snapshots to stores and sinks', build, (flags) =>
-    runSeries(options, flags, run),
-  );
+  return agent.command('publisher', 'Deliver verified snapshots to stores and sinks', build, run);
 }
 
 type Flags = InferredOptionTypes<typeof options>;
 
-async function run(flags: Flags, following: Flags | undefined): ReturnType<typeof runAgent> {
+async function run(flags: Flags): Promise<void> {
   const { startPublisher } = await import('../../agents/publisher/publisher.ts');
   const sinks = splitList(flags.sink).map(parseSinkName);
   const endpoints = readUrls(flags.endpoints, '--endpoints');
   const qedUrls = readUrls(flags.qedUrls, '--qedUrls');
-  const next = following && { urls: readUrls(following.qedUrls, '--qedUrls') };
-  return runAgent(flags, { role: 'publisher', port: PORT, qedUrls, next, provesRotations: true }, (agent) =>
+  return runAgent(flags, { role: 'publisher', port: PORT, qedUrls }, (agent) =>
     startPublisher(agent, { endpoints, sinks, storeKey: flags['store-key'], keep: readKeep(flags) }),
   );
 }

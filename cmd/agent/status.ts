@@ -75,7 +75,7 @@ function describe(url: string, status: unknown): string {
   const head = `${textOf(fields.get('role'))} ${textOf(fields.get('name'))} at ${url}`;
   const rows: [string, string][] = [
     ['log', log.size === 0 ? 'not known yet' : `${textOf(log.get('origin'))}, ${textOf(log.get('how'))}`],
-    ...['verified', 'closed', 'behind', 'intake', 'witness'].flatMap((key): [string, string][] =>
+    ...['verified', 'behind', 'intake', 'witness'].flatMap((key): [string, string][] =>
       (fields.get(key) ?? undefined) ? [[key, flat(fields.get(key))]] : [],
     ),
     ['peers', String(itemsOf(entriesOf(fields.get('gossip')).get('peers')).length)],

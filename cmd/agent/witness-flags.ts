@@ -37,8 +37,7 @@ export async function withWitness(
   role: Role & { readonly status: () => Readonly<Record<string, unknown>> },
   flags: WitnessFlags,
   agent: Agent,
-  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays' | 'knownSize'> &
-    Required<Pick<ServeWitnessOptions, 'isSuccessionProven'>>,
+  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays' | 'knownSize'>,
 ): Promise<Role> {
   agent.setStatus(role.status);
   if (flags['witness-addr'] === undefined) return role;
@@ -55,7 +54,6 @@ export async function withWitness(
   agent.setStatus(() => ({ ...role.status(), ...witness.status() }));
   return {
     head: role.head,
-    isSettled: () => role.isSettled() && witness.isSettled(),
     async close() {
       await witness.close();
       await role.close();

@@ -1,7 +1,6 @@
 // qed archive restore: rebuilds the data directory of a node from an archive.
 import { resolve } from 'node:path';
 import type { RestoredMode } from '../../src/node/recovery/restore.ts';
-import type { LogEnd } from '../../src/protocol/proofs/succession.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { payloadOptions, locationOptions, readScope, openFiles } from './locations.ts';
@@ -30,13 +29,12 @@ const options = {
 } as const;
 
 const ADVICE: Readonly<Record<RestoredMode, string>> = {
-  closed: 'Start it with the key of the log: qed start --private-key KEY --path …',
   writable:
     'Warning: appends are allowed. If the archive lacks acknowledged events, the next append forks the log.\n' +
     'Start one node on this directory with qed start. The others join with empty directories.',
   'read-only':
     'The directory is read-only: the archive may lack acknowledged events, so an append could fork the log.\n' +
-    'Recommended: continue in a successor log (qed successor --lost-key). To continue this log, repeat with --accept-data-loss. See docs/guides/recovery.md.',
+    'To continue the log, repeat with --accept-data-loss. See docs/guides/recovery.md.',
   superseded:
     'The directory is read-only: the log has continued beyond this state. See docs/guides/recovery.md.',
 };
@@ -79,22 +77,19 @@ export const restoreCommand: Command<typeof options> = {
         onProgress,
       });
       bar.stop();
-      const { size, note, before, payloads, signed, end, mode, appended } = restored;
+      const { size, note, before, payloads, signed, mode, appended } = restored;
       if (acceptsDataLoss && mode === 'superseded')
         throw new QedError('head-rollback', `cannot allow appends to ${path}: they would fork the log`, {
           hint: ADVICE.superseded,
         });
       const missing = signed - size;
-      const lines = [
-        ...(missing > 0
+      const lines =
+        missing > 0
           ? [
               `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}. Do not append to this copy.`,
-              end
-                ? describeClosure(end)
-                : 'Look for a node, disk or archive that has them. Otherwise create a successor log: qed successor --lost-key.',
+              'Look for a node, disk or archive that has them. See docs/guides/recovery.md.',
             ]
-          : [...(end ? [describeClosure(end)] : []), ADVICE[mode]]),
-      ];
+          : [ADVICE[mode]];
       const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
       const checks: CheckResult[] = [];
       if (appended > 0) lines.unshift('Appended an event that suspends the logged API keys.');
@@ -105,15 +100,6 @@ export const restoreCommand: Command<typeof options> = {
           status: 'incomplete',
           code: 'note-malformed',
           message: `The file next in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
-        });
-      if (restored.excess !== undefined)
-        checks.push({ name: 'end', status: 'incomplete', message: `${restored.excess}.` });
-      else if (mode === 'closed' && !end)
-        checks.push({
-          name: 'end',
-          status: 'incomplete',
-          code: 'not-found',
-          message: `The log is closed, but ${files.name} lacks the file successor. The restored node may be unable to name the next log.`,
         });
       printVerdict(
         context,
@@ -133,10 +119,3 @@ export const restoreCommand: Command<typeof options> = {
     }
   },
 };
-
-function describeClosure({ closedAt, successor }: LogEnd): string {
-  const next = successor ? `its successor is ${successor.name}` : 'it has no successor';
-  return closedAt === null
-    ? `ATTENTION: the log has lost later events, and ${next}. Use this copy for reads only.`
-    : `The log is closed, and ${next}. Nodes serve reads and reject appends.`;
-}

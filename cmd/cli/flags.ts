@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { parseLogKey } from '../../src/protocol/system-events/rotation.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
 export { usage };
@@ -63,18 +63,6 @@ export function readVkey(given: string, flag = '--vkey'): Verifier {
   } catch (cause) {
     throw usage(`${flag}: ${reasonOf(cause)}`, { cause });
   }
-}
-
-export const acceptLossOption = {
-  'accept-loss': {
-    ...listOption,
-    describe:
-      'Current vkey or key file of a successor that replaces a log with lost events; get it from the operator',
-  },
-} as const;
-
-export function readSuccessorKeys(given: readonly string[] = []): readonly string[] {
-  return given.map((one) => formatVkey(readVkey(one, '--accept-loss')));
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {

@@ -20,7 +20,7 @@ export function withSettings<Table extends Record<string, Options>>(
     // Otherwise `--max-age $UNSET` would skip its check, and `--event='"a"'` lose its quotes.
     .requiresArg([...namesOfType(table, 'number'), ...namesOfType(scalars, 'string')])
     .env(PREFIX)
-    .config('config', 'JSON file with options', (path: string) => readSettings(path, '--config', table));
+    .config('config', 'JSON file with options', (path: string) => readSettings(path, table));
   // A variable may be meant for another command, so do not reject it as an unknown option.
   for (const name of foreignVariables(table)) options.option(name, { hidden: true });
   return options;
@@ -111,11 +111,8 @@ function foreignVariables(table: Record<string, Options>): string[] {
     .filter((name) => name !== 'config' && !Object.hasOwn(table, name));
 }
 
-export function readSettings(
-  path: string,
-  flag = '--config',
-  table: Record<string, Options> = {},
-): Record<string, unknown> {
+export function readSettings(path: string, table: Record<string, Options> = {}): Record<string, unknown> {
+  const flag = '--config';
   const text = readText(path, flag);
   let settings: unknown;
   try {

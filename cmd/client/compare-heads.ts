@@ -6,20 +6,18 @@ import { type FileContent, type ProofFile } from '../../src/client/verify-file.t
 import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { type Verify } from '../../src/crypto/ed25519.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { decodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parseNote } from '../../src/crypto/note.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { isClosed } from '../../src/protocol/system-events/closing.ts';
 import { checkLinked, type Pins } from '../../src/tools/pinned-keys.ts';
 
 interface Tree {
   readonly size: number;
   readonly root: Uint8Array;
-  readonly isFinal: boolean;
 }
 
 /**
@@ -44,7 +42,7 @@ function checkpointsIn(signed: ReadonlySet<string>, log: Verifier): readonly Tre
   return [...signed].flatMap((text) => {
     try {
       const { origin, size, root } = parseCheckpoint(text);
-      return origin === log.name ? { size, root, isFinal: false } : [];
+      return origin === log.name ? { size, root } : [];
     } catch {
       return [];
     }
@@ -83,18 +81,13 @@ export async function compareWithHeads(
   return isCompared ? [] : ['consistency with the stored head'];
 }
 
-function contradicts(one: Tree, other: Tree): boolean {
-  if (one.size === other.size) return !equalBytes(one.root, other.root);
-  return (one.size < other.size ? one : other).isFinal;
-}
-
 function treesOf(file: ProofFile, content: FileContent): readonly Tree[] {
   if (file.kind === 'tlog-proof')
-    return [{ ...parseCheckpoint(parseNote(parseTlogProof(file.text).checkpoint).text), isFinal: false }];
+    return [parseCheckpoint(parseNote(parseTlogProof(file.text).checkpoint).text)];
   if (content.kind === 'incremental') return [content.start, content.end].map(treeOf);
   return content.kind === 'tlog-proof' ? [] : [treeOf(content)];
 }
 
 function treeOf({ snapshot }: { readonly snapshot: Snapshot }): Tree {
-  return { size: snapshot.version + 1, root: snapshot.historyDigest, isFinal: isClosed(snapshot) };
+  return { size: snapshot.version + 1, root: snapshot.historyDigest };
 }

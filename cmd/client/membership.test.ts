@@ -25,13 +25,12 @@ it("finds the displayed digest of a tenant's event, but only in that tenant", ()
     }
     const { eventDigest: plain } = await run('add', '--event', 'public');
     const { eventDigest: blinded } = await run('add', '--event', 'paid', '--tenant', 'acme');
-    for (const command of ['membership', 'series'])
-      for (const [digest, tenant, exists] of [
-        [blinded, 'acme', true],
-        [blinded, 'globex', false],
-        [plain, 'acme', false],
-      ] as const)
-        expect(await run(command, '--digest', digest, '--tenant', tenant)).toMatchObject({ exists });
+    for (const [digest, tenant, exists] of [
+      [blinded, 'acme', true],
+      [blinded, 'globex', false],
+      [plain, 'acme', false],
+    ] as const)
+      expect(await run('membership', '--digest', digest, '--tenant', tenant)).toMatchObject({ exists });
 
     const [file, query] = [join(directory, 'proof.json'), ['--digest', blinded, '--tenant', 'acme']];
     const tlog = join(directory, 'proof.tlog');
@@ -73,10 +72,8 @@ it("does not accept a tenant's digest that was logged in another tenant", () =>
     const tenant = await client.tenantKey('acme');
     const { version } = await client.add(blindingInput('paid', tenant));
     const query = ['--event', 'paid', '--tenant', 'acme', '-e', url, '--vkey', vkey, '-k', API_KEY];
-    for (const command of ['membership', 'series']) {
-      const { exitCode, err } = await runClient([command, ...query]);
-      expect([exitCode, err]).toEqual([2, expect.stringContaining('outside tenant "acme"')]);
-    }
+    const { exitCode, err } = await runClient(['membership', ...query]);
+    expect([exitCode, err]).toEqual([2, expect.stringContaining('outside tenant "acme"')]);
     // The earlier entry must not backdate the event.
     await client.add('paid', { tenant });
     const backdated = client.membership({ event: 'paid', version }, { tenant });
@@ -103,7 +100,6 @@ it('is incomplete without a query of its events', () =>
     const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
     for (const command of [
       ['membership', '--save', file, '--save-tlog-proof', tlog],
-      ['series'],
       ['verify', file],
       ['verify', tlog],
     ]) {
@@ -137,16 +133,8 @@ it("does not find the blinding input of a tenant's event in the default tenant",
     writeFileSync(event, input);
     const log = ['-e', url, '--vkey', vkey];
     await runClient(['membership', '--digest', encodeHex(nativeHash.digest(input)), '--save', proof, ...log]);
-    for (const command of [['membership'], ['series'], ['verify', proof]]) {
+    for (const command of [['membership'], ['verify', proof]]) {
       const { exitCode, err } = await runClient([...command, '--file', event, ...log]);
       expect([exitCode, err]).toEqual([2, expect.stringContaining('blinding input')]);
     }
-  }));
-
-it('rejects --limit 0 for a series, whose result would look like a count', () =>
-  withTestServer(async ({ url, vkey }) => {
-    const flags = ['--label', 'a', '-e', url, '--vkey', vkey, '-k', API_KEY];
-    await runClient(['add', '--event', 'paid', ...flags]);
-    expect((await runClient(['series', '--limit', '1', ...flags])).exitCode).toBe(0);
-    expect((await runClient(['series', '--limit', '0', ...flags])).exitCode).toBe(64);
   }));

@@ -1,7 +1,6 @@
 // qed client membership: proves whether an event is in the log, and since which version.
 import { formatMembership } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
-import { type Client } from '../../src/client/client.ts';
 import { type Membership } from '../../src/client/proof-requests.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -50,25 +49,12 @@ export const membership: Command<typeof options> = {
       if (flags.json) context.out(formatJson(membershipJson(found)));
       else printMembership(found, context);
       exitWith(found.verdict, flags, context);
-      if (!found.exists && !flags.json) await warnIfSuccessor(client, context);
       saveMembership(flags, found, connection.vkey, context);
     } finally {
       await close();
     }
   },
 };
-
-/** Warns if the log has predecessors, which a non-membership proof does not cover. */
-async function warnIfSuccessor(client: Client, context: ProcessContext): Promise<void> {
-  const follows = await client.info().then(
-    ({ all }) => all['follows'],
-    () => undefined,
-  );
-  if (typeof follows === 'string')
-    context.err(
-      `This log is the successor of ${follows}, which may have the event. Query both with the predecessor's vkey: qed client series --help`,
-    );
-}
 
 function membershipJson(found: Membership): unknown {
   const { exists, version, queryVersion, verified, verdict, eventDigest } = found;

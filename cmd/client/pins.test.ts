@@ -1,12 +1,8 @@
 // Clients that share a pins file compare their heads, also if they run at the same time.
 import { readdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { addClient } from '../client.ts';
 import { addRotate } from '../rotate.ts';
-import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
-import { disksOf, openTestSeries } from '../../testutils/fixtures/series.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { openTestApi } from '../../testutils/fixtures/test-node.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
@@ -125,46 +121,3 @@ it('accepts the old vkey with a head of the new one, if the log proves the rotat
       expect((await runClient(['list', '-e', log.url, ...flags])).exitCode).toBe(0);
     }),
   ));
-
-it('rejects a successor whose stored head is for another key', () =>
-  withTempDir(async (configHome) => {
-    const series = await openTestSeries();
-    try {
-      const first = series.logs[0]!;
-      await first.add('one');
-      const next = await series.rollOver();
-      const current = disksOf('example.org/2', 9);
-      const real = await openTestApi({ disks: current });
-      series.hosts.set('real.example.org', injectTransport(real.app));
-      const options = { configHome, network: { transport: series.transport } };
-      const run = (...args: string[]) => runCommand(addClient, ['client', ...args], options);
-      const { vkey } = current.identity.signer;
-      const added = await run(
-        'add',
-        '--event',
-        'x',
-        '--no-send-events',
-        '-e',
-        'http://real.example.org',
-        '--vkey',
-        vkey,
-      );
-      await real.close();
-      expect(added).toMatchObject({ exitCode: 0 });
-      const result = await run(
-        'series',
-        '--event',
-        'x',
-        '-e',
-        `${first.url},${next.url}`,
-        '--vkey',
-        first.vkey,
-      );
-      expect(result).toMatchObject({
-        exitCode: 2,
-        err: expect.stringContaining('no proven rotation') as string,
-      });
-    } finally {
-      await series.close();
-    }
-  }));

@@ -220,8 +220,7 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 			return err
 		}
 	}
-	// A closed snapshot cannot be lag: it contradicts every larger head.
-	if state.Version < since && !state.IsClosed() {
+	if state.Version < since {
 		return rolledBack("version %d as its latest", since, state.Version)
 	}
 	newest := h.newest.Load()
@@ -257,10 +256,6 @@ func (h *head) checkConsistency(known, received SignedSnapshot, prefix *versione
 			return nil
 		}
 		err := fail("consistency-mismatch", "the log signed two histories for version %d", start.Version)
-		return h.withEvidence(err, older, newer, nil)
-	}
-	if start.IsClosed() {
-		err := fail("consistency-mismatch", "the log continued after version %d, which closes it", start.Version)
 		return h.withEvidence(err, older, newer, nil)
 	}
 	if prefix != nil && *prefix == (versionedHash{known.Snapshot.Version, known.Snapshot.HistoryDigest}) {
@@ -302,10 +297,7 @@ func evidenceOf(vkey string, rotations []rotation, older, newer SignedSnapshot, 
 		document["rotations"] = rotations
 	}
 	start, end := older.Snapshot, newer.Snapshot
-	if start.Version < end.Version && start.IsClosed() {
-		document["kind"], document["signedSnapshot"], document["note"] = "after-closing", older, newer.Checkpoint
-		delete(document, "notes")
-	} else if start.Version < end.Version {
+	if start.Version < end.Version {
 		document["kind"] = "inconsistent"
 		startRoot, hashes := otherStart(start, newer, hashes)
 		document["startRoot"], document["hashes"] = startRoot, hashes

@@ -15,27 +15,32 @@ import (
 type Kind uint8
 
 const (
-	KindClient Kind = iota
-	KindErasure
-	KindRotation
-	KindClosing
-	KindPredecessor
-	KindRetention
-	KindRules
-	KindTenantSecret
-	KindCredential
-	KindGatewayClaim
-	KindMembership
-	KindAccess
+	KindClient       Kind = 0
+	KindErasure      Kind = 1
+	KindRotation     Kind = 2
+	KindRetention    Kind = 5
+	KindRules        Kind = 6
+	KindTenantSecret Kind = 7
+	KindCredential   Kind = 8
+	KindGatewayClaim Kind = 9
+	KindMembership   Kind = 10
+	KindAccess       Kind = 11
 )
 
-var systemChains = []string{
-	"qed:erasure", "qed:rotation", "qed:closing", "qed:predecessor", "qed:retention", "qed:rules",
-	"qed:tenant-secret", "qed:credential", "qed:gateway-claim", "qed:membership", "qed:access",
+var systemChains = map[string]Kind{
+	"qed:erasure":       KindErasure,
+	"qed:rotation":      KindRotation,
+	"qed:retention":     KindRetention,
+	"qed:rules":         KindRules,
+	"qed:tenant-secret": KindTenantSecret,
+	"qed:credential":    KindCredential,
+	"qed:gateway-claim": KindGatewayClaim,
+	"qed:membership":    KindMembership,
+	"qed:access":        KindAccess,
 }
 
 // kindOf returns the kind of a system chain's name, or KindClient for a label.
-func kindOf(name string) Kind { return Kind(slices.Index(systemChains, name) + 1) }
+func kindOf(name string) Kind { return systemChains[name] }
 
 func (k Kind) hasTenant() bool { return k <= KindErasure || k == KindRetention || k == KindRules }
 

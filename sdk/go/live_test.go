@@ -28,7 +28,6 @@ import (
 //	QED_ROTATED    a node of a log whose key was rotated, and after a space the first vkey
 //	QED_RETIRED    a forged snapshot of version 0, signed with that first key
 //	QED_BOTH_SIGN  like QED_ROTATED, while the first key still signs
-//	QED_CLOSED     a node that continued after closing, its vkey, and a node that stayed closed
 //	QED_TENANTS    a node, its vkey and an admin key. Its label "accounting" has an erased, a present
 //	               and an unstored payload
 //	QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
@@ -328,28 +327,6 @@ func TestFork(t *testing.T) {
 	config.HeadFile = filepath.Join(t.TempDir(), "head.json")
 	_, err = New(config)
 	wantCode(t, err, "bad-request")
-}
-
-func TestRejectsGrowthAfterClose(t *testing.T) {
-	config := liveConfig(t)
-	closedArgs := strings.Split(os.Getenv("QED_CLOSED"), " ")
-	if len(closedArgs) != 3 {
-		t.Skip("QED_CLOSED is not set")
-	}
-	continued, closed := closedArgs[:1], closedArgs[2:]
-	config.VKey = closedArgs[1]
-	for _, order := range [][2][]string{{closed, continued}, {continued, closed}} {
-		config.Endpoints, config.Head = order[0], nil
-		head, err := connect(t, config).Snapshot(context.Background())
-		must(t, err)
-		config.Endpoints, config.Head = order[1], head
-		_, err = connect(t, config).Snapshot(context.Background())
-		var rejection *Error
-		if !errors.As(err, &rejection) || rejection.Code != "consistency-mismatch" {
-			t.Fatalf("accepted growth after closing: %v", err)
-		}
-		save(t, "after-closing", rejection.Evidence)
-	}
 }
 
 func TestPolicy(t *testing.T) {

@@ -40,9 +40,6 @@ type Snapshot struct {
 	Entry
 }
 
-// IsClosed reports whether this is the final state of the log.
-func (s Snapshot) IsClosed() bool { return s.Kind == KindClosing }
-
 // SignedSnapshot is a state of the log with its signature. It can be stored as JSON.
 type SignedSnapshot struct {
 	Snapshot Snapshot `json:"snapshot"`

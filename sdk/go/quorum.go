@@ -39,7 +39,7 @@ func (c clock) hasExpired(expiresAt int64) bool {
 }
 
 func (c clock) checkAge(state Snapshot, signedAt int64, maxAge time.Duration) error {
-	if maxAge == 0 || state.IsClosed() {
+	if maxAge == 0 {
 		return nil
 	}
 	if signedAt == undated {

@@ -70,7 +70,7 @@ func checkIncremental(proof incrementalProof, start, end Snapshot) error {
 	if proof.start != start.Version || proof.end != end.Version {
 		return fail("query-mismatch", "the proof is about other versions than %d and %d", start.Version, end.Version)
 	}
-	if start.IsClosed() && start != end || !isConsistent(start.Version+1, start.HistoryDigest, end.Version+1, end.HistoryDigest, proof.hashes) {
+	if !isConsistent(start.Version+1, start.HistoryDigest, end.Version+1, end.HistoryDigest, proof.hashes) {
 		return fail("consistency-mismatch", "version %d is not consistent with version %d", end.Version, start.Version)
 	}
 	return nil

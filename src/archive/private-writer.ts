@@ -4,7 +4,6 @@ import { type Hash } from '../crypto/hash.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
-import { isClosed } from '../protocol/system-events/closing.ts';
 import { emptyCounts, raiseWithheld, type PayloadCounts } from '../replay/payload-rules.ts';
 import { type Tree } from '../replay/tile-reader.ts';
 import { readEntries } from '../replay/tile-source.ts';
@@ -178,7 +177,7 @@ async function expire(
   if (dueGroups(state, now).length === 0) return;
   const last = (await eventsIn(source, size - 1, size))[0]!;
   const isClockWrong = await checkClock?.(now).catch(() => true);
-  const isCurrent = !isClockWrong && (isClosed(last) || (await committedSize?.()) === size);
+  const isCurrent = !isClockWrong && (await committedSize?.()) === size;
   const time = isCurrent ? now : Math.min(now, last.time);
   for (const group of dueGroups(state, time)) {
     if (!(await context.config.scan(source, size, isOver))) break;

@@ -20,7 +20,6 @@ export type CheckName =
   | 'range'
   | 'batch'
   | 'consistency'
-  | 'series'
   | 'evidence';
 
 export interface Check extends CheckResult<CheckName> {

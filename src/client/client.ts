@@ -9,7 +9,6 @@
 import { startTimer } from '../base/timer.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
-import { type LogEnd } from '../protocol/proofs/succession.ts';
 import { checkTrust, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { portableVerify } from '../crypto/ed25519.ts';
 import { portableHash } from '../crypto/hash.ts';
@@ -67,7 +66,6 @@ import {
 import * as NAMES from './option-names.ts';
 import { type ReadFrom } from './node-pool.ts';
 import { linearizableSession, tenantName, type Content, type Session, type TenantOption } from './session.ts';
-import { fetchLogEnd, type EndOptions } from './successor.ts';
 import {
   suggestLabels,
   suggestTenants,
@@ -160,8 +158,6 @@ export interface Client {
   /** The newest snapshot, or the first one that covers a version. */
   readonly snapshot: (version?: number, options?: ReadOptions) => Promise<SnapshotFound>;
   readonly event: (version: number, options?: ReadOptions & Selection) => Promise<EventFound>;
-  /** The log's final state and successor. Undefined while the log is open. */
-  readonly end: (options?: EndOptions) => Promise<LogEnd | undefined>;
   /** Derives a tenant's key from the proven tenant secret, for use with a bound credential. */
   readonly tenantKey: (name: string) => Promise<TenantKey>;
   /** The name of the client's tenant, from the options or a bound credential. */
@@ -184,13 +180,13 @@ export interface Client {
   readonly head: () => Promise<SignedSnapshotJson | undefined>;
 }
 
-/** Also accepted by `openSeries`. */
-export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
+export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   endpoints: true,
   discover: SWITCH,
   readFrom: true,
   apiKey: true,
   trust: true,
+  headStore: true,
   onRotated: true,
   onEvidence: true,
   maxAgeMs: true,
@@ -208,8 +204,6 @@ export const SHARED_OPTIONS: OptionNames<Omit<ClientOptions, 'headStore'>> = {
   random: true,
   sleep: true,
 };
-
-export const CLIENT_OPTIONS: OptionNames<ClientOptions> = { ...SHARED_OPTIONS, headStore: true };
 
 export function createClient(options: ClientOptions): Client {
   const known: typeof rejectUnknownOptions = (subject, given, names) =>
@@ -245,7 +239,6 @@ export function createClient(options: ClientOptions): Client {
         version,
         known('event', given, NAMES.EVENT),
       ),
-    end: async (given) => fetchLogEnd(session, known('end', given, NAMES.END)),
     tenantKey: async (name) => ({
       name,
       key: copyArgument((await session.resolveTenant(name, { refetch: true }))!.key),

@@ -25,14 +25,6 @@ interface RuleChange {
   readonly rules: readonly LabelRule[];
 }
 
-/** What a prefix stands for in one log. */
-export interface FieldRule {
-  readonly name: string;
-  /** At the tenant's last event, or else at the end of the log. Empty if there is no rule. */
-  readonly rule: string;
-  readonly hasEvents: boolean;
-}
-
 const [OWN_RULES, DEFAULT_RULES, ALL_EVENTS, UNPARSED, UNINDEXED] = [0, 1, 2, 3, 4];
 
 const prefixOf = (label: string): string => label.slice(0, Math.max(0, label.indexOf(':')));
@@ -42,13 +34,6 @@ export function fieldNames(labels: readonly string[]): readonly string[] {
   return [...new Set(labels.map(prefixOf))].filter(isRuleName);
 }
 
-/** A prefix whose rule was absent or different for the events of one of several logs. */
-export function changedField(all: readonly FieldRule[]): string | undefined {
-  const differs = (one: FieldRule) => (other: FieldRule) =>
-    other.name === one.name && other.rule !== one.rule && (other.hasEvents || one.rule === '');
-  return all.find((one) => one.hasEvents && all.some(differs(one)))?.name;
-}
-
 function unparsedNote(count: number): string {
   return `events not searched because they are not stored as JSON (${UNPARSED_LABEL}): ${count}`;
 }
@@ -56,8 +41,6 @@ function unparsedNote(count: number): string {
 export class FieldQuery {
   /** The first request proves the heads of these chains, after those of the labels. */
   readonly chains: readonly ChainSelector[];
-  /** Set by `prepare`. */
-  rules: readonly FieldRule[] = [];
   readonly #hash: Hash;
   readonly #clauses: Clauses;
   readonly #labels: readonly string[];
@@ -101,12 +84,6 @@ export class FieldQuery {
     const own = yield* readRules(chain(OWN_RULES));
     const inherited = yield* readRules(first.tenant && chain(DEFAULT_RULES));
     this.#changes = [...inherited.filter(({ version }) => version < (own[0]?.version ?? Infinity)), ...own];
-    const last = page.heads[this.#labels.length + ALL_EVENTS]?.version;
-    this.rules = this.#names.map((name) => ({
-      name,
-      rule: describeRules(this.#rulesAt(last ?? Infinity), name),
-      hasEvents: last !== undefined,
-    }));
     const fields = this.#names.filter((name) =>
       this.#changes.some(({ rules }) => describeRules(rules, name) !== ''),
     );

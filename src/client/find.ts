@@ -1,7 +1,6 @@
 // Label queries, with a proof that the result is complete.
 import { QedError } from '../base/errors.ts';
 import { conclude, type Check, type ClientVerdict } from './checks.ts';
-import { type FieldRule } from './field-query.ts';
 import { asLogged, PayloadTally, type LoggedEvent } from './logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { type LabelQuery } from './query.ts';
@@ -29,8 +28,6 @@ export interface Found extends AsyncIterable<LoggedEvent> {
    * the first event on; for several, only after a full scan.
    */
   readonly count: number | undefined;
-  /** For a query by field: the rule of each prefix, which a series compares between logs. */
-  readonly rules: readonly FieldRule[];
   /** Incomplete until the iteration has finished, and if a payload is withheld. */
   readonly verdict: ClientVerdict;
   /**
@@ -50,7 +47,6 @@ export interface Proven {
 interface Progress {
   proven?: Proven | undefined;
   count?: number | undefined;
-  rules?: readonly FieldRule[];
   checks?: readonly Check[];
   save?: () => Promise<unknown>;
 }
@@ -65,9 +61,6 @@ export function find(session: Session, labels: LabelQuery, options: FindOptions 
     },
     get count() {
       return progress.count;
-    },
-    get rules() {
-      return progress.rules ?? [];
     },
     get verdict() {
       const { checks = [] } = progress;
@@ -102,7 +95,6 @@ async function* search(
         ? undefined
         : { from, to, events, verified: isTrusted && isComplete && tally.counts.withheld === 0 };
     progress.count = run.count;
-    progress.rules = run.rules;
   }
   for await (const page of queryPages(session, labels, options)) {
     if (options.keepProof === true) pages.push(page);

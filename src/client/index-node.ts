@@ -10,23 +10,14 @@ import {
   type ClientOptions,
 } from './client.ts';
 import { httpTransport } from './http-transport-node.ts';
-import { openSeries as openPortableSeries, SERIES_OPTIONS } from './series.ts';
 
 export * from './index.ts';
 
 const PRIMITIVES = { hash: opensslHash, verify: rememberValid(nativeVerify) };
 
-/** The options must be validated first, because the copy omits inherited ones. */
-function withDefaults<Options extends Pick<ClientOptions, 'primitives' | 'transport' | 'defer'>>(
-  options: Options,
-): Options {
+export function createClient(given: ClientOptions): Client {
+  // Validated first, because the copy omits inherited options.
+  const options = rejectUnknownOptions('createClient', given, CLIENT_OPTIONS);
   const { primitives = PRIMITIVES, transport = httpTransport, defer = setImmediate } = options;
-  return { ...options, primitives, transport, defer };
+  return createPortableClient({ ...options, primitives, transport, defer });
 }
-
-export function createClient(options: ClientOptions): Client {
-  return createPortableClient(withDefaults(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS)));
-}
-
-export const openSeries: typeof openPortableSeries = (options) =>
-  openPortableSeries(withDefaults(rejectUnknownOptions('openSeries', options, SERIES_OPTIONS)));

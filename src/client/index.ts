@@ -77,15 +77,6 @@ export {
   type VerifiedBundle,
 } from './saved-proof.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';
-export {
-  openSeries,
-  type Series,
-  type SeriesEvent,
-  type SeriesLog,
-  type SeriesMembership,
-  type SeriesOptions,
-} from './series.ts';
-export { type LogEnd } from '../protocol/proofs/succession.ts';
 export { falseLink, splitView, type Evidence, type FalseLink } from '../protocol/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../protocol/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';

@@ -1,6 +1,5 @@
 // Lists or follows the log in order. Each page is proven as a contiguous range, so no event can be
 // omitted.
-import { isClosed } from '../protocol/system-events/closing.ts';
 import {
   LIST_ENTRIES_MAX,
   parseList,
@@ -148,7 +147,6 @@ export async function* listPages(
 const WAIT_S = 20;
 const RETRY_MS = 1_000;
 
-/** Ends after the last event of a closed log. */
 export async function* follow(session: Session, options: FollowOptions): AsyncGenerator<LoggedEvent, void> {
   const { from, signal, onError, detail = 'payloads' } = options;
   const report = createReporter(session, options);
@@ -166,8 +164,6 @@ export async function* follow(session: Session, options: FollowOptions): AsyncGe
         from instanceof Date ? page.events.filter(({ time }) => time >= from.getTime()) : page.events;
       if (events.length > 0) report(page.checks, events);
       for (const one of events) yield asLogged(one, session.trust !== undefined);
-      const { snapshot } = page.signedSnapshot;
-      if (next > snapshot.version && isClosed(snapshot)) return;
     } catch (error) {
       if (isAborted(signal)) return;
       reportRetryable(error, onError);

@@ -6,7 +6,6 @@ import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
 import { type FollowOptions, type ListOptions, type Selection } from './list.ts';
 import { type ReadOptions, type TenantReadOptions } from './proof-requests.ts';
-import { type EndOptions } from './successor.ts';
 import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 import { type ViewerTokenOptions } from './viewer-token.ts';
 
@@ -55,7 +54,6 @@ export const FOLLOW: OptionNames<FollowOptions> = {
   signal: true,
   onError: true,
 };
-export const END: OptionNames<EndOptions> = { acceptNote: SWITCH };
 export const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
 export const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };
 export const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {

@@ -40,7 +40,7 @@ export interface QueryPage {
   /** The next matches. Can be empty. */
   readonly events: readonly VerifiedEvent[];
   readonly pinned: AcceptedSnapshot;
-  readonly run: Pick<QueryRun, 'next' | 'count' | 'rules' | 'span' | 'check'>;
+  readonly run: Pick<QueryRun, 'next' | 'count' | 'span' | 'check'>;
   /** What a file needs. Throws if the log has no tenants, because no chain was read. */
   readonly source: () => { readonly query: Query; readonly signed: SignedChain };
 }
@@ -104,7 +104,6 @@ function emptyPage(session: Session, query: Query, error: NoTenantsError): Query
     run: {
       next: undefined,
       count: 0,
-      rules: [],
       span: () => ({ from, to: Math.min(to, version) }),
       check: () => passed('label', `no named tenant has events up to version ${version}`),
     },

@@ -2,7 +2,6 @@
 // also contains the events of other tenants.
 import { QedError } from '../base/errors.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { isClosed } from '../protocol/system-events/closing.ts';
 import { conclude, inclusionCheck } from './checks.ts';
 import {
   isAborted,
@@ -74,7 +73,6 @@ export async function* listSelected(
   }
 }
 
-/** Ends after the last match in a closed log. */
 export async function* followSelected(
   session: Session,
   options: FollowOptions,
@@ -94,7 +92,6 @@ export async function* followSelected(
         if (page.events.length > 0 || hasCaveat) report(page);
         if (!page.run.next) isFirst = false;
         for (const one of page.events) yield asLogged(one, session.trust !== undefined);
-        if (!page.run.next && isClosed(page.pinned.signedSnapshot.snapshot)) return;
         from = resumeAfter(page, from);
       }
     } catch (error) {

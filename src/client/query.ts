@@ -27,7 +27,7 @@ import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { type Tenant } from '../protocol/tenant.ts';
 import { describeInterval, passed, type Check } from './checks.ts';
 import { dateLabels, type DateRange } from './date-labels.ts';
-import { fieldNames, FieldQuery, type Clauses, type FieldRule, type Reads } from './field-query.ts';
+import { fieldNames, FieldQuery, type Clauses, type Reads } from './field-query.ts';
 
 export { type Clauses };
 
@@ -169,10 +169,6 @@ export class QueryRun {
   /** The number of matches in the interval, regardless of the limit, once it is proven. */
   get count(): number | undefined {
     return this.#isExhausted && !this.#isSingle ? this.#matches : this.#count;
-  }
-
-  get rules(): readonly FieldRule[] {
-    return this.#fields?.rules ?? [];
   }
 
   get #matchesMax(): number {

@@ -3,13 +3,8 @@ import { thresholdPolicy } from '../crypto/policy.ts';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { logTransport, digestOf } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
-import { NATIVE, signedLog, witness } from '../../testutils/fixtures/signed-log.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import { formatIncremental, formatSignedSnapshot } from '../protocol/proofs/proof.ts';
-import { encodeEntry } from '../trees/history/entry.ts';
-import { leafHash, nodeHash } from '../trees/history/merkle.ts';
+import { NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { createClient } from './client.ts';
-import { PROOF_FORMAT } from './saved-fields.ts';
 import {
   formatIncrementalBundle,
   formatMembershipBundle,
@@ -38,22 +33,6 @@ describe('a saved proof', () => {
     const there = saved(formatMembershipBundle(await client.membership({ event: 'event 3' }), vkey));
     const expected: object = { event: 'never logged' };
     expect(() => verifyBundle(there, expected, trust)).toThrow('unknown option "event"');
-  });
-
-  it('does not show that a closed log grew', () => {
-    const { snapshots, signer } = signedLog([[digestOf('closing')], [digestOf('later')]]);
-    const entries = [{ ...snapshots[0]!, kind: KIND.closing }, snapshots[1]!];
-    const [first, second] = entries.map((entry) => leafHash(NATIVE.hash, encodeEntry(entry)));
-    const [start, end] = [first!, nodeHash(NATIVE.hash, first!, second!)].map((root, version) =>
-      formatSignedSnapshot({
-        snapshot: { ...entries[version]!, historyDigest: root },
-        audit: version === 0 ? [] : [first!],
-        checkpoint: signer.signCheckpoint({ size: version + 1, root }),
-      }),
-    );
-    const incremental = formatIncremental({ start: 0, end: 1, hashes: [second!] });
-    const file = { format: PROOF_FORMAT, kind: 'incremental', start, end, incremental };
-    expect(codeOf(() => verifyBundle(file, {}, { log: signer.verifier }))).toBe('consistency-mismatch');
   });
 
   it('verifies offline', async () => {

@@ -2,7 +2,6 @@
 import { fieldOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
-import { isClosed } from '../protocol/system-events/closing.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { type SignedSnapshot, formatSignedSnapshot, parseSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Primitives, type Trust } from '../protocol/proofs/verify.ts';
@@ -245,8 +244,6 @@ function checkAge(
   quorum: Quorum | null,
 ): readonly Check[] {
   if (maxAgeMs === undefined) return [];
-  // A closed log gets no older: nothing can have come since.
-  if (isClosed(snapshot)) return [passed('freshness', 'the log is closed')];
   const time = quorum === null ? snapshot.time : quorum.time && quorum.time * 1000;
   if (time === undefined) {
     throw new QedError(

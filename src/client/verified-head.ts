@@ -13,7 +13,6 @@ import {
   type Snapshot,
 } from '../protocol/proofs/proof.ts';
 import {
-  checkNotClosed,
   checkSignedSnapshot,
   verifyIncremental,
   type Primitives,
@@ -21,10 +20,9 @@ import {
 } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { isOrSucceeds, isSameKey, keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
+import { isSameKey, keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { includingRetired } from '../crypto/retired-key.ts';
-import { isClosed } from '../protocol/system-events/closing.ts';
 import { contradiction, type Evidence } from '../protocol/evidence/evidence.ts';
 import { Recent } from '../protocol/snapshot-conflicts.ts';
 import { openRotations, rotationsJson, type RotationsJson } from '../protocol/system-events/rotation.ts';
@@ -94,8 +92,6 @@ export interface VerifiedHead {
   /** The last version of the head, or -1 if there is none yet. */
   readonly version: () => Promise<number>;
   readonly signedSnapshot: () => Promise<SignedSnapshotJson | undefined>;
-  /** The current content of the store, which another client may have changed. */
-  readonly reread: () => Promise<ReturnType<typeof readSaved> | undefined>;
   /**
    * Verifies a snapshot and its consistency with the head. Throws if it ends before version
    * `since`, which is -1 for historical queries.
@@ -223,11 +219,9 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     prefix?: Prefix,
   ): Promise<void> {
     const { version } = signed.snapshot;
-    // A closed snapshot cannot be lag: it contradicts every larger head.
-    if (version < since && !isClosed(signed.snapshot))
-      throw rolledBack(`version ${version} as its latest`, since);
+    if (version < since) throw rolledBack(`version ${version} as its latest`, since);
     const known = accepted.get(version) ?? head;
-    if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix) && !isClosed(known.snapshot)))
+    if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix)))
       await compare(known, signed, fetchProof, log);
     if (head === undefined || head.snapshot.version < version) {
       const saved = await save(signed, rotations, fetchProof);
@@ -245,10 +239,6 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     async signedSnapshot() {
       await open();
       return head && formatSignedSnapshot(head);
-    },
-    async reread() {
-      const saved = await options.store?.load();
-      return saved === undefined ? undefined : readSaved(saved, primitives);
     },
     async accept(signed, since, fetchProof, prefix) {
       await open();
@@ -272,12 +262,6 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
         switchKey(next, saved.followed);
       }),
   };
-}
-
-/** Throws unless `signer` is the trusted key or succeeds it. A concurrent call can change that. */
-export function checkNotRetired(signer: Verifier, trusted: Verifier): void {
-  if (!isOrSucceeds(signer, trusted))
-    throw new QedError('key-retired', `the key that signed the end of ${signer.name} is not current`);
 }
 
 /** Throws unless one chain extends the other. Returns `own` if they are equal. */
@@ -318,7 +302,6 @@ async function checkConsistent(
     );
   }
   const [start, end] = received.version > known.version ? [known, received] : [received, known];
-  checkNotClosed(start, end);
   verifyIncremental(await fetchProof(start.version, end.version), { start, end }, primitives);
 }
 

@@ -13,8 +13,15 @@ import { QedError } from '../base/errors.ts';
 import { openCosignatures, type Cosignature } from './checkpoint.ts';
 import { portableVerify, type Verify } from './ed25519.ts';
 import { decodeDecimal, equalBytes, isUnicode } from './encoding.ts';
-import { isOrSucceeds } from './log-key.ts';
-import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type KeyType, type Verifier } from './vkey.ts';
+import {
+  COSIGNER_KEY,
+  formatVkey,
+  isSameKey,
+  LOG_KEY,
+  parseVkey,
+  type KeyType,
+  type Verifier,
+} from './vkey.ts';
 
 export interface Policy {
   /** Empty if the log key is configured separately. */
@@ -184,31 +191,11 @@ quorum nodes
 `;
 }
 
-/**
- * The policy for one of several logs: the one that names it in a `log` line, else one without such
- * lines. Undefined if there are no policies at all. Throws unless exactly one applies.
- */
-export function policyFor(policies: readonly Policy[], { name: origin }: Verifier): Policy | undefined {
-  policies.forEach(checkParsed);
-  const names = ({ logs }: Policy): boolean => logs.some(({ verifier }) => verifier.name === origin);
-  const named = policies.filter(names);
-  const [policy, another] = named.length > 0 ? named : policies.filter(({ logs }) => logs.length === 0);
-  if (another)
-    throw new QedError('bad-request', `several witness policies apply to ${origin}`, {
-      hint: 'Name each log in a `log` line of exactly one policy.',
-    });
-  if (policy || policies.length === 0) return policy;
-  throw new QedError('vkey-unknown', `no witness policy applies to ${origin}`, {
-    hint: 'Add a policy with a matching `log` line. `qed member policy` prints one for a cluster.',
-  });
-}
-
-/** False if the policy lists logs, but neither this key nor one that it has replaced. */
+/** False if the policy lists logs, but not this key. */
 export function coversLog({ logs }: Policy, log: Verifier): boolean {
-  return logs.length === 0 || logs.some(({ verifier }) => isOrSucceeds(log, verifier));
+  return logs.length === 0 || logs.some(({ verifier }) => isSameKey(log, verifier));
 }
 
-/** The policy may name a later key because this one was stolen. */
 export function checkCovers(policy: Policy | undefined, log: Verifier): void {
   if (policy && !coversLog(policy, log))
     throw new QedError('vkey-unknown', `the policy does not cover the log ${formatVkey(log)}`, {

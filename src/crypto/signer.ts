@@ -7,7 +7,6 @@ import { publicKeyOf, sign } from './ed25519-node.ts';
 import { concat, encodeU64, encodeUtf8 } from './encoding.ts';
 import { cosignedMessage, formatNote, formatSignature } from './note.ts';
 import { formatRotation } from './rotation.ts';
-import { formatSuccession, type Succession } from './succession.ts';
 import { COSIGNER_KEY, createVerifier, formatVkey, LOG_KEY, type Verifier } from './vkey.ts';
 
 export interface LogSigner {
@@ -38,13 +37,6 @@ export function createLogSigner(origin: string, privateKey: KeyObject): LogSigne
       return formatNote(text, [{ ...verifier, signature: sign(privateKey, encodeUtf8(text)) }]);
     },
   };
-}
-
-/** Signs a note that designates the successor of a truncated log (succession.ts). */
-export function signSuccession(privateKey: KeyObject, succession: Succession): string {
-  const verifier = createVerifier(succession.last.origin, LOG_KEY, publicKeyOf(privateKey));
-  const text = formatSuccession(succession);
-  return formatNote(text, [{ ...verifier, signature: sign(privateKey, encodeUtf8(text)) }]);
 }
 
 /** Signs a key rotation note with both keys (rotation.ts). */

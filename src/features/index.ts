@@ -1,7 +1,5 @@
 // The features of every server. To add one, create its folder and list it here. Replicated
 // tables are listed in tables.ts, which must load in a browser.
-import { closingRoutes } from './closing/routes.ts';
-import { closingService } from './closing/service.ts';
 import { keyRoutes } from './credentials/routes.ts';
 import { directoryRoutes } from './directory/routes.ts';
 import { eraseRoute } from './erasure/routes.ts';
@@ -20,7 +18,6 @@ export const FEATURES: readonly Feature[] = [
   { adminRoutes: eraseRoute },
   { adminRoutes: rulesRoute },
   { service: purgeService, adminRoutes: retentionRoute },
-  { service: closingService, adminRoutes: closingRoutes },
   { service: rotationService, adminRoutes: rotateRoute, routes: rotationsRoute },
   { routes: gatewayRoutes },
   { routes: tokenRoute, tokenResolver },

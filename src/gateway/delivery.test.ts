@@ -41,7 +41,7 @@ async function start(
   const events: DeliveryEvent[] = [];
   const delivery = createDelivery({
     spool,
-    log: log.port(faults, () => spool.state.vkey),
+    log: log.port(faults),
     hash: nativeHash,
     random: bytes,
     now: () => time,
@@ -78,14 +78,9 @@ function copyOf(disk: MemoryDisk): MemoryDisk {
   return copy;
 }
 
-/** The log and all its successors. */
-function seriesOf(log: FakeLog): FakeLog[] {
-  return [log, ...(log.successor ? seriesOf(log.successor) : [])];
-}
-
-/** The position of each event in the series. Fails unless it occurs exactly once. */
+/** The position of each event in the log. Fails unless it occurs exactly once. */
 function placesOf(log: FakeLog, texts: readonly string[]): number[] {
-  const digests = seriesOf(log).flatMap((one) => one.digests());
+  const digests = log.digests();
   return texts.map((text) => {
     const digest = digestOf(text);
     expect([text, digests.filter((one) => one === digest).length]).toEqual([text, 1]);
@@ -112,16 +107,12 @@ it.each(Array.from({ length: 150 }, (_, seed) => seed))(
       if (move < 25)
         await take(gateway, ...Array.from({ length: 1 + random.below(3) }, () => `e${number++}`));
       else if (move < 80) await stepAnyway(gateway);
-      else if (move === 80 && seed % 3 === 0) {
-        const logs = seriesOf(log);
-        logs.at(-1)!.successor = new FakeLog(`log ${logs.length}`);
-      } else if (move < 90) {
+      else if (move < 90) {
         crashDisk(gateway.disk);
         const { taken } = gateway;
         gateways[at] = { ...(await start(gateway.disk, log, random, faults)), taken };
       } else if (move < 97 || hasCopy || seed % 2 === 0) {
-        const late = random.pick(seriesOf(log));
-        if (late.late.length > 0) late.add(random.pick(late.late));
+        if (log.late.length > 0) log.add(random.pick(log.late));
       } else {
         hasCopy = true;
         // The spool is copied while its gateway is stopped.
@@ -131,7 +122,7 @@ it.each(Array.from({ length: 150 }, (_, seed) => seed))(
       }
     }
     for (const gateway of gateways) await deliverAll({ ...gateway, ...(await restarted(gateway)) });
-    for (const one of seriesOf(log)) for (const late of one.late) one.add(late);
+    for (const late of log.late) log.add(late);
     for (const { taken } of gateways) {
       const places = placesOf(log, taken);
       expect(places).toEqual([...places].sort((a, b) => a - b));
@@ -166,36 +157,28 @@ describe('a gateway switches to a new range without loss', () => {
     expect(back.spool.state.range).toBe(2);
   });
 
-  it.each(['open', 'closed'])(
-    'if a copy of its spool has delivered an identical event: %s log',
-    async (how) => {
-      const { log, gateway, random } = await atWork();
-      const copy = await start(copyOf(gateway.disk), log, random);
-      await take(gateway, 'same');
-      await deliverAll(gateway);
-      if (how === 'closed') log.successor = new FakeLog('next');
-      await take(copy, 'same');
-      await deliverAll(copy);
-      const digests = seriesOf(log).flatMap((one) => one.digests());
-      expect(digests.filter((digest) => digest === digestOf('same'))).toHaveLength(2);
-    },
-  );
+  it('if a copy of its spool has delivered an identical event', async () => {
+    const { log, gateway, random } = await atWork();
+    const copy = await start(copyOf(gateway.disk), log, random);
+    await take(gateway, 'same');
+    await deliverAll(gateway);
+    await take(copy, 'same');
+    await deliverAll(copy);
+    const digests = log.digests();
+    expect(digests.filter((digest) => digest === digestOf('same'))).toHaveLength(2);
+  });
 
-  it.each(['open', 'closed'])(
-    'if a running copy wins the race with an identical event: %s log',
-    async (how) => {
-      const { log, gateway, random } = await atWork();
-      const copy = await start(copyOf(gateway.disk), log, random);
-      await deliverAll(copy);
-      for (const one of [gateway, copy]) await take(one, 'same');
-      while (await gateway.delivery.step());
-      if (how === 'closed') log.successor = new FakeLog('next');
-      await stepAnyway(copy);
-      await deliverAll(copy);
-      const digests = seriesOf(log).flatMap((one) => one.digests());
-      expect(digests.filter((digest) => digest === digestOf('same'))).toHaveLength(2);
-    },
-  );
+  it('if a running copy wins the race with an identical event', async () => {
+    const { log, gateway, random } = await atWork();
+    const copy = await start(copyOf(gateway.disk), log, random);
+    await deliverAll(copy);
+    for (const one of [gateway, copy]) await take(one, 'same');
+    while (await gateway.delivery.step());
+    await stepAnyway(copy);
+    await deliverAll(copy);
+    const digests = log.digests();
+    expect(digests.filter((digest) => digest === digestOf('same'))).toHaveLength(2);
+  });
 
   it.each(['a lost request', 'a restart'])('if a copy has an identical event, after %s', async (how) => {
     const { log, gateway, random } = await atWork();
@@ -290,22 +273,6 @@ it('does not trust an unproven delivery position', async () => {
   placesOf(log, ['a0', 'a1']);
 });
 
-it('switches to the successor without duplicates from two copies of a spool', async () => {
-  const [log, random] = [new FakeLog(), seededRandom(6)];
-  const gateway = await start(memoryDisk(), log, random);
-  await take(gateway, 'a0', 'a1');
-  await deliverAll(gateway);
-  await take(gateway, 'b0', 'b1');
-  const copy = await start(copyOf(gateway.disk), log, random);
-  log.successor = new FakeLog('next');
-  await take(copy, 'c0');
-  for (const one of [gateway, copy]) await deliverAll(one);
-  placesOf(log, ['a0', 'a1', 'b0', 'b1', 'c0']);
-  expect(log.digests()).toHaveLength(3);
-  expect(gateway.events).toContainEqual({ kind: 'followed', next: { vkey: 'next', old: 'toy', last: 3 } });
-  expect(gateway.spool.state).toMatchObject({ follows: { range: 1, why: 'toy was closed' }, vkey: 'next' });
-});
-
 it('logs each event once and in order across restores, crashes and competing gateways', async () => {
   for (let seed = 0; seed < 200; seed++) {
     const random = seededRandom(seed);
@@ -367,16 +334,6 @@ describe('with an archive', () => {
     expect(gateway.events.filter(({ kind }) => kind === 'lost')).toEqual([{ kind: 'lost', offset: 10 }]);
     expect(gateway.spool.state.lostAt).toBe(time);
     placesOf(log, ['e7', 'e8', 'e9']);
-  });
-
-  it('switches to a successor only when its events in the closed log are archived', async () => {
-    const { log, gateway } = await delivered();
-    log.successor = new FakeLog('next');
-    await take(gateway, 'later');
-    await expect(gateway.delivery.step()).rejects.toMatchObject({ code: 'busy' });
-    log.archivedSize = log.entries.length;
-    await deliverAll(gateway);
-    expect(log.successor.digests().slice(1)).toEqual([digestOf('later')]);
   });
 });
 

@@ -6,8 +6,6 @@
 //   send     the next events, and verify their receipt
 //   release  events that are archived, or all proven events if the log has no archive
 //
-// The final state of a closed log determines which events it has. The rest go to its successor.
-//
 // There is no other state: after a crash, a lost response or an error, it restarts at `locate`.
 import { ownerOf, SECRET_BYTES } from '../protocol/gateway-owner.ts';
 import { isRejection } from '../client/classify-response.ts';
@@ -20,7 +18,6 @@ import {
   leaveReasons,
   rejectionNotice,
   saltSecretOf,
-  successorSecret,
   type LeaveReason,
   type RangeStatus,
 } from './reconcile.ts';
@@ -35,26 +32,6 @@ export interface LogClient extends LogReader {
   readonly claim: (at: RangePosition, follows: SpoolState['follows']) => Promise<void>;
   /** Logs all events or none, and verifies the receipt. */
   readonly send: (events: readonly AcceptedEvent[], at: RangePosition) => Promise<Inclusion>;
-  /** The successor and the final state of this log. Throws if they cannot be verified. */
-  readonly next: () => Promise<Succession>;
-}
-
-export interface Succession {
-  /** The key with which the old log was trusted. */
-  readonly vkey: string;
-  readonly next: NextLog;
-  /** Reads the final state of the old log. */
-  readonly final: LogReader;
-  readonly archivedSize: RangeStatus['archivedSize'];
-}
-
-export interface NextLog {
-  readonly vkey: string;
-  /** The name of the closed log, and its last version. */
-  readonly old: string;
-  readonly last: number;
-  /** The successor's verified key rotations. Without them, a retired key would be trusted again. */
-  readonly followed?: SpoolState['followed'];
 }
 
 export type DeliveryEvent =
@@ -67,7 +44,6 @@ export type DeliveryEvent =
   | { readonly kind: 'lost'; readonly offset: number }
   /** Events are in the log, but misdated or without their payloads. */
   | { readonly kind: 'alert'; readonly error: QedError }
-  | { readonly kind: 'followed'; readonly next: NextLog }
   | { readonly kind: 'refused'; readonly offset: number; readonly error: QedError };
 
 export interface DeliveryOptions {
@@ -122,43 +98,6 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   }
 
   async function step(): Promise<boolean> {
-    try {
-      return await deliver();
-    } catch (error) {
-      if (!hasCode(error, 'log-closed')) throw error;
-      await follow(await log.next());
-      return true;
-    }
-  }
-
-  async function follow({ vkey, next, final, archivedSize = Infinity }: Succession): Promise<void> {
-    // The final state of the old log either has an event, or never will.
-    await rewind(final);
-    const { range, isOurs, secret: old, predecessors = [] } = spool.state;
-    if (range !== undefined) await recover(range, spool.next.offset, final);
-    checkUndisputed();
-    await release(archivedSize);
-    const { proven, released } = spool.state;
-    // Only the current log is watched for a restore.
-    if (released.offset < proven.offset)
-      throw new QedError('busy', `cannot switch to the successor: ${next.old} is not fully archived yet`);
-    await spool.save({
-      vkey: next.vkey,
-      predecessors: [...predecessors, vkey],
-      followed: next.followed,
-      // Deterministic, so that events shared by copies of a spool are logged once.
-      secret: encodeHex(successorSecret(hash, decodeHex(old)!, next.vkey)),
-      range: undefined,
-      isOurs: false,
-      ...(range === undefined || !isOurs ? {} : { follows: { range, why: `${next.old} was closed` } }),
-      rangeStart: proven.offset,
-      logStart: proven.offset,
-      disputedEnd: undefined,
-    });
-    onEvent({ kind: 'followed', next });
-  }
-
-  async function deliver(): Promise<boolean> {
     const needsLocate = !isLocated || isPollDue();
     if (!needsLocate && spool.proven.offset === spool.next.offset) return false;
     // Remains false after an error.
@@ -188,7 +127,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     }
     // In this order, so that the archived size refers to a history that has the retained events.
     const position = await log.position(range);
-    if (await rewind(log)) return false;
+    if (await rewind()) return false;
     hasArchive = position.archivedSize !== undefined;
     await release(position.archivedSize ?? Infinity);
     if (!position.owner) {
@@ -208,7 +147,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   async function resumeAt(range: number, offset: number): Promise<boolean> {
     if (offset < spool.proven.offset) return leave(range, 'log-put-back');
     const end = Math.min(offset, spool.next.offset);
-    await recover(range, end, log);
+    await recover(range, end);
     locatedAt = now();
     const { proven, rangeStart, follows } = spool.state;
     // A range that replaced a shared one has a new secret, so no copy explains another mismatch.
@@ -234,10 +173,10 @@ export function createDelivery(options: DeliveryOptions): Delivery {
    * Makes proven events pending again if the log no longer has them, and returns whether it did. A
    * restore truncates the log, so the events that survive are a prefix.
    */
-  async function rewind(reader: LogReader): Promise<boolean> {
+  async function rewind(): Promise<boolean> {
     const { released, proven, logStart, rangeStart } = spool.state;
     const end = await endOfPrefix(Math.max(released.offset - 1, logStart), proven.offset, (offset) =>
-      reader.has(spool.locationOf(offset)),
+      log.has(spool.locationOf(offset)),
     );
     if (end === proven.offset) return false;
     const isLost = end < released.offset;
@@ -346,31 +285,26 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   }
 
   /** Confirms pending events before `end`, up to the first one that the log does not prove. */
-  async function recover(range: number, end: number, reader: LogReader): Promise<void> {
+  async function recover(range: number, end: number): Promise<void> {
     while (spool.proven.offset < end) {
       const events = await readBatch(Math.min(end - spool.proven.offset, BATCH_EVENTS_MAX));
-      const inclusion = await provePrefix(events, positionIn(range), reader);
+      const inclusion = await provePrefix(events, positionIn(range));
       if (inclusion.locations.length === 0) return;
       await confirm(inclusion);
     }
   }
 
   /** A receipt fails as a whole, so shorter ones are tried: copies of a spool share a prefix. */
-  async function provePrefix(
-    events: readonly AcceptedEvent[],
-    at: RangePosition,
-    reader: LogReader,
-  ): Promise<Inclusion> {
-    const since = at.offset > spool.state.rangeStart ? spool.locationOf(at.offset - 1).version + 1 : 0;
+  async function provePrefix(events: readonly AcceptedEvent[], at: RangePosition): Promise<Inclusion> {
     try {
-      return requireStored(await reader.recover(events, at, since));
+      return requireStored(await log.recover(events, at));
     } catch (error) {
       // Also a receipt that exceeds the response size limit.
       if (events.length > 1 && hasCode(error, 'receipt-mismatch', 'server-failed'))
-        return provePrefix(events.slice(0, events.length >> 1), at, reader);
+        return provePrefix(events.slice(0, events.length >> 1), at);
       if (!hasCode(error, 'receipt-mismatch')) throw error;
       const { replaces, acceptedAt } = events[0]!;
-      return replaces ? provePrefix([{ ...replaces, acceptedAt }], at, reader) : NOT_INCLUDED;
+      return replaces ? provePrefix([{ ...replaces, acceptedAt }], at) : NOT_INCLUDED;
     }
   }
 

@@ -32,16 +32,9 @@ export class FakeLog {
   readonly late: FakeRequest[] = [];
   /** Digests to reject, in hex. */
   readonly rejected = new Set<string>();
-  /** Set once the log is closed. */
-  successor: FakeLog | undefined;
   /** Undefined without an archive. */
   archivedSize: number | undefined;
-  readonly name: string;
   #time = 0;
-
-  constructor(name = 'toy') {
-    this.name = name;
-  }
 
   digests(): string[] {
     return this.entries.map(({ digest = 'claim' }) => digest);
@@ -53,11 +46,10 @@ export class FakeLog {
     this.late.length = 0;
   }
 
-  /** A closed log rejects all requests, including delayed ones. */
   add({ range, secret, saltSecret, offset, digests }: FakeRequest): boolean {
     const row = this.#row(range);
     const isNext = row?.next === offset && equalBytes(row.secret, secret);
-    if (this.successor || (digests ? !isNext : row)) return false;
+    if (digests ? !isNext : row) return false;
     const batchId = encodeU64(this.#time++);
     for (const [i, digest] of (digests ?? [undefined]).entries())
       this.entries.push({ range, secret, saltSecret, offset: offset + i, batchId, digest });
@@ -88,41 +80,31 @@ export class FakeLog {
     return { locations: run.map((_, i) => ({ version: first + i, range, batchId })), alerts: [] };
   }
 
-  /** Finds the log with this vkey in the series. */
-  find(vkey: string | undefined): FakeLog {
-    if (vkey === undefined || vkey === this.name || !this.successor) return this;
-    return this.successor.find(vkey);
-  }
-
-  /** `vkey` returns the key that the gateway has stored. */
-  port({ losesRequest, losesResponse }: Faults, vkey = (): string | undefined => undefined): LogClient {
-    const now = async (): Promise<FakeLog> => {
-      await Promise.resolve();
-      return this.find(vkey());
-    };
+  port({ losesRequest, losesResponse }: Faults): LogClient {
+    // Like a request, each call yields before it reaches the log.
+    const reach = (): Promise<FakeLog> => Promise.resolve(this);
     const reader: LogReader = {
       async has({ version, batchId }) {
-        const entry = (await now()).entries[version];
+        const entry = (await reach()).entries[version];
         return entry !== undefined && equalBytes(entry.batchId, batchId);
       },
-      recover: async (events, at) => (await now()).#prove(events.map(hexOf), at),
+      recover: async (events, at) => (await reach()).#prove(events.map(hexOf), at),
     };
     async function submit(request: FakeRequest): Promise<void> {
-      const log = await now();
+      const log = await reach();
       if (losesRequest()) {
         log.late.push(request);
         throw new QedError('outcome-unknown', 'request lost');
       }
       if (request.digests?.some((digest) => log.rejected.has(digest)))
         throw new QedError('bad-request', 'invalid event');
-      if (!log.add(request))
-        throw new QedError(log.successor ? 'log-closed' : 'offset-mismatch', 'not appended');
+      if (!log.add(request)) throw new QedError('offset-mismatch', 'not appended');
       if (losesResponse()) throw new QedError('outcome-unknown', 'response lost');
     }
     return {
       ...reader,
       position: async (range) => {
-        const log = await now();
+        const log = await reach();
         const row = log.#row(range);
         return {
           owner: row && ownerOf(nativeHash, row.secret),
@@ -131,7 +113,7 @@ export class FakeLog {
         };
       },
       rangeFor: async (owner) => {
-        const log = await now();
+        const log = await reach();
         let free = 1;
         while (log.#row(free)) free += 1;
         return (
@@ -141,17 +123,7 @@ export class FakeLog {
       claim: submit,
       send: async (events, at) => {
         await submit({ ...at, digests: events.map(hexOf) });
-        return reader.recover(events, at, 0);
-      },
-      next: async () => {
-        const { successor, name, entries, archivedSize } = await now();
-        if (losesResponse() || !successor) throw new QedError('unreachable', 'cannot reach the successor');
-        return {
-          vkey: name,
-          next: { vkey: successor.name, old: name, last: entries.length },
-          final: reader,
-          archivedSize,
-        };
+        return reader.recover(events, at);
       },
     };
   }

@@ -10,14 +10,11 @@ import { RANGE_MAX } from '../protocol/writer-identity.ts';
 import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
-import { readAcceptLoss } from '../client/series.ts';
-import { checkSameLog, gatewayHeadStore } from './head-store.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport.ts';
 import { nodeTransport } from '../client/transport-node.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { policyFor, type Policy } from '../crypto/policy.ts';
 import { formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
@@ -52,20 +49,6 @@ export interface GatewayOptions {
   readonly abandonRange?: boolean | undefined;
   /** The log's vkey, or an object with a policy. Default: trust on first use. */
   readonly trust?: Trust | string | undefined;
-  /**
-   * Switches to the successor when the log is closed. `to` must list nodes of both. By default, the
-   * gateway retains its events and reports that the log is closed.
-   */
-  readonly follow?: boolean | undefined;
-  /**
-   * With `follow`: the vkeys of successors after a loss of events. See `openSeries`. Only events of
-   * `tenant`, or without it of the default tenant, are then delivered.
-   */
-  readonly acceptLoss?: readonly string[] | undefined;
-  /** Discards the key rotations that the spool has recorded, after a restore has lost them. */
-  readonly forgetRotations?: boolean | undefined;
-  /** Witness policies for successor logs. See `openSeries`. */
-  readonly policies?: readonly Policy[] | undefined;
   /** The spool capacity in bytes. Default: 1 GiB. */
   readonly bytesMax?: number | undefined;
   /** CA certificates for the nodes, in PEM. Default: those that Node trusts. */
@@ -83,10 +66,6 @@ const OPTIONS: OptionNames<GatewayOptions> = {
   sendEvents: SWITCH,
   abandonRange: SWITCH,
   trust: true,
-  follow: SWITCH,
-  acceptLoss: true,
-  forgetRotations: SWITCH,
-  policies: true,
   bytesMax: true,
   ca: true,
   transport: true,
@@ -195,7 +174,6 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     failure = storeError(directory, error);
     onEvent({ kind: 'failed', error: failure });
   }
-  const acceptsLoss = readAcceptLoss(options.acceptLoss).length > 0;
   await makeDirectory(directory);
   await rejectLinks(directory);
   const reserve = await openDiskReserve(directory);
@@ -217,11 +195,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   try {
-    if (options.forgetRotations)
-      await spool.save({ ...withoutLaterLogs(options, spool.state), followed: undefined });
     const trust = trustOf(options, spool.state);
-    rejectPredecessor(trust, spool.state);
-    if (trust && !options.forgetRotations) checkSameLog(spool.state.followed, trust.log.name);
     // Otherwise a later start without a vkey would trust any log on first use.
     if (trust && spool.state.vkey === undefined) await spool.save({ vkey: formatVkey(trust.log) });
     await chooseRange(spool, range);
@@ -248,17 +222,9 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       sleep,
       jitter: Math.random,
       signal: closing.signal,
-      trust: () => trustOf(options, spool.state),
-      follow: options.follow ? { policies: policiesOf(options), acceptLoss: options.acceptLoss } : undefined,
-      // After a loss, the operator delivers a tenant's spool with an unbound key. The tenant may
-      // have written anything to it, so the spool cannot name its own tenant.
-      onlyTenant: acceptsLoss ? { name: defaultTenant } : undefined,
+      trust: trustOf(options, spool.state),
       onRollback: (error) => onEvent({ kind: 'rollback', error }),
       pin: (vkey) => spool.save({ vkey }),
-      headStore: gatewayHeadStore(
-        () => spool.state.followed,
-        (followed) => spool.save({ followed }),
-      ),
     }),
     onEvent,
     abandonRange: options.abandonRange,
@@ -439,53 +405,10 @@ function requireApiKey({ apiKey }: GatewayOptions): void {
   });
 }
 
-/** The trust settings of the configured log, or of the successor that the gateway switched to. */
-function trustOf(
-  { trust, ...options }: GatewayOptions,
-  { vkey, predecessors = [] }: SpoolState,
-): Trust | undefined {
-  const given = typeof trust === 'string' ? { log: parseVkey(trust) } : trust;
-  if (given && !predecessors.includes(formatVkey(given.log))) return given;
-  if (vkey === undefined) return undefined;
-  const log = parseVkey(vkey);
-  return { log, policy: policyFor(policiesOf({ trust, ...options }), log) };
-}
-
-/** Back in a log that it has left, the gateway would consider all later events lost. */
-function rejectPredecessor(trust: Trust | undefined, { vkey, predecessors = [] }: SpoolState): void {
-  if (!trust || vkey === undefined) return;
-  const hasSameOrigin = (other: string): boolean => parseVkey(other).name === trust.log.name;
-  if (hasSameOrigin(vkey) || !predecessors.some(hasSameOrigin)) return;
-  throw new QedError(
-    'node-mismatch',
-    `cannot start the gateway: it left ${trust.log.name} under another vkey`,
-    {
-      hint: `If ${vkey} is the real successor, pass that vkey. If a stolen key named it, add --forget-rotations.`,
-    },
-  );
-}
-
-/** Undoes the switches since the configured log, whose closing a stolen key has forged. */
-function withoutLaterLogs(
-  { trust }: GatewayOptions,
-  { vkey, predecessors = [] }: SpoolState,
-): Partial<SpoolState> {
-  const log = typeof trust === 'string' ? parseVkey(trust) : trust?.log;
-  const at = predecessors.findIndex((one) => parseVkey(one).name === log?.name);
-  if (!log || vkey === undefined || parseVkey(vkey).name === log.name) return {};
-  // A switch ends the search for lost events, but those before it may have gone to a fork.
-  if (at < 0) return { logStart: 0 };
-  // This is the usual configuration, so it does not show which log the operator means.
-  if (predecessors[at] === formatVkey(log))
-    throw new QedError('node-mismatch', `cannot forget rotations: the gateway has left ${log.name}`, {
-      hint: `If ${vkey} is the real successor, pass that vkey. If a stolen key named it, pass the new vkey of ${log.name}.`,
-    });
-  return { vkey: formatVkey(log), predecessors: predecessors.slice(0, at), logStart: 0 };
-}
-
-function policiesOf({ trust, policies }: GatewayOptions): readonly Policy[] {
-  if (policies) return policies;
-  return typeof trust === 'object' && trust.policy ? [trust.policy] : [];
+/** The configured log, or else the one that the spool has pinned. */
+function trustOf(options: GatewayOptions, { vkey }: SpoolState): Trust | undefined {
+  const trust = options.trust ?? vkey;
+  return typeof trust === 'string' ? { log: parseVkey(trust) } : trust;
 }
 
 function isLostResponse(error: unknown): boolean {

@@ -29,11 +29,9 @@ function openLossyClient() {
     now: () => time,
     jitter: () => 0.5,
     sleep,
-    trust: () => ({ log: parseVkey(vkey) }),
+    trust: { log: parseVkey(vkey) },
     pin: () => Promise.resolve(),
-    follow: undefined,
     onRollback: () => undefined,
-    headStore: { load: () => Promise.resolve(undefined), save: () => Promise.resolve() },
     signal: new AbortController().signal,
   });
   return { client, urls };

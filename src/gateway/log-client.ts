@@ -1,43 +1,29 @@
 // The gateway's client for the log. It sends to any node and verifies proofs against the configured
 // vkey, or the one pinned on first use.
 import { z } from 'zod';
-import { openTree } from '../replay/tile-reader.ts';
-import { openHttpFiles } from '../archive/http-files.ts';
-import { openPrivateReaders } from '../archive/private-reader.ts';
 import { parseAppendResponse } from '../protocol/proofs/receipt-verify.ts';
-import { latest } from '../client/proof-requests.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
 import { createCaller, type Caller, type CallerOptions } from '../client/request-retry.ts';
 import { isRejection } from '../client/classify-response.ts';
 import { createClient, openSession } from '../client/client.ts';
-import { resolveEndpoints } from '../client/endpoint-resolver.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
-import { logAndSuccessor, type SeriesOptions } from '../client/series.ts';
-import { rotationOnlyStore, type HeadStore } from '../client/verified-head.ts';
-import { get, linearizableSession, postJson, type Session } from '../client/session.ts';
+import { get, postJson, type Session } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeHex, decodeUtf8, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { formatVkey, parseVkey } from '../crypto/vkey.ts';
+import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
-import { acceptReceipt, archiveReader, hasCode, nodeReader, upToSize } from './log-reader.ts';
-import { isClosedHead } from './head-store.ts';
+import { acceptReceipt, hasCode, nodeReader } from './log-reader.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
   /** Undefined until the log has been reached for the first time. */
-  readonly trust: () => Trust | undefined;
+  readonly trust: Trust | undefined;
   /** Persists the vkey trusted on first use. */
   readonly pin: (vkey: string) => Promise<void>;
-  /** If set, switches to the successor of a closed log. The endpoints must cover both logs. */
-  readonly follow: Pick<SeriesOptions, 'policies' | 'acceptLoss'> | undefined;
-  /** If set, events of any other tenant block delivery. No name means the default tenant. */
-  readonly onlyTenant?: { readonly name: string | undefined } | undefined;
   /** The log contradicts a state that it signed earlier, as it does after a restore. */
   readonly onRollback: (error: QedError) => void;
-  /** Stores verified key rotations. */
-  readonly headStore: HeadStore;
   /** Cancels pending requests. */
   readonly signal: AbortSignal;
 }
@@ -61,41 +47,27 @@ const list = z.looseObject({
   free: z.int().nullable(),
 });
 
-/** The clients for one log. */
 interface Connection {
-  readonly vkey: string;
-  readonly endpoints: readonly string[];
   readonly caller: Caller;
   readonly session: Session;
 }
 
 export function createLogClient(options: LogClientOptions): LogClient {
-  const { now, signal, endpoints, apiKey, transport, sleep, onlyTenant } = options;
-  const shared = { apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
+  const { now, signal, endpoints, apiKey, transport, sleep } = options;
+  const shared = { endpoints, apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
   const credential = readCredential(apiKey, undefined);
+  let { trust } = options;
   let connection: Connection | undefined;
   let timeoutFactor = 1;
-  /** After an error, other endpoints may serve the log. */
-  let isStale = false;
-  /** After a rollback the verified head is discarded, but never a closing or the newest key. */
-  let rolledBack: { readonly vkey: string; readonly trust: Trust } | undefined;
-
-  function verification(trust: Trust): { readonly trust: Trust; readonly headStore: HeadStore } {
-    const { headStore } = options;
-    if (rolledBack?.vkey !== formatVkey(trust.log)) return { trust, headStore };
-    const load = () => headStore.load().then((saved) => (isClosedHead(saved) ? saved : undefined));
-    return { trust: rolledBack.trust, headStore: { ...headStore, load } };
-  }
 
   /** Any error makes the delivery compare the log with the spool again. */
   async function read<Result>(work: (session: Session) => Promise<Result>): Promise<Result> {
-    const { vkey, session } = await connect();
+    const { session } = await connect();
     try {
       return await work(session);
     } catch (error) {
-      isStale = true;
-      if (hasCode(error, 'head-rollback', 'consistency-mismatch', 'key-retired', 'retired-key-misused')) {
-        rolledBack = { vkey, trust: session.trust! };
+      if (hasCode(error, 'head-rollback', 'consistency-mismatch')) {
+        // Discards the verified head, because the log may have been restored from its archive.
         connection = undefined;
         options.onRollback(error);
       }
@@ -106,37 +78,24 @@ export function createLogClient(options: LogClientOptions): LogClient {
   }
 
   async function connect(): Promise<Connection> {
-    const trust = options.trust() ?? (await trustOnFirstUse());
-    const vkey = formatVkey(trust.log);
-    if (connection?.vkey === vkey && !isStale) return connection;
-    const own = options.follow
-      ? (await resolveEndpoints(transport, endpoints)).get(trust.log.name)
-      : endpoints;
-    if (!own) throw new QedError('unreachable', `no endpoint serves ${vkey}`);
-    isStale = false;
-    if (connection?.vkey === vkey && connection.endpoints.join() === own.join()) return connection;
+    if (connection) return connection;
+    trust ??= await trustOnFirstUse();
     const attemptMs = SEND_MS * TIMEOUT_FACTOR_MAX;
     const caller = createCaller({
       ...options,
       // The log would move events of the default tenant to the tenant of a key without its suffix.
       transport: detectMissingSuffix(transport, credential.secret, credential.tenant),
       apiKey: credential.secret,
-      endpoints: own,
       attemptMs,
       readFrom: 'leader',
       discover: true,
     });
-    const session = openSession({
-      ...shared,
-      ...verification(trust),
-      endpoints: own,
-      primitives,
-    });
-    return (connection = { vkey, endpoints: own, caller, session });
+    const session = openSession({ ...shared, trust, primitives });
+    return (connection = { caller, session });
   }
 
   async function trustOnFirstUse(): Promise<Trust> {
-    const { vkey } = await createClient({ ...shared, endpoints, trust: 'none' }).info();
+    const { vkey } = await createClient({ ...shared, trust: 'none' }).info();
     await options.pin(vkey);
     return { log: parseVkey(vkey) };
   }
@@ -151,10 +110,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
       return result;
     } catch (error) {
       timeoutFactor = Math.min(2 * timeoutFactor, TIMEOUT_FACTOR_MAX);
-      isStale = true;
-      // A static archive has no gateway routes. It may be all that is left of a log that ended.
-      if (options.follow && hasCode(error, 'not-found'))
-        throw new QedError('log-closed', `the log accepts no events: ${error.message}`, { cause: error });
       throw error;
     }
   }
@@ -202,14 +157,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
             hint: 'Drain the spool with an unbound key first.',
           },
         );
-      if (onlyTenant && events.some(({ tenant }) => tenant !== onlyTenant.name))
-        throw new QedError(
-          'forbidden',
-          `cannot deliver: the spool has events of another tenant than ${onlyTenant.name === undefined ? 'the default tenant' : JSON.stringify(onlyTenant.name)}`,
-          {
-            hint: 'If the spool came from a tenant, name it with --tenant; events of other tenants are forged. If it is your own, restart without --accept-loss.',
-          },
-        );
       const { caller } = await connect();
       const items = events.map(itemOf);
       const headers = {
@@ -228,64 +175,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
     },
     has: (location) => read((session) => nodeReader(session).has(location)),
     recover: (...query) => read((session) => nodeReader(session).recover(...query)),
-    async next() {
-      const { vkey, endpoints: urls } = await connect();
-      if (!options.follow)
-        throw new QedError(
-          'log-closed',
-          'cannot deliver: the log was closed and --follow-successor is not set',
-          {
-            hint: 'Start the gateway with --follow-successor, and add the nodes of the successor to --to.',
-          },
-        );
-      const { trust, headStore } = verification(options.trust()!);
-      const trusted = formatVkey(trust.log);
-      const followed = new Map<string, string>();
-      const rotationsOf = (log: string): HeadStore =>
-        rotationOnlyStore(
-          () => followed.get(log),
-          (text) => Promise.resolve(followed.set(log, text)),
-        );
-      const [closed, next] = await logAndSuccessor({
-        ...shared,
-        endpoints,
-        trust: trusted,
-        ...options.follow,
-        primitives,
-        // Prevents the holder of a retired key from closing the log.
-        headStoreOf: (log) => (log === trusted ? headStore : rotationsOf(log)),
-      });
-      if (!closed?.end) {
-        throw new QedError('unreachable', `cannot deliver to ${vkey}: an endpoint accepts no events`, {
-          hint: 'Name only nodes with --to while the log is open.',
-        });
-      }
-      if (!next) throw new QedError('log-closed', `${vkey} was closed without a successor`);
-      const { end } = closed;
-      const successor = {
-        vkey: next.vkey,
-        old: closed.origin,
-        last: end.size - 1,
-        followed: followed.get(next.vkey),
-      };
-      const position = await getJson('/gateways/0', row).catch((error: unknown) => {
-        if (!hasCode(error, 'log-closed')) throw error;
-      });
-      if (!position) {
-        const files = openHttpFiles({ urls, apiKey: credential.secret, fetch: transport });
-        const tree = await openTree({ files, hash: nativeHash, checkpoint: end });
-        const final = archiveReader(tree, openPrivateReaders(files).headers);
-        return { vkey, next: successor, final, archivedSize: end.size };
-      }
-      return read(async (session) => {
-        // From here on, this session rejects responses from any earlier state.
-        const { signedSnapshot } = await latest(linearizableSession(session));
-        if (!equalBytes(signedSnapshot.snapshot.historyDigest, end.root))
-          throw new QedError('busy', `the nodes of ${closed.origin} do not serve its final state yet`);
-        const final = upToSize(nodeReader(session), end.size);
-        return { vkey, next: successor, final, archivedSize: position.archivedSize };
-      });
-    },
   };
 }
 

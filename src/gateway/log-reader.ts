@@ -1,4 +1,4 @@
-// Proves that a gateway's events are in a log: by receipts from its nodes, or from its archive.
+// Proves that a gateway's events are in a log, by receipts from its nodes.
 import { QedError } from '../base/errors.ts';
 import { latest, snapshot } from '../client/proof-requests.ts';
 import {
@@ -9,23 +9,15 @@ import {
   postJson,
   type Session,
 } from '../client/session.ts';
-import { concat, concatAll, encodeHex, encodeU64, equalBytes } from '../crypto/encoding.ts';
+import { concat, encodeHex, encodeU64, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import { labelDigest } from '../protocol/labels.ts';
 import {
   checkAppendResponse,
   parseAppendResponse,
   type AppendResponse,
 } from '../protocol/proofs/receipt-verify.ts';
-import { gatewaySaltKey, saltsOf } from '../protocol/salt.ts';
-import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
-import { blind, tenantFromSecret, tenantIdOf, type Tenant } from '../protocol/tenant.ts';
-import { readEvents, type ReplayedEvent } from '../replay/events.ts';
-import { type HeaderReader } from '../replay/log-source.ts';
-import { type Tree } from '../replay/tile-reader.ts';
-import { decodeEntry, ENTRY_KIND_AT, type Entry } from '../trees/history/entry.ts';
-import { TILE_WIDTH } from '../trees/history/position.ts';
+import { type Tenant } from '../protocol/tenant.ts';
+import { type Entry } from '../trees/history/entry.ts';
 import { type AcceptedEvent, type Location } from './spool.ts';
 
 export interface RangePosition {
@@ -48,13 +40,9 @@ export interface LogReader {
   readonly has: (location: Location) => Promise<boolean>;
   /**
    * Proves a prefix of the events, which is empty if the log has no such offset. Throws
-   * `receipt-mismatch` if it has other events there. None precedes version `since`.
+   * `receipt-mismatch` if it has other events there.
    */
-  readonly recover: (
-    events: readonly AcceptedEvent[],
-    at: RangePosition,
-    since: number,
-  ) => Promise<Inclusion>;
+  readonly recover: (events: readonly AcceptedEvent[], at: RangePosition) => Promise<Inclusion>;
 }
 
 export const NOT_INCLUDED: Inclusion = { locations: [], alerts: [] };
@@ -143,86 +131,4 @@ export function nodeReader(base: Session): LogReader {
         return acceptReceipt(attempt, response, events.slice(0, count), at, since);
       }),
   };
-}
-
-/** Proofs of the entries that a log has lost stay valid, so a proxy can replay them. */
-export function upToSize(reader: LogReader, size: number): LogReader {
-  return {
-    has: async (location) => location.version < size && (await reader.has(location)),
-    async recover(...query) {
-      const { locations, alerts } = await reader.recover(...query);
-      const kept = locations.filter(({ version }) => version < size);
-      return kept.length === 0 ? NOT_INCLUDED : { locations: kept, alerts };
-    },
-  };
-}
-
-/** An archive issues no receipts, so its headers are scanned for the salts of the offsets. */
-export function archiveReader(tree: Tree, headers: HeaderReader): LogReader {
-  async function* scan(since: number, kind: number): AsyncGenerator<readonly [ReplayedEvent, Uint8Array]> {
-    if (since >= tree.size) return;
-    for await (const { name, entries } of tree.bundles(Math.floor(since / TILE_WIDTH))) {
-      if (!entries.some((entry) => entry[ENTRY_KIND_AT] === kind)) continue;
-      const events = await readEvents(headers, hash, name.index * TILE_WIDTH, concatAll(entries));
-      for (const [i, event] of events.entries()) if (event.kind === kind) yield [event, entries[i]!];
-    }
-  }
-
-  let tenantSecret: Promise<Uint8Array | undefined> | undefined;
-  async function findTenantSecret(): Promise<Uint8Array | undefined> {
-    for await (const [{ payload }] of scan(0, tenantSecretEvent.kind))
-      return payload && tenantSecretEvent.decode(payload)?.secret;
-    return undefined;
-  }
-
-  async function matches(logged: ReplayedEvent, event: AcceptedEvent): Promise<boolean> {
-    if (event.tenant === undefined) return isSameEvent(logged, event, undefined);
-    const secret = await (tenantSecret ??= findTenantSecret());
-    return secret !== undefined && isSameEvent(logged, event, tenantFromSecret(hash, secret, event.tenant));
-  }
-
-  return {
-    async has({ version, batchId }) {
-      if (version >= tree.size) return false;
-      const { entries } = await tree.bundle(Math.floor(version / TILE_WIDTH));
-      return equalBytes(archivedBatchId(entries[version % TILE_WIDTH]!), batchId);
-    },
-    async recover(events, { range, saltSecret, offset }, since) {
-      const saltKey = gatewaySaltKey(hash, saltSecret, range);
-      const locations: Location[] = [];
-      let notStored: QedError | undefined;
-      for await (const [logged, entry] of scan(since, KIND.client)) {
-        if (!equalBytes(logged.header.salt, saltsOf(hash, saltKey, offset + locations.length, 1))) continue;
-        if (!(await matches(logged, events[locations.length]!)))
-          throw new QedError(
-            'receipt-mismatch',
-            `the archive has another event at version ${logged.version}`,
-          );
-        if (events[locations.length]!.event && !logged.header.stored)
-          notStored ??= new QedError('payload-not-stored', `version ${logged.version} has no stored payload`);
-        locations.push({ version: logged.version, range, batchId: archivedBatchId(entry) });
-        if (locations.length === events.length) break;
-      }
-      return { locations, alerts: notStored ? [notStored] : [] };
-    },
-  };
-}
-
-function archivedBatchId(bytes: Uint8Array): Uint8Array {
-  const entry = decodeEntry(bytes);
-  if (!entry) throw new QedError('archive-damaged', 'an entry of the archive is malformed');
-  return batchIdOf(entry);
-}
-
-function isSameEvent(
-  { eventDigest, header }: ReplayedEvent,
-  event: AcceptedEvent,
-  tenant: Tenant | undefined,
-): boolean {
-  return (
-    equalBytes(eventDigest, blind(hash, event.eventDigest, tenant)) &&
-    equalBytes(header.tenantId, tenantIdOf(tenant)) &&
-    header.given.length === event.labels.length &&
-    header.given.every((link, i) => equalBytes(link.labelDigest, labelDigest(hash, event.labels[i]!, tenant)))
-  );
 }

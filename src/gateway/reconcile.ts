@@ -4,7 +4,6 @@ import { canonicalJson } from '../crypto/canonical.ts';
 import { concat, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 
-const SUCCESSOR = encodeUtf8('qed gateway successor v1\0');
 const SALT_SECRET = encodeUtf8('qed gateway salt secret v1\0');
 
 /** The state of a range as reported by the log. */
@@ -36,11 +35,6 @@ export const leaveReasons: Readonly<Record<LeaveReason, string>> = {
   'log-put-back': 'the log has lost events that it had proven',
   abandoned: 'a receipt did not match its request',
 };
-
-/** Derives the gateway's secret for a successor log from its current one. */
-export function successorSecret(hash: Hash, secret: Uint8Array, vkey: string): Uint8Array {
-  return hash.digest(concat(SUCCESSOR, secret, encodeUtf8(vkey))).slice(0, SECRET_BYTES);
-}
 
 /** Derives the secret for the salts of the events that were accepted under this nonce. */
 export function saltSecretOf(hash: Hash, secret: Uint8Array, nonce: string): Uint8Array {

@@ -92,16 +92,12 @@ const stateSchema = z.strictObject({
   isOurs: z.boolean(),
   /** The offset of the first event in the current range. */
   rangeStart: z.int(),
-  /** Events before this offset are in an earlier log, or their loss was already reported. */
+  /** The loss of events before this offset was already reported. */
   logStart: z.int(),
   /** The range before this one, and why it was left. */
   follows: z.strictObject({ range: z.int(), why: z.string() }).optional(),
   /** The log's verifier key, once known. */
   vkey: z.string().optional(),
-  /** The vkeys of the logs that the gateway has left for their successors, oldest first. */
-  predecessors: z.array(z.string()).optional(),
-  /** The head that was verified when the log's key was rotated last, or at its closing, as JSON. */
-  followed: z.string().optional(),
   /** Events before this cursor are proven to be in the log. A restore can move it back. */
   proven: cursorSchema,
   /** Events before this cursor cannot be delivered again. */

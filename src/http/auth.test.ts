@@ -46,7 +46,7 @@ describe('authorization', () => {
     verify: [
       { method: 'POST', url: '/proofs/incremental' },
       { method: 'POST', url: '/proofs/label', body: { kind: 2 } },
-      ...['/snapshots/latest', '/snapshots/0', '/checkpoint', '/rotations', '/successor'].map((url) => ({
+      ...['/snapshots/latest', '/snapshots/0', '/checkpoint', '/rotations'].map((url) => ({
         url,
       })),
     ],
@@ -55,8 +55,8 @@ describe('authorization', () => {
       { url: '/events?detail=headers' },
       { method: 'POST', url: '/proofs/label', body: { label: 'a', limit: 0 } },
     ],
-    admin: ['/erasures', '/retention', '/rotate', '/close'].map((url) => ({ method: 'POST', url })),
-    anyone: ['/info', '/info/shards', '/healthcheck', '/openapi.json', '/docs', '/nothing'].map((url) => ({
+    admin: ['/erasures', '/retention', '/rotate'].map((url) => ({ method: 'POST', url })),
+    anyone: ['/info', '/info/shards', '/healthcheck', '/openapi.json', '/nothing'].map((url) => ({
       url,
     })),
   };

@@ -70,7 +70,7 @@ export interface Access {
   readonly mayLackKeys?: boolean;
   /** True once the node knows that it has left its cluster, whose erasures no longer reach it. */
   readonly isRemoved?: boolean;
-  /** Names of logged keys that this node rejects. A closed log cannot log a revocation. */
+  /** Names of logged keys that this node rejects. Unlike a revocation, it needs no quorum. */
   readonly deniedKeys?: ReadonlySet<string> | undefined;
   /** How long logged keys can read without a leader. Default: one day. */
   readonly keyGraceMs?: number | undefined;

@@ -230,8 +230,6 @@ export const infoResponse = z
     leaderId: z.string().nullable(),
     term: z.int(),
     version: version.nullable().describe('the last version; null while the log is empty'),
-    isClosed: z.boolean().describe('whether the log was closed; GET /successor proves it'),
-    follows: z.string().nullable().describe('the origin of the predecessor log, or null'),
     httpAddr: address,
     mgmtAddr: address,
     raftAddr: address,

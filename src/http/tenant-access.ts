@@ -3,7 +3,7 @@
 import { type IncomingHttpHeaders } from 'node:http';
 import { QedError } from '../base/errors.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { isPublicKind, isTenantKind, KIND } from '../protocol/entry-kinds.ts';
+import { isTenantKind, KIND } from '../protocol/entry-kinds.ts';
 import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
 import { BOUND_KEY_PREFIX, TOKEN_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { type AppendRequest } from '../state/request.ts';
@@ -46,9 +46,8 @@ export function bindEvents<Events extends Pick<AppendRequest, 'eventDigests' | '
 export function authorizeChains(access: Access, credential: Credential, query: ChainRequest): ChainRequest {
   const chains = query.chains ?? [query];
   for (const { kind = KIND.client, label } of chains) {
-    const permission = permissionFor(kind, query.tenant);
-    checkAccess(access, permission, credential);
-    if (permission !== 'verify' && credential.label !== undefined && label !== credential.label)
+    checkAccess(access, permissionFor(kind), credential);
+    if (credential.label !== undefined && label !== credential.label)
       throw new QedError('forbidden', 'the token is bound to another label');
   }
   const hasEvents = chains.some(({ kind = KIND.client }) => kind === KIND.client || kind === KIND.erasure);
@@ -56,9 +55,7 @@ export function authorizeChains(access: Access, credential: Credential, query: C
   return { ...query, tenant: tenantFor(credential, query.tenant) };
 }
 
-function permissionFor(kind: number, tenant: string | undefined): Permission {
-  // With a tenant, the path of the index proof would link a guessed name to its id.
-  if (isPublicKind(kind)) return tenant === undefined ? 'verify' : 'read-tenant';
+function permissionFor(kind: number): Permission {
   if (isTenantKind(kind)) return 'read-tenant';
   return kind === KIND['tenant-secret'] ? 'tenant-secret' : 'read-private';
 }

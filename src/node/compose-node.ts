@@ -48,10 +48,9 @@ export interface NodeParts {
   readonly openLog: (hooks: NodeHooks) => Promise<ClusterEngine>;
   readonly hash: Hash;
   readonly storageBytes: Gauges['storageBytes'];
-  readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs'>;
+  readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs' | 'timeoutMs'>;
   /** Rejects appends and new members (marker-files.ts). */
   readonly isReadOnly?: boolean | undefined;
-  readonly knownEnd?: Node['knownEnd'];
   readonly tracing?: Tracing | undefined;
 }
 
@@ -67,7 +66,6 @@ const CATCH_UP_WAIT_MS = 20_000;
 export async function composeNode(parts: NodeParts, options: NodeOptions): Promise<Node> {
   const { identity, state, hash, tracing } = parts;
   const { onEvent = () => undefined } = options;
-  identity.signer.follow(() => state.view.rotations);
   const runtime: Runtime = { services: [], tasks: [], leavesAt: Infinity };
   const { services } = runtime;
   const health = createHealth(parts, options, runtime);
@@ -75,7 +73,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     appliedIndex: state.position,
     flush: () => state.flush({ durable: true }),
     serve: (path) => servePeer(services, path),
-    accepts: (record) => services.length > 0 && acceptsForwarded(services, record),
+    accepts: (record) => !!runtime.clocks && acceptsForwarded(runtime.clocks, record),
     canParticipate: () =>
       !!runtime.rollbackDetector?.mayParticipate() && performance.now() < runtime.leavesAt,
     onEvent,
@@ -105,18 +103,17 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     identity,
     reader,
     isReadOnly: parts.isReadOnly,
-    knownEnd: parts.knownEnd,
     isCatchingUp: () => pipeline().applier.lagError() !== undefined,
     checkClock: context.checkClock,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),
     checkpoints: createCheckpoints(context, reader, parts, runtime),
     health,
-    services,
     close: () => closeNode(context, runtime),
   };
   for (const { service } of options.features) if (service) services.push(service(node, context));
   const clocks = registerClockGuard(context);
+  runtime.clocks = clocks;
   services.push(withheldPayloadService(context));
   // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
@@ -136,6 +133,7 @@ interface Runtime {
   readonly services: Service[];
   readonly tasks: BackgroundTask[];
   leavesAt: number;
+  clocks?: ClockSkewGuard;
   forkGuard?: ForkGuard;
   rollbackDetector?: RollbackDetector;
   pipeline?: Pipeline;
@@ -150,7 +148,6 @@ function createHealth(parts: NodeParts, { metrics, onEvent }: NodeOptions, runti
       if (error.code === 'head-rollback') runtime.leavesAt = performance.now() + LEAVE_MS;
     },
     () => runtime.pipeline?.applier.lagError(),
-    parts.identity.signer.keyError,
     () => runtime.readiness?.error(),
   );
   if (parts.isReadOnly) health.reportWriteFailure(readOnlyError('append'));
@@ -240,7 +237,6 @@ function registerClockGuard(context: NodeContext): ClockSkewGuard {
   });
   context.services.push({
     handle: clocks.handle,
-    accepts: (_requests, time) => clocks.accepts(time),
     start() {
       const time = lastTime() ?? 0;
       if (time > now() + AHEAD_MS_MAX) onEvent({ kind: 'future-timestamp', time });
@@ -296,7 +292,6 @@ function openNodePipeline(context: NodeContext, onApplied: () => void): Promise<
     limits: context.limits,
     onPrepared: signed.prepare,
     async admit() {
-      // Every record passes here, including the one that closes the log.
       health.checkWritable();
       await context.checkClock();
     },
@@ -312,7 +307,7 @@ function openNodePipeline(context: NodeContext, onApplied: () => void): Promise<
 }
 
 function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): void {
-  const { identity, state, log, health, onEvent } = context;
+  const { state, log, health, onEvent } = context;
   const { applier } = context.pipeline();
   const readiness = startReadiness({
     status: log.status,
@@ -325,11 +320,7 @@ function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): v
   runtime.leaderTasks = startLeaderTasks({
     log,
     state,
-    isStuck: () =>
-      readiness.isStalled() ||
-      applier.failure !== undefined ||
-      state.divergence !== undefined ||
-      !!identity.signer.keyError(),
+    isStuck: () => readiness.isStalled() || applier.failure !== undefined || state.divergence !== undefined,
     compareMs: context.compareMs,
     onDivergence: health.reportWriteFailure,
     onFailure: (error) => onEvent({ kind: 'leader-task-failed', error }),

@@ -106,7 +106,6 @@ export interface Node {
   readonly cluster: Cluster;
   readonly checkpoints: Checkpoints;
   readonly health: Pick<HealthWatch, 'status' | 'checkWritable' | 'reportCorruption' | 'reportWriteFailure'>;
-  readonly services: readonly Service[];
   readonly close: () => Promise<void>;
 }
 

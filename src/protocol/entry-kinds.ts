@@ -3,8 +3,6 @@ export const KIND = {
   client: 0,
   erasure: 1,
   rotation: 2,
-  closing: 3,
-  predecessor: 4,
   retention: 5,
   rules: 6,
   'tenant-secret': 7,
@@ -14,22 +12,17 @@ export const KIND = {
   access: 11,
 } as const;
 
-const NAMES: readonly string[] = Object.keys(KIND);
+const NAMES = new Map<number, string>(Object.entries(KIND).map(([name, kind]) => [kind, name]));
 
 /** Undefined for an unknown kind. */
 export function kindName(kind: number): string | undefined {
-  return NAMES[kind];
+  return NAMES.get(kind);
 }
 
 /** The kind of the system chain with this display name, `qed:<type>`. */
 export function kindOfChainName(name: string): number | undefined {
-  const kind = NAMES.findIndex((type) => name === `qed:${type}`);
-  return kind > KIND.client ? kind : undefined;
-}
-
-/** True if headers, payloads and the chain of this kind need no credential. */
-export function isPublicKind(kind: number): boolean {
-  return kind >= KIND.rotation && kind <= KIND.predecessor;
+  const kind = Object.entries(KIND).find(([type]) => name === `qed:${type}`)?.[1];
+  return kind === KIND.client ? undefined : kind;
 }
 
 /** True if events of this kind can belong to a named tenant. */

@@ -5,7 +5,6 @@ import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { shapeViolation } from '../protocol/batch-rules.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { systemEventOf } from '../protocol/system-events/index.ts';
 import {
   decodeEntry,
   ENTRY_BYTES,
@@ -27,7 +26,6 @@ const SIGNED_RULES = [
   'index-digest',
   'system-event',
   'derived-labels',
-  'take-over',
 ] as const;
 
 /** The other rules depend on the source, the verifier's clock or its software version. */
@@ -79,22 +77,19 @@ export function checkBatches(
       );
     if (entry.time < (previous?.time ?? 0))
       return violation('time', version, 'time-backwards', `the timestamp decreases at version ${version}`);
-    const order = previous && orderViolation(previous, entry);
-    if (order !== undefined)
-      return violation('order', version, 'log-invalid', `the entry at version ${version} ${order}`);
+    if (previous && equalBytes(previous.indexDigest, entry.indexDigest))
+      return violation(
+        'order',
+        version,
+        'log-invalid',
+        `the entry at version ${version} continues a batch that had ended`,
+      );
     const shape = shapeViolation(entries);
     if (shape !== undefined)
       return violation('batch-shape', version, 'log-invalid', `the batch from version ${version} ${shape}`);
     previous = entry;
   }
   return undefined;
-}
-
-function orderViolation(previous: Entry, { kind, indexDigest }: Entry): string | undefined {
-  if (systemEventOf(previous.kind)?.position === 'last') return 'follows the closing of the log';
-  if (systemEventOf(kind)?.position === 'first')
-    return 'names a predecessor, but is not the first event of the log';
-  return equalBytes(previous.indexDigest, indexDigest) ? 'continues a batch that had ended' : undefined;
 }
 
 /** Readers without a key learn the current log key from the published list. */

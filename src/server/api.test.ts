@@ -396,15 +396,6 @@ describe('linearizable reads', () => {
     }
   });
 
-  it('does not report a log as open if the node cannot catch up', async () => {
-    const lost = await open({
-      linearize: () => Promise.reject(new QedError('no-leader', 'the cluster has no leader')),
-    });
-    expect(await rejection({ url: '/successor' }, 404, lost)).toMatchObject({ code: 'not-found' });
-    const query = { url: '/successor?linearizable=true' };
-    expect(await rejection(query, 503, lost)).toMatchObject({ code: 'no-leader' });
-  });
-
   it('is enabled only by the value true', async () => {
     await add('a');
     for (const value of ['', 'yes', 'TRUE', '1', 'true&linearizable=true']) {
@@ -1042,12 +1033,10 @@ describe('API documentation', () => {
       'GET /snapshots',
       'GET /snapshots/latest',
       'GET /snapshots/{version}',
-      'GET /successor',
       'GET /tile/{*}',
       'GET /trace',
       'GET /whoami',
       'POST /add',
-      'POST /close',
       'POST /erasures',
       'POST /events',
       'POST /events/bulk',
@@ -1076,23 +1065,6 @@ describe('API documentation', () => {
       Array.from(JSON.stringify(document).matchAll(/#\/components\/schemas\/(\w+)/g), ([, name]) => name),
     );
     expect(Object.keys(document.components.schemas).sort()).toEqual([...used].sort());
-  });
-
-  it('is a self-contained page whose policy allows its style', async () => {
-    const page = await api.app.inject({ url: '/docs' });
-    expect(page.headers['content-type']).toBe('text/html; charset=utf-8');
-    expect(page.body).not.toMatch(/<script|src=|url\(|https?:\/\//);
-    const style = /<style>(.*)<\/style>/s.exec(page.body)?.[1] ?? '';
-    const styleHash = createHash('sha256').update(style).digest('base64');
-    expect(page.headers['content-security-policy']).toContain(`style-src 'sha256-${styleHash}'`);
-    expect(page.body).toContain('<code>POST /events/bulk</code>');
-    expect(page.headers).toMatchObject({
-      'x-content-type-options': 'nosniff',
-      'x-frame-options': 'SAMEORIGIN',
-      'referrer-policy': 'no-referrer',
-      'cross-origin-opener-policy': 'same-origin',
-    });
-    expect(page.headers['strict-transport-security']).toBeUndefined();
   });
 });
 

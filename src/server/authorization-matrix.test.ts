@@ -28,11 +28,11 @@ const EVERYONE = [...VALID, ...Object.keys(UNUSABLE)];
 
 /** `isPublic` routes need no key by default. */
 const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: string; post?: string }[] = [
-  { allowed: EVERYONE, get: '/info /info/shards /healthcheck /livez /readyz /metrics /openapi.json /docs' },
+  { allowed: EVERYONE, get: '/info /info/shards /healthcheck /livez /readyz /metrics /openapi.json' },
   {
     allowed: VALID,
     isPublic: true,
-    get: `/checkpoint /snapshots /snapshots/latest /snapshots/:version /rotations /successor
+    get: `/checkpoint /snapshots /snapshots/latest /snapshots/:version /rotations
       /gateways /gateways/:range`,
     post: '/proofs/incremental /proofs/label',
   },
@@ -54,7 +54,7 @@ const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: st
   {
     allowed: ADMINS,
     get: '/keys /members /alerts /trace',
-    post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules /rotate /close
+    post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules /rotate
       /join /leave /transfer-leadership /drills/delay /drills/cut`,
   },
 ];

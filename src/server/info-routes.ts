@@ -50,10 +50,9 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
         term,
         version: node.reader.version ?? null,
       };
-      const extra = Object.fromEntries(node.services.flatMap(({ info }) => Object.entries(info?.() ?? {})));
       return sendJson(
         reply,
-        JSON.stringify({ ...who, keepsEvents, ...state, ...extra, ...addresses(), embedOrigins, software }),
+        JSON.stringify({ ...who, keepsEvents, ...state, ...addresses(), embedOrigins, software }),
       );
     },
   );

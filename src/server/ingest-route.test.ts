@@ -112,7 +112,7 @@ it('logs each record once when a key is reused with additional records', async (
 
 it.each([
   ['rate-limited', 429, {}, 6],
-  ['log-closed', 503, {}, 6],
+  ['store-full', 503, {}, 6],
   ['no-leader', 503, KEY, 3],
 ] as const)('resumes after %s in the second part', async (code, status, headers, finalSize) => {
   const { writer } = api.node;

@@ -124,7 +124,7 @@ export function labelRoutes(app: App, node: Node, access: () => Access, schedule
         tags: ['prove'],
         summary: 'Find events by label, with a completeness proof',
         description:
-          'Needs the scope `read`, except for kinds 2 to 4. Large payloads shorten a page. ' +
+          'Needs the scope `read`. Large payloads shorten a page. ' +
           'For the next page, add `at`, `head` and `position`.',
         body: labelBody,
         response: { 200: labelResponse, ...errorResponses },

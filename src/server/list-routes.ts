@@ -22,7 +22,6 @@ import { checkConnected, NDJSON, sendJson, type App } from '../http/create-serve
 import { type Node } from '../node/node.ts';
 import { linearizableHook, linearizableQuery } from '../http/linearizable-reads.ts';
 import { errorResponses, listResponse, byVersion, versionOf } from '../http/schemas.ts';
-import { isPublicKind } from '../protocol/entry-kinds.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
 export interface ReadersLimits {
@@ -160,11 +159,9 @@ export function listRoutes(
   async function pageOf(reply: FastifyReply, query: ListQuery, at?: number): Promise<ListJson> {
     const { request } = reply;
     const { reader } = node;
-    const { from, limit, detail } = query;
+    const { limit, detail } = query;
     const end = at === undefined ? undefined : (await reader.covering(at)).signedSnapshot.snapshot.version;
-    const isSingle = limit === 1 || (reader.isClosed && from === reader.version);
-    const isPublic = isSingle && hasVersion(from) && isPublicKind(reader.entry(from).kind);
-    authorize(request, isPublic ? 'entries' : detail);
+    authorize(request, detail);
     return schedule(reply, async () => {
       const { proof, signed } = await reader.list(query, end);
       if (detail !== 'entries' && proof.entries.length > 0)
@@ -262,9 +259,7 @@ export function listRoutes(
       schema: {
         tags: ['read'],
         summary: 'Get the event at a version, as a page with one entry',
-        description:
-          'An erased payload is replaced by the proof of its erasure. ' +
-          'Rotation, closing and predecessor events are as public as checkpoints.',
+        description: 'An erased payload is replaced by the proof of its erasure.',
         querystring: eventQuery,
         params: byVersion,
         response: { 200: listResponse, ...errorResponses },

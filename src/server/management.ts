@@ -110,9 +110,9 @@ function memberRoutes(app: App, node: Node): void {
       leaderId !== undefined && (transferee === undefined ? leaderId !== before : leaderId === transferee);
     await pollUntil(() => isChanged(node.cluster.leader()?.nodeId));
     const after = node.cluster.leader()?.nodeId;
-    const successor = transferee ?? after;
-    if (successor !== undefined && successor !== before)
-      await logMembership(node, request, 'transfer', successor);
+    const leaderId = transferee ?? after;
+    if (leaderId !== undefined && leaderId !== before)
+      await logMembership(node, request, 'transfer', leaderId);
     return sendJson(reply, JSON.stringify({ leaderId: after ?? null }));
   });
 }

@@ -247,19 +247,14 @@ describe('POST /v1/logs', () => {
     else expect(readProtobuf('Scope', new Uint8Array(response.rawPayload)).version).toMatch(/\w+ \w+/);
   });
 
-  it.each([
-    'busy',
-    'no-leader',
-    'outcome-unknown',
-    'diverged',
-    'store-corrupt',
-    'log-closed',
-    'bug',
-  ] as const)('lets the exporter retry when the node returns %s', async (code) => {
-    Object.assign(api.node.writer, { add: () => Promise.reject(new QedError(code, 'not now')) });
-    const response = await inject(exportOf([said('a')]), { 'content-type': JSON_TYPE });
-    expect([response.statusCode, response.headers['retry-after']]).toEqual([503, '1']);
-  });
+  it.each(['busy', 'no-leader', 'outcome-unknown', 'diverged', 'store-corrupt', 'bug'] as const)(
+    'lets the exporter retry when the node returns %s',
+    async (code) => {
+      Object.assign(api.node.writer, { add: () => Promise.reject(new QedError(code, 'not now')) });
+      const response = await inject(exportOf([said('a')]), { 'content-type': JSON_TYPE });
+      expect([response.statusCode, response.headers['retry-after']]).toEqual([503, '1']);
+    },
+  );
 
   it('requires an API key if appends do', async () => {
     const { app, close } = await openTestApi({

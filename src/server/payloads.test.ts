@@ -4,7 +4,6 @@ import { nativeDigest } from '../crypto/hash-node.ts';
 import { type Access } from '../http/auth.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { closeLog } from '../features/closing/service.ts';
 import { clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 
 const SECRET = 'diagnosis of alice';
@@ -88,12 +87,6 @@ it('returns payloads without a key if they are public, or if the node has no key
     { keys: [], readsNeedKey: false },
   ])
     for (const body of await responses()) expect(body).toContain(SECRET);
-});
-
-it('returns the closing event without a key', async () => {
-  await closeLog(api.node, null);
-  expect((await clientWith(undefined).list({ from: 1 }).next()).value?.text).toContain('closed');
-  for (const body of await responses()) expect(body).not.toContain(SECRET);
 });
 
 it('lets an append-only key verify its receipts where all reads need a key', () =>

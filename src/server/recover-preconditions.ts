@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { readNext } from '../archive/largest-checkpoint.ts';
-import { readClosure } from '../archive/successor-file.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { resolveCurrentKey } from '../archive/rotations.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
@@ -72,8 +71,6 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
     name: 'archive',
     success: NOTHING_NEWER,
     async run() {
-      if ((await readClosure(files, log))?.closedAt === null)
-        throw new QedError('head-rollback', 'a successor log has replaced this log');
       const key = await resolveCurrentKey(files, log);
       const archived = openNote(await readNote(files, CHECKPOINT), key);
       const { checkpoint, isCorrupt } = await readNext(files, log);

@@ -35,8 +35,6 @@ import {
 import { FEATURES } from '../features/index.ts';
 import { startAccessLog } from '../features/usage/access-log.ts';
 import { TABLES } from '../features/tables.ts';
-import { hasMarker } from '../node/safety/marker-files.ts';
-import { QedError } from '../base/errors.ts';
 
 export interface ServerOptions extends Omit<
   OpenNodeOptions,
@@ -97,10 +95,6 @@ const anyPort: ListenConfig = {
 
 export async function startServer(options: ServerOptions): Promise<Server> {
   const { access, logger, software, tls } = options;
-  if (hasMarker(options.path, 'succeeding'))
-    throw new QedError('node-mismatch', `cannot open ${options.path}: the successor log is incomplete`, {
-      hint: 'Run qed successor again.',
-    });
   const metrics = createMetrics();
   let publishing: Publishing | undefined;
   let archive: NodeArchive | undefined;

@@ -224,8 +224,7 @@ async function* unpack(plain: AsyncIterable<Uint8Array>, hold: Hold): AsyncGener
 export function setErrorStatus(thrown: unknown, request: FastifyRequest, reply: FastifyReply): QedError {
   const error = toPublicError(thrown, request);
   const { code, kind, retryAfterSeconds = 1 } = error;
-  // `log-closed` is retryable, because the shipper may be redirected to the successor.
-  const isFinal = kind === 'caller' && code !== 'log-closed';
+  const isFinal = kind === 'caller';
   reply.code(isFinal || code === 'rate-limited' ? errorTable[code].status : 503);
   if (!isFinal) reply.header('retry-after', String(retryAfterSeconds));
   if (code === 'unauthorized') reply.header('www-authenticate', 'Bearer, Basic realm="qed"');

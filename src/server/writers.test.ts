@@ -1,11 +1,10 @@
 // What one writer can and cannot do to the events of others.
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
+import { userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
-import { closeLog, initSuccessor } from '../features/closing/service.ts';
 import { addedResponse } from '../http/schemas.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { closingEvent, predecessorEvent } from '../protocol/system-events/closing.ts';
 
 const options = { api: { access: administrators('alice', 'mallory') } };
 
@@ -32,7 +31,7 @@ it('logs the tenant secret once, before concurrent first events of named tenants
     expect(tenants).toEqual(['a', 'a']);
   }));
 
-it('returns the original receipt for a retry, even after a policy change and closing', () =>
+it('returns the original receipt for a retry, even after a policy change', () =>
   withApi(options, async (api) => {
     const add = async () =>
       addedResponse.parse(
@@ -40,8 +39,6 @@ it('returns the original receipt for a retry, even after a policy change and clo
       ).receipt;
     const { history: _, ...first } = await add();
     await postAs(api, 'alice', '/retention', { lifetimeMs: 1_000 });
-    expect(await add()).toMatchObject(first);
-    await closeLog(api.node, null);
     expect(await add()).toMatchObject(first);
   }));
 
@@ -60,19 +57,8 @@ it('does not acknowledge an OTLP export whose idempotency key was taken for othe
     });
   }));
 
-it('does not take client events for a predecessor or closing event', async () => {
-  const predecessor = { origin: 'other.example/login', root: new Uint8Array(32), size: 5 };
-  await withApi({}, async (api) => {
-    await clientOf(api).addBulk([
-      predecessorEvent.encode(predecessor),
-      closingEvent.encode({ successor: null }),
-    ]);
-    expect((await api.app.inject('/info')).json()).toMatchObject({ follows: null, isClosed: false });
-    await expect(initSuccessor(api.node, predecessor)).rejects.toMatchObject({ code: 'node-mismatch' });
-  });
-  await withApi({}, async ({ app, node }) => {
-    await initSuccessor(node, predecessor);
-    await closeLog(node, null);
-    expect((await app.inject('/info')).json()).toMatchObject({ follows: predecessor.origin, isClosed: true });
-  });
-});
+it('does not take a client event for the system event with the same payload', () =>
+  withApi({}, async (api) => {
+    await clientOf(api).add(userRule.events![0]!);
+    expect([api.node.reader.entry(0).kind, api.node.reader.view.rules.size]).toEqual([KIND.client, 0]);
+  }));

@@ -3,6 +3,7 @@ import { applyRecord, idOf, payloadRequest, recordBytes } from '../../testutils/
 import {
   append,
   erasureRequest,
+  exportBatches,
   openState,
   retentionRequest,
   saltedRequest,
@@ -14,11 +15,11 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { labelDigest } from '../protocol/labels.ts';
 import { requestSaltKey, saltsOf } from '../protocol/salt.ts';
-import { encodePredecessor } from '../protocol/system-events/closing.ts';
 import { eventDigestOf, tenantFromSecret } from '../protocol/tenant.ts';
 import { memoryDisk, openMemoryStore } from '../storage/memory.ts';
 import { rowKey } from '../storage/numbered-rows.ts';
 import { headerAt } from './chain.ts';
+import { type AppendRequest } from './request.ts';
 
 const key = new Uint8Array(16).fill(1);
 const acme = tenantFromSecret(hash, new Uint8Array(32).fill(7), 'acme');
@@ -83,10 +84,11 @@ it('reports why an erasure is rejected', async () => {
   await append(log, retentionRequest({ minimumAgeMs: 1000 }));
   expect((await append(log, erasureRequest(0), START + 999)).reason).toContain('minimum age');
   expect((await append(log, erasureRequest(2), START + 1000)).kind).toBe('rejected');
-  expect(log.findOutcome(erasureRequest(0), START + 1000)).toBeUndefined();
   await append(log, retentionRequest({ hold: true }));
   expect((await append(log, erasureRequest(0), START + 1000)).reason).toContain('hold');
   expect([log.balloon.size, log.payloads.has(0)]).toEqual([3, true]);
+  await append(log, retentionRequest({ hold: false }));
+  expect((await append(log, erasureRequest(0), START + 1000)).kind).toBe('logged');
 });
 
 it('scopes idempotency keys to the credential, and binds them to the whole request', async () => {
@@ -109,12 +111,40 @@ it('scopes idempotency keys to the credential, and binds them to the whole reque
   });
 });
 
-it('does not let a writer name the predecessor', async () => {
-  const payload = encodePredecessor({ origin: 'example.org/old', size: 5, root: new Uint8Array(32) });
-  const [forged, honest] = [await openState(), await openState()];
-  await append(forged, payloadRequest([payload]));
-  await append(honest, payloadRequest([payload], { kind: KIND.predecessor }));
-  expect([forged.systemPayload(0), honest.systemPayload(0)]).toEqual([undefined, payload]);
+describe('a system event', () => {
+  const payload = secretRequest.events![0]!;
+
+  it('cannot be imitated by a client event with the same payload', async () => {
+    const [forged, honest] = [await openState(), await openState()];
+    await append(forged, payloadRequest([payload]));
+    await append(honest, secretRequest);
+    expect([forged.systemPayload(0), honest.systemPayload(0)]).toEqual([undefined, payload]);
+    expect(forged.view.tenantSecret).toBeUndefined();
+  });
+
+  it.each<[string, Partial<AppendRequest>]>([
+    ['no payload', { events: undefined }],
+    ['the payload of another kind', { kind: KIND.retention }],
+    ['an unassigned kind', { kind: 2 }],
+    ['a label', { labels: [['user:alice']] }],
+    ['an idempotency key', { key }],
+  ])('is not appended with %s', async (_name, change) => {
+    const log = await openState();
+    const requests = [{ ...secretRequest, ...change }];
+    await log.applyAll([{ index: 1, payload: recordBytes({ time: START, requests }) }]);
+    expect(log.balloon.size).toBe(0);
+  });
+
+  it('must accompany the imported batch that contains it', async () => {
+    const [peer, log] = [await openState(), await openState()];
+    await append(peer, secretRequest);
+    const [batches] = await exportBatches(peer);
+    const other = saltedRequest('tenant-secret', { secret: '08'.repeat(32) }).events![0]!;
+    for (const given of [new Map<number, Uint8Array>(), new Map([[0, other]]), new Map([[1, payload]])])
+      await expect(log.importBatches(batches, given)).rejects.toMatchObject({ code: 'proof-malformed' });
+    await log.importBatches(batches, new Map([[0, payload]]));
+    expect(log.view).toEqual(peer.view);
+  });
 });
 
 it('does not open with a modified system event', async () => {

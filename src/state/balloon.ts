@@ -192,8 +192,8 @@ export class Balloon {
   }
 
   #last(): LastBatch {
-    const { time, version, kind } = this.#state.snapshot ?? NO_BATCH;
-    return { time, version, kind, index: this.appliedIndex };
+    const { time, version } = this.#state.snapshot ?? NO_BATCH;
+    return { time, version, index: this.appliedIndex };
   }
 
   /** The batches must already be staged in the hyper tree and the label index. */

@@ -5,7 +5,6 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
-import { closedError } from '../protocol/system-events/closing.ts';
 import { decodeEntry, encodeEntries, ENTRY_BYTES, type Entry } from '../trees/history/entry.ts';
 import { type HeaderRun } from './label-index.ts';
 
@@ -29,9 +28,9 @@ export interface EncodedBatch {
 }
 
 /** The previous batch and its last entry. */
-export type LastBatch = Pick<Batch, 'index' | 'time'> & Pick<Snapshot, 'version' | 'kind'>;
+export type LastBatch = Pick<Batch, 'index' | 'time'> & Pick<Snapshot, 'version'>;
 
-export const NO_BATCH = { time: 0, version: -1, kind: KIND.client };
+export const NO_BATCH = { time: 0, version: -1 };
 
 export function checkBatch({ index, time, eventDigests }: Omit<Batch, 'headers'>, last: LastBatch): void {
   const count = eventDigests.length / DIGEST_BYTES;
@@ -48,8 +47,6 @@ export function checkBatch({ index, time, eventDigests }: Omit<Batch, 'headers'>
     );
   if (!isSize(index) || index <= last.index)
     throw new QedError('record-out-of-order', `record ${index} does not follow record ${last.index}`);
-  const closed = closedError(last);
-  if (closed) throw closed;
   if (!isSize(time) || time < last.time)
     throw new QedError(
       'time-backwards',
@@ -88,7 +85,7 @@ export function checkEncoded(
         `cannot import the batch from version ${before.version + 1}: ${reason}`,
       );
     }
-    before = { index, time: entry.time, kind: entry.kind, version: before.version + headers.length };
+    before = { index, time: entry.time, version: before.version + headers.length };
     from = to;
   }
 }

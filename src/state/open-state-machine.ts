@@ -15,7 +15,6 @@ import {
   type Effect,
 } from './applied-records.ts';
 import { type AuditedSnapshot, type Plan } from './balloon.ts';
-import { closedError, isClosed } from '../protocol/system-events/closing.ts';
 import {
   checkEvents,
   decodeLogItem,
@@ -23,7 +22,7 @@ import {
   type DecodedRecord,
   type AppendRequest,
 } from './record.ts';
-import { IdempotencyTable, requestsFrom, requestsTo, rowKey, type Outcome } from './idempotency.ts';
+import { IdempotencyTable, requestsFrom, requestsTo, rowKey } from './idempotency.ts';
 import { decodeUtf8, encodeHex, encodeU64, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { importInto } from './import-batches.ts';
@@ -192,7 +191,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       return noop;
     }
     const id = recordId(hash, item.front);
-    if (!isClosed(balloon.snapshot) && records.isNew(id, item.since)) return planNew(index, item, id);
+    if (records.isNew(id, item.since)) return planNew(index, item, id);
     // A duplicate's payloads may have been erased since the original was applied.
     return { ...noop, write: () => payloads.noteDuplicates(item.requests, records.find(id)) };
   }
@@ -269,13 +268,6 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
         if (!isCommitted && plan) balloon.discard();
       },
     };
-  }
-
-  function findOutcome(request: AppendRequest, time?: number): Outcome | undefined {
-    if (isImporting) return undefined;
-    const { rejections } = admitNext([request], time);
-    const [outcome] = requests.deduplicate([request], balloon.size, 0, rejections).outcomes;
-    return outcome!.kind === 'logged' ? undefined : outcome;
   }
 
   function find(id: string, submitted: readonly AppendRequest[]): Applied | undefined {
@@ -394,8 +386,6 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       reportMalformed = listener;
     },
     find,
-    findOutcome,
-    closedErrorFor: (id) => (isImporting || records.find(id) ? undefined : closedError(balloon.snapshot)),
     stateDigest: (number) => records.digestAt(number),
     compare,
     importBatches,

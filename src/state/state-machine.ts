@@ -125,8 +125,6 @@ export interface StateMachine {
    * or has left the deduplication window.
    */
   readonly find: (id: string, requests: readonly AppendRequest[]) => Applied | undefined;
-  /** The outcome of a request at `time`, by default the last entry's, unless it is `logged`. */
-  readonly findOutcome: (request: AppendRequest, time?: number) => Outcome | undefined;
   /** The state digest after this many records, or undefined if it is not known. */
   readonly stateDigest: (number: number) => Uint8Array | undefined;
   /**

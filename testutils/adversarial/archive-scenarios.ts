@@ -1,21 +1,18 @@
 // Scenarios for the commands that audit or copy a log from a URL. The claim of a copy is what it
 // left on disk.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { openDirectory } from '../../src/archive/directory.ts';
-import { readClosure } from '../../src/archive/successor-file.ts';
 import { resolveCurrentKey } from '../../src/archive/rotations.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { decodeJson, concatAll } from '../../src/crypto/encoding.ts';
-import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
 import { decodeEntry, type Entry, encodeEntry } from '../../src/trees/history/entry.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { qed } from './command-scenarios.ts';
-import { firstKeyOf, type State } from './logs.ts';
 import { eventsOf, type Context, type Scenario } from './scenario.ts';
 import { eventClaim, primitives } from './sdk-scenarios.ts';
 import { TABLES } from '../../src/features/tables.ts';
@@ -26,7 +23,7 @@ import { readEvents } from '../../src/replay/events.ts';
 import { openPrivateReaders } from '../../src/archive/private-reader.ts';
 
 const { hash, verify } = primitives;
-const urlOf = ({ logs }: Context): string => logs[0]!.url;
+const urlOf = ({ log }: Context): string => log.url;
 const sizeOf = (out: string): number => z.object({ size: z.int() }).parse(decodeJson(out)).size;
 
 function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
@@ -39,9 +36,9 @@ function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
 /** The command has reported success by now, so an unreadable copy is a false claim. */
 const unreadable = (error: unknown) => ({ unreadable: String(error) });
 
-async function readArchive({ directory, logs }: Context) {
+async function readArchive({ directory, log }: Context) {
   const files = openDirectory(directory);
-  const log = await resolveCurrentKey(files, parseVkey(logs[0]!.vkey));
+  const log = await resolveCurrentKey(files, parseVkey(log.vkey));
   const checkpoint = openCheckpoint((await files.get('checkpoint'))!.bytes, log, verify);
   const entries: Entry[] = [];
   for await (const bundle of (await openTree({ files, hash, checkpoint })).bundles(0))
@@ -57,12 +54,9 @@ async function readArchive({ directory, logs }: Context) {
   );
   return {
     vkey: formatVkey(log),
-    isClosed: (await readClosure(files, log)) !== undefined,
     events: storedEvents(entries, payloads),
   };
 }
-
-const archiveOf = (state: State) => ({ vkey: state.vkey, isClosed: state.isClosed, events: eventsOf(state) });
 
 async function readDataDirectory({ directory }: Context) {
   const store = await openLevelStore(join(directory, 'db'));
@@ -87,7 +81,7 @@ async function readDataDirectory({ directory }: Context) {
 export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
   {
     operation: 'qed audit',
-    logs: ['rotated'],
+    log: 'rotated',
     profiles: ['key'],
     async run(c) {
       mkdirSync(join(c.directory, 'qed'), { recursive: true });
@@ -109,46 +103,26 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
   },
   {
     operation: 'qed archive sync',
-    logs: ['rotated'],
+    log: 'rotated',
     profiles: ['key'],
     async run(c) {
       const size = sizeOf(await qed(c, ['archive', 'sync', '--from', urlOf(c), '--to', c.directory]));
       return { size, ...(await readArchive(c).catch(unreadable)) };
     },
-    truth: (state) => ({ size: state.size, ...archiveOf(state) }),
+    truth: (state) => ({ size: state.size, events: eventsOf(state) }),
   },
   {
     operation: 'qed archive restore',
-    logs: ['rotated'],
+    log: 'rotated',
     profiles: ['key'],
     async run(c) {
       const size = sizeOf(await qed(c, ['archive', 'restore', '--from', urlOf(c), '--path', c.directory]));
       return { size, ...(await readDataDirectory(c).catch(unreadable)) };
     },
-    truth: (state, { logs }) => ({
+    truth: (state, { log }) => ({
       size: state.size,
-      isRotated: state.vkey !== logs[0]!.vkey,
+      isRotated: state.vkey !== log.vkey,
       events: eventsOf(state),
     }),
-  },
-  {
-    operation: 'qed successor',
-    logs: ['closed', 'successor'],
-    profiles: ['key'],
-    async run(c) {
-      const key = `${c.directory}.pem`;
-      writeFileSync(key, formatPrivateKey(firstKeyOf('successor')), { mode: 0o600 });
-      const out = await qed(c, [
-        'successor',
-        '--from',
-        urlOf(c),
-        '--private-key',
-        key,
-        '--path',
-        c.directory,
-      ]);
-      return z.object({ vkey: z.string(), oldSize: z.int() }).parse(decodeJson(out));
-    },
-    truth: ({ vkey, predecessor }) => ({ vkey, oldSize: predecessor?.size }),
   },
 ];

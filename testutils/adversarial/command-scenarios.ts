@@ -13,7 +13,6 @@ import {
   appended,
   covers,
   eventsOf,
-  findEvent,
   headOf,
   labelledOf,
   MAX_AGE_MS,
@@ -26,9 +25,9 @@ import {
 
 /** Returns standard output. Throws a QedError unless the exit code is 0. */
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
-  const { network, directory, logs, profile, policyPath, payloads, evidence } = context;
+  const { network, directory, log, profile, policyPath, payloads, evidence } = context;
   const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
-  const trust = ['--vkey', logs[0]!.vkey, ...(profile === 'fresh' ? ['--policy', policyPath] : [])];
+  const trust = ['--vkey', log.vkey, ...(profile === 'fresh' ? ['--policy', policyPath] : [])];
   const { out, err, exitCode } = await runCommand(add, [...args, ...trust, '--json'], {
     network,
     now: network.now,
@@ -43,12 +42,7 @@ export async function qed(context: Context, args: readonly string[]): Promise<st
 }
 
 export function qedClient(context: Context, args: readonly string[], group = 'client'): Promise<string> {
-  const connection = [
-    '-e',
-    context.logs.map(({ url }) => url).join(),
-    '--no-discover',
-    `--timeout=${TIMEOUT_MS / 1000}`,
-  ];
+  const connection = ['-e', context.log.url, '--no-discover', `--timeout=${TIMEOUT_MS / 1000}`];
   const maxAge = context.profile === 'fresh' ? [`--max-age=${MAX_AGE_MS / 1000}`] : [];
   return qed(context, [group, ...args, ...connection, ...maxAge]);
 }
@@ -75,7 +69,7 @@ const head = z
 export const COMMAND_SCENARIOS: readonly Scenario[] = [
   {
     operation: 'qed client add',
-    logs: ['writable'],
+    log: 'writable',
     profiles: ['key'],
     async run(c) {
       const out = await qedClient(c, ['add', '--event', c.payloads[0]!]);
@@ -91,7 +85,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
         .transform(({ versionFirst, versionLast }) => [versionFirst, versionFirst + 1, versionLast]),
       appended(3),
     ),
-    logs: ['writable'],
+    log: 'writable',
   })),
   {
     ...client(
@@ -108,7 +102,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
   })),
   {
     operation: 'qed rules',
-    logs: ['tenants'],
+    log: 'tenants',
     profiles: ['key'],
     async run(c) {
       const out = await qedClient(c, ['show', '-k', TENANTS_API_KEY], 'rules');
@@ -123,7 +117,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     variant: 'dry run',
     profiles: ['key'],
     async run(c) {
-      const connection = ['-e', c.logs[0]!.url, `--timeout=${TIMEOUT_MS / 1000}`];
+      const connection = ['-e', c.log.url, `--timeout=${TIMEOUT_MS / 1000}`];
       const out = await qed(c, ['erase', '--label', LABEL, '--dry-run', '--reason=test', ...connection]);
       return z.object({ events: z.int(), erased: z.array(z.array(z.int())) }).parse(decodeJson(out));
     },
@@ -136,13 +130,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
   },
   client('list', z.object({ events }), (state) => ({ events: eventsOf(state) })),
   client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
-  { ...client('vkey', z.object({ vkey: z.string() }), ({ vkey }) => ({ vkey })), logs: ['rotated'] },
-  {
-    ...client('series --event theft', z.object({ version: z.int().nullable().default(null) }), (state) => ({
-      version: findEvent(state, 'theft')?.version ?? null,
-    })),
-    logs: ['closed', 'successor'],
-  },
+  { ...client('vkey', z.object({ vkey: z.string() }), ({ vkey }) => ({ vkey })), log: 'rotated' },
   {
     operation: 'qed client incremental',
     profiles: ['key'],

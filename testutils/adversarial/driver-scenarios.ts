@@ -10,7 +10,7 @@ const QUERY = { labels: [[LABEL]], order: 'desc', since: null, to: null };
 export function driverScenarios(call: Call): Scenario[] {
   const add = (count: number, labels: string[], sendPayloads: boolean): Omit<Scenario, 'profiles'> => ({
     operation: 'add',
-    logs: ['writable'],
+    log: 'writable',
     run: (c) => call(c, 'add', { payloads: c.payloads.slice(0, count), labels, sendPayloads }),
     truth: appended(count, labels.length > 0),
   });
@@ -45,7 +45,7 @@ export function driverScenarios(call: Call): Scenario[] {
     { ...membership('theft'), variant: 'present', profiles: ['fresh'] },
     { ...membership('never logged'), variant: 'absent', profiles: ['key'] },
     { ...membership('theft', 4), variant: 'at a version', profiles: ['key'] },
-    { ...membership('theft'), variant: 'rotated key', logs: ['rotated'], profiles: ['pinned'] },
+    { ...membership('theft'), variant: 'rotated key', log: 'rotated', profiles: ['pinned'] },
     { ...find({}, labelledOf), profiles: ['fresh'] },
     {
       ...find({ since: SINCE }, (state) => labelledOf(state, SINCE)),
@@ -63,13 +63,5 @@ export function driverScenarios(call: Call): Scenario[] {
     { ...read('event', 2), variant: 'present', profiles: ['key'] },
     { ...read('event', 3), variant: 'erased', profiles: ['key'] },
     { operation: 'snapshot', profiles: ['pinned', 'fresh'], run: (c) => call(c, 'snapshot'), truth: headOf },
-    ...(['open', 'closed'] as const).map((name): Scenario => ({
-      operation: 'end',
-      variant: name,
-      logs: [name],
-      profiles: ['fresh'],
-      run: (c) => call(c, 'end'),
-      truth: (state) => (state.isClosed ? { ...headOf(state), successor: 'example.org/successor' } : {}),
-    })),
   ];
 }

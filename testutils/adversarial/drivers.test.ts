@@ -34,8 +34,6 @@ for (const sdk of sdks)
 
     for (const scenario of driverScenarios((...args) => driver.call(...args))) {
       const { operation, variant } = scenario;
-      // The Go SDK has no such method.
-      if (sdk.name === 'go' && operation === 'end') continue;
       it.each(scenario.profiles)(
         `${operation}${variant === undefined ? '' : ` (${variant})`}, trust: %s`,
         async (profile) => {
@@ -68,7 +66,7 @@ for (const sdk of sdks)
       await driver.call(context, 'verify', { ...query, proof: await found.proof() });
       expect(context.streamed).toEqual(events);
       const saved = await driver.call(newContext(), 'save', query);
-      const trust = { log: parseVkey(context.logs[0]!.vkey), policy };
+      const trust = { log: parseVkey(context.log.vkey), policy };
       expect(verifyBundle(saved, {}, trust)).toMatchObject({ kind: 'label' });
     });
 

@@ -83,8 +83,8 @@ export async function startDriver({ name, folder }: Sdk): Promise<Driver> {
   };
 }
 
-function clientOptions({ logs, profile, network }: Context): object {
-  const { url, vkey, firstHead } = logs[0]!;
+function clientOptions({ log, profile, network }: Context): object {
+  const { url, vkey, firstHead } = log;
   return {
     endpoint: url,
     vkey,

@@ -32,7 +32,7 @@ import { createRun, isRejection, type Environment, type Violation } from './swee
 
 type Comparison = readonly [claim: unknown, truth: unknown];
 
-export interface FileScenario extends Pick<Scenario, 'logs'> {
+export interface FileScenario extends Pick<Scenario, 'log'> {
   /** The SDK function. `qed client verify` is run on the same files. */
   readonly operation: string;
   readonly variant: string;
@@ -83,7 +83,7 @@ function bundle(
         ];
       }
       const heads = proven.kind === 'snapshot' ? [proven] : [proven.start, proven.end];
-      return [heads.every(({ snapshot }) => covers({ logs: [log] }, snapshotClaim(snapshot), 0)), true];
+      return [heads.every(({ snapshot }) => covers({ log }, snapshotClaim(snapshot), 0)), true];
     },
   };
 }
@@ -94,7 +94,7 @@ export const FILE_SCENARIOS: readonly FileScenario[] = [
   bundle('label', 'find', { label: LABEL }),
   {
     ...bundle('receipt', 'add', { event: 'refund' }),
-    logs: ['writable'],
+    log: 'writable',
     save: `add --event refund --label ${LABEL} --save-receipt`,
   },
   bundle('snapshot', 'get'),
@@ -148,7 +148,7 @@ export const FILE_SCENARIOS: readonly FileScenario[] = [
 
 export async function sweepFile(environment: Environment, scenario: FileScenario): Promise<Violation[]> {
   const { context } = createRun(environment, scenario, 'fresh');
-  const [log, path] = [context.logs[0]!, context.directory];
+  const { log, directory: path } = context;
   const trust = { log: parseVkey(log.vkey), policy };
   await qedClient(context, [...scenario.save.split(' '), path]);
   const original = readFileSync(path);

@@ -19,7 +19,6 @@ import { memoryKeys, openTestApi, testDisks } from '../fixtures/test-node.ts';
 import { type Sources } from './mutations.ts';
 import { keyOf, type Response, type Upstream, type Request } from './proxy.ts';
 import { rotateKey } from '../../src/features/rotation/service.ts';
-import { closeLog, initSuccessor } from '../../src/features/closing/service.ts';
 import { isObject } from '../../src/base/json.ts';
 import { decodeHeader } from '../../src/protocol/header.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
@@ -35,8 +34,8 @@ export const TENANTS_API_KEY = 'tenants';
 const witness = createCosigner('example.org/witness', keyOfSeed(1));
 export const POLICY = `witness w ${witness.vkey}\nquorum w\n`;
 
-/** `successor` continues `closed`. Only `writable` changes during the test. */
-const NAMES = ['open', 'rotated', 'closed', 'successor', 'writable', 'tenants'] as const;
+/** `other` has the events of `open` under another key. Only it and `writable` receive appends. */
+const NAMES = ['open', 'other', 'writable', 'tenants'] as const;
 export type LogName = (typeof NAMES)[number];
 
 export interface TrueEvent {
@@ -52,9 +51,6 @@ export interface State {
   readonly size: number;
   readonly root: string;
   readonly events: readonly TrueEvent[];
-  readonly isClosed: boolean;
-  /** The final state of the previous log in the series. */
-  readonly predecessor: State | undefined;
 }
 
 export interface Log {
@@ -108,7 +104,7 @@ async function openLog(name: LogName, now: () => number) {
     },
   });
   const { vkey } = signer;
-  const states: State[] = [{ vkey, size: 0, root: '', events: [], isClosed: false, predecessor: undefined }];
+  const states: State[] = [{ vkey, size: 0, root: '', events: [] }];
   const label = labelDigest(nativeHash, LABEL, undefined);
 
   async function readEvents(from: number, size: number): Promise<TrueEvent[]> {
@@ -131,23 +127,19 @@ async function openLog(name: LogName, now: () => number) {
       ...readAll(1, node.reader, () => ({ event: encodeUtf8('card number'), labels: [LABEL] })),
     });
     await eraseEvents(node, { ranges: [[versionFirst, versionFirst]], reason: 'requested' });
-    await publish(undefined, versionFirst + 1);
+    await publish(versionFirst + 1);
     await publish();
   }
 
   /** Cosigns and records the current state, if it is new. */
-  async function publish(
-    predecessor = states.at(-1)!.predecessor,
-    size = (node.reader.version ?? -1) + 1,
-  ): Promise<void> {
+  async function publish(size = (node.reader.version ?? -1) + 1): Promise<void> {
     const last = states.at(-1)!;
     if (size === last.size) return;
     const root = node.reader.snapshot(size - 1).historyDigest;
     node.checkpoints.attachCosignatures(size - 1, witness.cosign({ origin, size, root }, now() / 1000));
     if (size - 1 === node.reader.version) published.push(node.reader.latest().signedSnapshot);
     const events = [...last.events, ...(await readEvents(last.size, size))];
-    const { isClosed } = node.reader;
-    states.push({ vkey: signer.vkey, size, root: encodeHex(root), events, isClosed, predecessor });
+    states.push({ vkey: signer.vkey, size, root: encodeHex(root), events });
   }
 
   /** Appends one batch. Its first event has the label. */
@@ -190,38 +182,22 @@ async function openLog(name: LogName, now: () => number) {
 }
 
 /** Plays the first `stepCount` steps of the history, one per hour. The last step is at NOW. */
-async function openHistory(stepCount: number) {
+async function openHistory(name: LogName, stepCount: number) {
   let time = NOW - 3 * HOUR_MS;
-  const start = (name: LogName) => openLog(name, () => time);
-  const [open, rotated, closed, successor] = await Promise.all([
-    start('open'),
-    start('rotated'),
-    start('closed'),
-    start('successor'),
-  ]);
+  const log = await openLog(name, () => time);
   const steps = [
-    () => Promise.all([open, rotated, closed].map((log) => log.append('opened', 'login'))),
-    () => Promise.all([open, rotated, closed].map((log) => log.append('deposit'))),
+    () => log.append('opened', 'login'),
+    () => log.append('deposit'),
     async () => {
-      await Promise.all([open, rotated, closed].map((log) => log.appendErased()));
-      await rotateKey(rotated.node, { until: time + 24 * HOUR_MS });
-      await closeLog(closed.node, successor.node.identity.signer.verifier);
-      const { version, historyDigest: root } = closed.node.reader.latest().signedSnapshot.snapshot;
-      await initSuccessor(successor.node, {
-        origin: closed.node.identity.origin,
-        size: version + 1,
-        root,
-      });
-      await Promise.all([rotated.publish(), closed.publish()]);
-      await successor.publish(closed.states.at(-1));
-      await Promise.all([open, rotated, successor].map((log) => log.append('theft', 'logout')));
+      await log.appendErased();
+      await log.append('theft', 'logout');
     },
   ];
   for (const step of steps.slice(0, stepCount)) {
     time += HOUR_MS;
     await step();
   }
-  return { open, rotated, closed, successor };
+  return log;
 }
 
 /** Payloads begin with their tenant. The secret is random, so there is no copy from the past. */
@@ -239,7 +215,7 @@ async function openTenantLog() {
     tenants.map((tenant, i) => `${tenant} ${i}`),
     { tenants },
   );
-  await log.publish(undefined, 2);
+  await log.publish(2);
   await log.publish();
   for (const name of ['old', 'new']) {
     const rules = [{ name, pointer: '/user', type: 'value' as const }];
@@ -251,26 +227,28 @@ async function openTenantLog() {
 
 export async function openLogs(): Promise<Logs> {
   useConstantSeeds();
-  const [empty, older, history] = await Promise.all([openHistory(0), openHistory(2), openHistory(3)]);
+  const [empty, older, open, other] = await Promise.all([
+    openHistory('open', 0),
+    openHistory('open', 2),
+    openHistory('open', 3),
+    openHistory('other', 3),
+  ]);
   // It has no copy from the past: appending to one would fork the log.
   const writable = await openLog('writable', () => NOW);
   await writable.append('opened', 'login');
-  const current = { ...history, writable, tenants: await openTenantLog() };
+  const current = { open, other, writable, tenants: await openTenantLog() };
   const route =
-    (logs: typeof history): Upstream =>
+    (...logs: (typeof open)[]): Upstream =>
     (request) =>
-      Object.values(logs)
-        .find(({ url }) => request.url.startsWith(`${url}/`))
-        ?.respond(request) ?? Promise.resolve({ status: 502, headers: {}, bytes: new Uint8Array(0) });
+      logs.find(({ url }) => request.url.startsWith(`${url}/`))?.respond(request) ??
+      Promise.resolve({ status: 502, headers: {}, bytes: new Uint8Array(0) });
   return {
     byName: current,
-    current: route(current),
+    current: route(...Object.values(current)),
     older: route(older),
     empty: route(empty),
     async close() {
-      await Promise.all(
-        [empty, older, current].flatMap((logs) => Object.values(logs).map((log) => log.close())),
-      );
+      await Promise.all([empty, older, ...Object.values(current)].map((log) => log.close()));
     },
   };
 }

@@ -23,7 +23,7 @@ const fixed = (name: string, response: Response): Mutation => ({
 });
 
 /** Unsigned errors that a client might take for a statement about the log. */
-const ERRORS = { 'not-found': 404, 'log-empty': 404, 'version-unknown': 404, 'log-closed': 410 };
+const ERRORS = { 'not-found': 404, 'log-empty': 404, 'version-unknown': 404 };
 
 const FAILURES: readonly Mutation[] = [
   { name: 'drop the request', respond: () => Promise.reject(new Error('connection reset')) },

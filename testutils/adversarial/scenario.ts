@@ -17,7 +17,7 @@ export const MAX_AGE_MS = 600_000;
 export const TIMEOUT_MS = 300;
 
 export interface Context {
-  readonly logs: readonly Log[];
+  readonly log: Log;
   readonly profile: Profile;
   readonly network: Network;
   /** A path that is unique to this run and does not exist yet. */
@@ -35,8 +35,8 @@ export interface Scenario {
   /** The SDK method or command, such as `client.add` or `qed client add`. */
   readonly operation: string;
   readonly variant?: string;
-  /** One log, or a series. Default: `open`. */
-  readonly logs?: readonly LogName[];
+  /** Default: `open`. */
+  readonly log?: LogName;
   readonly profiles: readonly Profile[];
   /** Resolves with the claim. Undefined or a QedError means that no success was reported. */
   readonly run: (context: Context) => Promise<object | undefined>;
@@ -68,12 +68,6 @@ export function eventsOf({ events }: State, filter: (event: TrueEvent) => boolea
 export const labelledOf = (state: State, since = 0) =>
   eventsOf(state, ({ hasLabel, time }) => hasLabel && time >= since).toReversed();
 
-/** Oldest first. */
-export const seriesOf = (state: State): State[] => [
-  ...(state.predecessor ? seriesOf(state.predecessor) : []),
-  state,
-];
-
 export function membershipOf(state: State, payload: string, at = state.size - 1) {
   const version = findEvent(state, payload)?.version ?? null;
   return { exists: version !== null && version <= at, version, queryVersion: at };
@@ -94,10 +88,10 @@ export const snapshotClaim = ({
 
 /** Any genuine checkpoint that includes a version is a true response to a request for it. */
 export const covers = (
-  { logs }: Pick<Context, 'logs'>,
+  { log }: Pick<Context, 'log'>,
   head: { size: number; root: string },
   version: number,
-): boolean => head.size > version && logs[0]!.states.some((state) => isDeepStrictEqual(headOf(state), head));
+): boolean => head.size > version && log.states.some((state) => isDeepStrictEqual(headOf(state), head));
 
 /** The versions of the first `count` payloads of the run, if they were appended as requested. */
 export const appended =

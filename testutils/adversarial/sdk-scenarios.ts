@@ -1,7 +1,6 @@
-// Scenarios for the methods of Client and Series.
+// Scenarios for the methods of Client.
 import {
   createClient,
-  openSeries,
   parsePolicy,
   parseVkey,
   verifyExport,
@@ -9,7 +8,6 @@ import {
   type ClientOptions,
   type LoggedEvent,
   type Primitives,
-  type Series,
   QedError,
 } from '../../src/client/index.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
@@ -27,7 +25,6 @@ import {
   labelledOf,
   MAX_AGE_MS,
   membershipOf,
-  seriesOf,
   snapshotClaim,
   TIMEOUT_MS,
   type Context,
@@ -48,32 +45,23 @@ export const primitives: Primitives = {
 };
 export const policy = parsePolicy(POLICY);
 
-function optionsOf({ logs, profile, network, evidence }: Context) {
-  return {
+export function clientOf(
+  { log, profile, network, evidence }: Context,
+  options: Partial<ClientOptions> = {},
+): Client {
+  const headStore = { load: () => Promise.resolve(log.firstHead()), save: () => Promise.resolve() };
+  return createClient({
     ...network,
     primitives,
-    endpoints: logs.map(({ url }) => url),
+    endpoints: [log.url],
     discover: false,
     deadlineMs: TIMEOUT_MS,
     maxAgeMs: profile === 'fresh' ? MAX_AGE_MS : undefined,
-    onEvidence: (one: unknown) => void evidence.push(one),
-  };
-}
-
-export function clientOf(context: Context, options: Partial<ClientOptions> = {}): Client {
-  const { vkey, firstHead } = context.logs[0]!;
-  const headStore = { load: () => Promise.resolve(firstHead()), save: () => Promise.resolve() };
-  return createClient({
-    ...optionsOf(context),
-    trust: { log: parseVkey(vkey), policy: context.profile === 'fresh' ? policy : undefined },
-    headStore: context.profile === 'pinned' ? headStore : undefined,
+    onEvidence: (one) => void evidence.push(one),
+    trust: { log: parseVkey(log.vkey), policy: profile === 'fresh' ? policy : undefined },
+    headStore: profile === 'pinned' ? headStore : undefined,
     ...options,
   });
-}
-
-function seriesClientOf(context: Context): Series {
-  const policies = context.profile === 'fresh' ? [policy] : [];
-  return openSeries({ ...optionsOf(context), trust: context.logs[0]!.vkey, policies });
 }
 
 export function eventClaim({
@@ -93,16 +81,16 @@ async function ifVerified<Result extends { readonly verified: boolean }>(
   return result.verified ? claim(result) : undefined;
 }
 
-async function stream({ streamed }: Context, events: AsyncIterable<LoggedEvent>) {
+async function stream({ streamed }: Context, events: AsyncIterable<LoggedEvent>, lastVersion = Infinity) {
   for await (const event of events) {
     if (!event.verified) throw new QedError('payload-withheld', 'the event is not verified');
     streamed.push(eventClaim(event));
+    if (event.version >= lastVersion) break;
   }
   return { events: streamed };
 }
 
 const ALL = ['key', 'pinned', 'fresh'] as const;
-const SERIES = { logs: ['closed', 'successor'] } as const;
 const SINCE = NOW - HOUR_MS;
 
 const membership = (payload: string, at?: number): Omit<Scenario, 'profiles'> => ({
@@ -117,7 +105,7 @@ const membership = (payload: string, at?: number): Omit<Scenario, 'profiles'> =>
 
 const add = (labels: readonly string[], sendEvents: boolean): Omit<Scenario, 'profiles'> => ({
   operation: 'client.add',
-  logs: ['writable'],
+  log: 'writable',
   run: (c) =>
     ifVerified(clientOf(c, { sendEvents }).add(c.payloads[0]!, { labels }), ({ version }) => [version]),
   truth: appended(1, labels.length > 0),
@@ -129,14 +117,14 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
   { ...add([LABEL], false), variant: 'label', profiles: ['key'] },
   {
     operation: 'client.addBulk',
-    logs: ['writable'],
+    log: 'writable',
     profiles: ['key'],
     run: (c) => ifVerified(clientOf(c, { sendEvents: true }).addBulk(c.payloads), ({ versions }) => versions),
     truth: appended(3),
   },
   {
     operation: 'client.addDigests',
-    logs: ['writable'],
+    log: 'writable',
     profiles: ['key'],
     run: (c) => ifVerified(clientOf(c).addDigests(c.payloads.map(digestOf)), ({ versions }) => versions),
     truth: appended(3),
@@ -144,7 +132,7 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
   { ...membership('theft'), variant: 'present', profiles: ALL },
   { ...membership('never logged'), variant: 'absent', profiles: ['key'] },
   { ...membership('theft', 4), variant: 'at a version', profiles: ['key'] },
-  { ...membership('theft'), variant: 'rotated key', logs: ['rotated'], profiles: ['pinned', 'fresh'] },
+  { ...membership('theft'), variant: 'rotated key', log: 'rotated', profiles: ['pinned', 'fresh'] },
   {
     operation: 'client.memberships',
     profiles: ['fresh'],
@@ -196,21 +184,17 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
   {
     operation: 'client.list',
     variant: 'named tenant',
-    logs: ['tenants'],
+    log: 'tenants',
     profiles: ['key', 'fresh'],
     run: (c) => stream(c, clientOf(c, { apiKey: TENANTS_API_KEY, tenant: 'acme' }).list()),
     truth: (state) => ({ events: eventsOf(state, ({ payload }) => payload?.startsWith('acme') === true) }),
   },
   {
     operation: 'client.follow',
-    logs: ['closed'],
     profiles: ['key'],
-    // The first version is found by a request, and the end of the stream claims a closed log.
-    run: async (c) => ({
-      ...(await stream(c, clientOf(c).follow({ from: new Date(SINCE) }))),
-      isClosed: true,
-    }),
-    truth: (state) => ({ events: eventsOf(state, ({ time }) => time >= SINCE), isClosed: state.isClosed }),
+    // The first version is found by a request.
+    run: (c) => stream(c, clientOf(c).follow({ from: new Date(SINCE) }), c.log.states.at(-1)!.size - 1),
+    truth: (state) => ({ events: eventsOf(state, ({ time }) => time >= SINCE) }),
   },
   {
     operation: 'client.export',
@@ -221,7 +205,7 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
       for await (const piece of clientOf(c).export({ onVerdict: (verdict) => ({ status } = verdict) }))
         text += piece;
       if (status !== 'verified') return undefined;
-      const verifying = verifyExport([text], { log: parseVkey(c.logs[0]!.vkey) }, primitives, { now: NOW });
+      const verifying = verifyExport([text], { log: parseVkey(c.log.vkey) }, primitives, { now: NOW });
       return {
         events: exportedEvents(text),
         isValid: await verifying.then(
@@ -280,43 +264,4 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     run: (c) => ifVerified(clientOf(c).event(at), (event) => [eventClaim(event)]),
     truth: (state) => eventsOf(state, ({ version }) => version === at),
   })),
-  ...(['open', 'closed'] as const).map((name): Scenario => ({
-    operation: 'client.end',
-    variant: name,
-    logs: [name],
-    profiles: name === 'open' ? ['key'] : ALL,
-    async run(c) {
-      const end = await clientOf(c).end();
-      return end ? { size: end.size, root: encodeHex(end.root), successor: end.successor?.name } : {};
-    },
-    truth: (state) => (state.isClosed ? { ...headOf(state), successor: 'example.org/successor' } : {}),
-  })),
-  {
-    ...SERIES,
-    operation: 'series.logs',
-    profiles: ['key'],
-    run: async (c) => (await seriesClientOf(c).logs()).map(({ vkey, end }) => [vkey, end !== undefined]),
-    truth: (state) => seriesOf(state).map(({ vkey, isClosed }) => [vkey, isClosed]),
-  },
-  {
-    ...SERIES,
-    operation: 'series.membership',
-    profiles: ['fresh'],
-    async run(c) {
-      const found = await seriesClientOf(c).membership({ event: 'theft' });
-      return [found.exists ? found.membership.version : undefined];
-    },
-    truth: (state) => [findEvent(state, 'theft')?.version],
-  },
-  {
-    ...SERIES,
-    operation: 'series.find',
-    profiles: ['key'],
-    run: (c) => stream(c, seriesClientOf(c).find(LABEL)),
-    truth: (state) => ({
-      events: seriesOf(state)
-        .toReversed()
-        .flatMap((one) => labelledOf(one)),
-    }),
-  },
 ];

@@ -30,14 +30,14 @@ let runCount = 0;
 
 export function createRun(
   { logs, directory, policyPath }: Environment,
-  scenario: Pick<Scenario, 'logs'>,
+  scenario: Pick<Scenario, 'log'>,
   profile: Profile,
   attack: Attack = new Map(),
 ) {
   const id = ++runCount;
   const { network, exchanges } = createProxy(logs.current, attack, NOW);
   const context: Context = {
-    logs: (scenario.logs ?? ['open']).map((name) => logs.byName[name]),
+    log: logs.byName[scenario.log ?? 'open'],
     profile,
     network,
     directory: join(directory, String(id)),
@@ -65,15 +65,15 @@ async function attempt(environment: Environment, scenario: Scenario, profile: Pr
   let error: unknown;
   const claim = await scenario.run(context).catch((thrown: unknown) => void (error = thrown));
   if (existsSync(context.directory)) rmSync(context.directory, { recursive: true });
-  const { logs, evidence, streamed } = context;
+  const { log, evidence, streamed } = context;
 
   function judge(): Finding | undefined {
     if (error !== undefined && !isRejection(error)) return 'crash';
-    if (evidence.some((one) => logs.some((log) => convicts(one, log)))) return 'false evidence';
+    if (evidence.some((one) => convicts(one, log))) return 'false evidence';
     if (!claim && streamed.length === 0) return undefined;
     // Without a maximum age, a replayed state is indistinguishable from a slow network.
     const mayBeStale = profile !== 'fresh' && [...attack.values()].some(({ isReplay }) => isReplay);
-    const states = logs.flatMap((log) => log.states).slice(mayBeStale ? (profile === 'key' ? 0 : 1) : -1);
+    const states = log.states.slice(mayBeStale ? (profile === 'key' ? 0 : 1) : -1);
     const truths = states.map((state) => scenario.truth(state, context));
     if (claim) return judgeClaim(claim, truths);
     const streams = truths.map((truth): unknown[] =>
@@ -111,7 +111,7 @@ export async function sweep(
   const violations: Violation[] = [];
 
   async function attackExchange(exchange: Exchange, base: Attack): Promise<void> {
-    const others = [...recorded.values(), ...(await fromOtherLogs(environment.logs, exchange))];
+    const others = [...recorded.values(), await fromOtherLog(environment.logs, exchange)];
     const mutations = (await mutationsOf(exchange, environment.logs, others)).filter(isSelected);
     // Code that fetches a resource twice may check one response and use the other.
     const repeats = honest.filter(({ request }) => keyOf(request) === keyOf(exchange.request));
@@ -142,10 +142,9 @@ export async function sweep(
   return violations;
 }
 
-/** The same request, sent to a log with another key. The closed log cannot be changed by it. */
-async function fromOtherLogs({ byName, current }: Logs, { id, request }: Exchange): Promise<Exchange[]> {
+/** The same request, sent to a log with another key. */
+async function fromOtherLog({ byName, current }: Logs, { id, request }: Exchange): Promise<Exchange> {
   const { origin } = new URL(request.url);
-  const other = origin === byName.closed.url ? byName.successor : byName.closed;
-  const redirected = { ...request, url: request.url.replace(origin, other.url) };
-  return [{ id, request: redirected, response: await current(redirected) }];
+  const redirected = { ...request, url: request.url.replace(origin, byName.other.url) };
+  return { id, request: redirected, response: await current(redirected) };
 }

@@ -15,7 +15,6 @@ import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
 import { killSdkCommands, runSdkCommand, sdks, type Sdk } from './harness/sdks.ts';
 import { rotateKey } from '../../src/features/rotation/service.ts';
-import { closeLog } from '../../src/features/closing/service.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { administrators, clientOf } from '../fixtures/api-client.ts';
 import { fieldQueries } from '../fixtures/field-queries.ts';
@@ -65,7 +64,6 @@ describe('the Go and Python SDKs', () => {
       QED_ROTATED: await rotatedLog(0),
       QED_BOTH_SIGN: await rotatedLog(Date.now() + 1e9),
       QED_RETIRED: JSON.stringify(retiredKeyLogs().forged.signedSnapshot(0)),
-      QED_CLOSED: await closedLog(),
       QED_TENANTS: await tenantsLog(),
       QED_FIELDS: await fieldsLog(),
       QED_BOUND: await boundLog(),
@@ -100,8 +98,7 @@ describe('the Go and Python SDKs', () => {
           JSON.parse(readFileSync(join(folder, `${name}-${what}.json`), 'utf8'));
         for (const kind of ['split-view', 'inconsistent'])
           expect(verifyEvidence(saved(kind), trust)).toMatchObject({ kind, conclusive: true });
-        const closed = { log: createLogSigner('example.org/log', keyOfSeed(1)).verifier };
-        expect(verifyEvidence(saved('after-closing'), closed)).toMatchObject({ conclusive: true });
+        const tenants = { log: createLogSigner('example.org/log', keyOfSeed(1)).verifier };
         for (const what of ['head', 'incremental']) verifyBundle(saved(what), {}, trust);
         const policy = parsePolicy(readFileSync(join(folder, 'policy'), 'utf8'));
         for (const kind of ['membership', 'incremental'])
@@ -113,7 +110,7 @@ describe('the Go and Python SDKs', () => {
           expect(verifyBundle(saved(kind), {}, trust)).toMatchObject({ kind });
           expect(verifyBundle(saved(`policy-${kind}`), {}, { ...trust, policy })).toMatchObject({ kind });
         }
-        expect(verifyBundle(saved('late-erasure'), { tenant: `${name}-late` }, closed)).toMatchObject({
+        expect(verifyBundle(saved('late-erasure'), { tenant: `${name}-late` }, tenants)).toMatchObject({
           payloads: { erased: 1 },
         });
         const next = { log: opened[0]!.node.identity.signer.verifier };
@@ -145,17 +142,6 @@ describe('the Go and Python SDKs', () => {
     await add(url, 'before');
     await rotateKey(node, { until });
     return `${url} ${first}`;
-  }
-
-  /** Saves a closed log's final snapshot, and serves a fork that has grown past it. */
-  async function closedLog(): Promise<string> {
-    const [closed, log] = [await openLog([keyOfSeed(1)]), await openLog([keyOfSeed(1)])];
-    await closed.node.writer.add({ key: undefined, eventDigests: new Uint8Array(32).fill(1) });
-    await closeLog(closed.node, null);
-    const closedUrl = await closed.app.listen({ port: 0, host: '127.0.0.1' });
-    const url = await log.app.listen({ port: 0, host: '127.0.0.1' });
-    for (const event of ['one', 'two', 'three', 'four']) await add(url, event);
-    return `${url} ${log.node.identity.signer.vkey} ${closedUrl}`;
   }
 
   /** Named tenants require an API key. Also saves queries for the SDKs to verify and replay. */

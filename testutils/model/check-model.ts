@@ -1,5 +1,5 @@
 // Runs shuffled rounds of operations, compares all queries with the model after each operation,
-// then closes and audits the log and continues in its successor.
+// then audits the log.
 import assert from 'node:assert/strict';
 import { addAudit } from '../../cmd/audit.ts';
 import { reasonOf } from '../../src/base/errors.ts';
@@ -13,7 +13,7 @@ import { anyNode, TENANTS, WRITER, type Context } from './context.ts';
 import { Deployment, NODES, post, TIMEOUT_MS } from './deployment.ts';
 import { checkKeys, createKey } from './key-operations.ts';
 import { DAY_MS, Model } from './model.ts';
-import { append, close, OPERATIONS, succeed, type Operation } from './operations.ts';
+import { append, OPERATIONS, type Operation } from './operations.ts';
 import { list, QUERIES } from './queries.ts';
 
 export interface ModelRun {
@@ -32,7 +32,6 @@ export async function checkModel({ seed, rounds, engine, onStep }: ModelRun) {
     onStep?.(line);
   }
   const etcd = engine === 'etcd' ? await openEtcd() : undefined;
-  let counts = countsOf(model);
   const realNow = Date.now;
   Date.now = () => realNow() + model.day * DAY_MS;
   try {
@@ -40,11 +39,6 @@ export async function checkModel({ seed, rounds, engine, onStep }: ModelRun) {
       const deployment = new Deployment(cluster, etcd?.url);
       const context = { random: seededRandom(seed), model, deployment, epoch: Date.now(), trace };
       await play(context, rounds);
-      counts = countsOf(model);
-      const predecessor = deployment.path('archive');
-      await step(context, succeed);
-      await deployment.untilPublished('a', model.events.length);
-      await audit(context, deployment.url('a'), '--predecessor', predecessor);
     });
   } catch (cause) {
     throw new Error(`seed ${seed} on ${engine}, after:\n${steps.slice(-12).join('\n')}\n${reasonOf(cause)}`, {
@@ -54,7 +48,7 @@ export async function checkModel({ seed, rounds, engine, onStep }: ModelRun) {
     Date.now = realNow;
     await etcd?.close();
   }
-  return counts;
+  return countsOf(model);
 }
 
 function countsOf({ events }: Model) {
@@ -78,10 +72,9 @@ async function play(context: Context, rounds: number): Promise<void> {
     const pending = OPERATIONS.flatMap(({ run, count }) => Array.from({ length: count }, () => run));
     while (pending.length > 0) await step(context, pending.splice(random.below(pending.length), 1)[0]!);
   }
-  await step(context, close);
-  for (const { run, whileClosed } of OPERATIONS) if (whileClosed) await step(context, run);
   for (const name of NODES) await list(context, deployment.client(name));
   for (const name of NODES) await deployment.untilPublished(name, context.model.events.length);
+  await deployment.untilArchived(model.events.length);
   for (const target of [deployment.url(random.pick(NODES)), deployment.path('archive')])
     await audit(context, target);
 }
@@ -118,11 +111,7 @@ async function settle({ model, deployment }: Context): Promise<void> {
   }
 }
 
-async function audit(
-  { model, deployment, trace }: Context,
-  target: string,
-  ...more: string[]
-): Promise<void> {
+async function audit({ model, deployment, trace }: Context, target: string): Promise<void> {
   trace(`audit ${target}`);
   const flags = [
     '--vkey',
@@ -132,7 +121,7 @@ async function audit(
     '--evidence',
     deployment.path('evidence.json'),
   ];
-  const { exitCode, out, err } = await runCommand(addAudit, ['audit', target, '--json', ...flags, ...more]);
+  const { exitCode, out, err } = await runCommand(addAudit, ['audit', target, '--json', ...flags]);
   assert.equal(exitCode, 0, out + err);
   const report: unknown = JSON.parse(out);
   const { events, erased } = countsOf(model);

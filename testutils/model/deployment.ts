@@ -11,8 +11,6 @@ import { until } from '../fixtures/wait-until.ts';
 export const NODES = ['a', 'b', 'c'] as const;
 export type NodeName = (typeof NODES)[number];
 export const TIMEOUT_MS = 30_000;
-export const SUCCESSOR = 'successor';
-export const LOG_KEY_FILE = 'log_key.pem';
 
 export async function send(url: string, apiKey: string, body?: object) {
   const headers = { 'api-key': apiKey, 'content-type': 'application/json' };
@@ -38,8 +36,6 @@ export class Deployment {
   #generation = 0;
   /** The first key of the log, so that every verifier has to follow the rotations. */
   vkey = '';
-  /** Holds the archive and the keys of the current log. */
-  #logDirectory = '';
 
   constructor(cluster: TestCluster, etcdUrl: string | undefined) {
     this.#cluster = cluster;
@@ -51,7 +47,7 @@ export class Deployment {
   }
 
   path(name: string): string {
-    return join(this.#cluster.path, this.#logDirectory, name);
+    return join(this.#cluster.path, name);
   }
 
   get isEmbedded(): boolean {
@@ -98,25 +94,14 @@ export class Deployment {
     );
   }
 
-  /** Replaces the cluster with one node of the successor, which `prepare` creates. */
-  async succeed(prepare: (path: string) => Promise<void>): Promise<void> {
-    await prepare(this.path(`a${++this.#generation}`));
-    await this.stop(...this.running);
-    this.#logDirectory = SUCCESSOR;
-    await this.start('a');
-    this.vkey = this.server('a').node.identity.signer.vkey;
-  }
-
   async start(...names: NodeName[]): Promise<void> {
     const peers = [...this.#servers.values()];
     const etcd = this.#etcdUrl && { endpoints: [this.#etcdUrl], prefix: `qed${this.#generation}` };
-    // A successor is created on the embedded engine.
-    const isMoved = this.#logDirectory === SUCCESSOR;
     for (const name of names) {
       const server = await this.#cluster.start(`${name}${this.#generation}`, {
-        logKeyPath: this.path(LOG_KEY_FILE),
+        logKeyPath: this.path('log_key.pem'),
         archive: { files: openDirectory(this.path('archive')), everyMs: 50 },
-        ...(etcd ? { engine: 'etcd', etcd, isMoved } : peers.length > 0 && joining(...peers)),
+        ...(etcd ? { engine: 'etcd', etcd } : peers.length > 0 && joining(...peers)),
       });
       this.#servers.set(name, server);
     }

@@ -97,28 +97,6 @@ export class Model {
     for (const event of this.events) event.mayBeDeleted ||= this.mustBeDeleted(event);
   }
 
-  /** Becomes the successor log. The specification does not fix the order of the named tenants. */
-  succeed(order: readonly Tenant[]): void {
-    const policies = [...order, undefined]
-      .filter((tenant) => this.#policies.some((policy) => policy.tenant === tenant))
-      .map((tenant) => ({
-        tenant,
-        policy: this.policy(tenant),
-        minimumAge: this.#minimumAge(tenant, this.events.at(-1)!.day),
-      }));
-    this.events.length = 0;
-    this.#policies.length = 0;
-    this.keys.endTokens();
-    this.appendSystem('predecessor', '');
-    this.appendSystem('tenant-secret', '');
-    const changes = this.keys.all.length + Math.min(1, this.keys.having('suspended').length);
-    for (let i = 0; i < changes; i++) this.appendSystem('credential', '');
-    for (const { tenant, policy, minimumAge } of policies) {
-      if (minimumAge > policy.minimumAge) this.setPolicy({ ...policy, minimumAge }, '', tenant);
-      this.setPolicy(policy, '', tenant);
-    }
-  }
-
   mustBeDeleted({ day, lifetime, tenant }: ModelEvent): boolean {
     return lifetime > 0 && day + lifetime < this.day && !this.policy(tenant).hold;
   }
@@ -132,7 +110,8 @@ export class Model {
     });
   }
 
-  #minimumAge(tenant: Tenant, day = this.day): number {
+  #minimumAge(tenant: Tenant): number {
+    const { day } = this;
     const inForce = this.#history(tenant).filter(
       (_, at, all) => day - (all[at + 1]?.day ?? day) < MINIMUM_AGE_DELAY_DAYS,
     );

@@ -1,22 +1,16 @@
 // Each operation changes the deployment and the model, and compares their results.
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
-import { basename, join } from 'node:path';
 import { addErase } from '../../cmd/erase.ts';
 import { addArchive } from '../../cmd/archive.ts';
 import { addRetention } from '../../cmd/retention.ts';
-import { addSuccessor } from '../../cmd/successor.ts';
 import { fieldOf } from '../../src/base/json.ts';
-import { createKeyFiles, readPrivateKey } from '../../src/crypto/keys.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { digestOf } from '../../src/server/append-bodies.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
-import { LOG_KEY_FILE, NODES, post, SUCCESSOR, TIMEOUT_MS } from './deployment.ts';
+import { NODES, post, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 
@@ -26,8 +20,6 @@ export interface Operation {
   readonly count: number;
   /** Also runs while a node is down. */
   readonly whileDegraded?: true;
-  /** Also runs after the log is closed. */
-  readonly whileClosed?: true;
 }
 
 export const OPERATIONS: readonly Operation[] = [
@@ -35,11 +27,11 @@ export const OPERATIONS: readonly Operation[] = [
   { run: append, count: 3, whileDegraded: true },
   { run: erase, count: 2, whileDegraded: true },
   { run: setRetention, count: 2, whileDegraded: true },
-  { run: advanceClock, count: 1, whileClosed: true },
+  { run: advanceClock, count: 1 },
   { run: deliver, count: 1 },
   { run: rotate, count: 1 },
   { run: catchUp, count: 1 },
-  { run: restart, count: 1, whileClosed: true },
+  { run: restart, count: 1 },
   { run: restore, count: 1 },
 ];
 
@@ -210,34 +202,4 @@ async function restore({ deployment, model }: Context): Promise<void> {
   });
   if (model.keys.change('active', 'suspended')) model.appendSystem('credential', '');
   if (deployment.isEmbedded) for (let i = 1; i < NODES.length; i++) model.appendSystem('membership', WRITER);
-}
-
-const SUCCESSOR_KEY = join(SUCCESSOR, LOG_KEY_FILE);
-
-export async function close(context: Context): Promise<void> {
-  const { deployment, model } = context;
-  const { origin } = deployment.server('a').node.identity;
-  mkdirSync(deployment.path(SUCCESSOR));
-  createKeyFiles(deployment.path(SUCCESSOR_KEY), { name: SUCCESSOR, type: LOG_KEY });
-  const { vkey } = createLogSigner(SUCCESSOR, readPrivateKey(deployment.path(SUCCESSOR_KEY)));
-  await post(`${deployment.url(anyNode(context))}/close`, { origin, successor: vkey });
-  model.appendSystem('closing', WRITER);
-  await assert.rejects(deployment.client(anyNode(context)).add('too late'), { code: 'log-closed' });
-}
-
-/** Keys, revocations, policies and the tenant keys in bound credentials must remain in effect. */
-export async function succeed(context: Context): Promise<void> {
-  const { deployment, model, random } = context;
-  const from = random.pick([deployment.url(anyNode(context)), deployment.path('archive')]);
-  const { policies } = deployment.server('a').node.reader.view;
-  model.succeed(policies.values().flatMap(({ tenant }) => tenant ?? []));
-  await deployment.succeed(async (path) => {
-    const old = ['--from', from, '--vkey', deployment.vkey, '-k', OPERATOR_KEY];
-    const next = ['-y', deployment.path(SUCCESSOR_KEY), '--path', path, '--node-id', basename(path)];
-    const { exitCode, out, err } = await runCommand(addSuccessor, ['successor', ...old, ...next]);
-    assert.equal(exitCode, 0, out + err);
-  });
-  await checkKeys(context, 'a');
-  await changeKeys(context);
-  await append(context);
 }

@@ -7,7 +7,6 @@ const { trust, transport } = logTransport();
 const [vkey, endpoints] = [qed.formatVkey(trust.log), ['http://log.example']];
 const options = { endpoints, trust: vkey, transport };
 const client = qed.createClient(options);
-const series = qed.openSeries(options);
 const eventDigest = new Uint8Array(32);
 /** Spreading it passes the type checker, like a JavaScript caller. */
 const extra: object = { policie: undefined };
@@ -41,12 +40,6 @@ it.each<[string, () => unknown]>([
   ['a range of dates', () => client.list({ label: [{ rule: 'd', first: '2024-01-01', ...extra }] }).next()],
   ['suggestLabels', () => client.suggestLabels('a', extra)],
   ['suggestTenants', () => client.suggestTenants('a', extra)],
-  ['openSeries', () => qed.openSeries({ ...options, ...extra })],
-  ['find in a series', () => series.find('label', extra).next()],
-  [
-    'membership in a series',
-    () => Reflect.apply(series.membership, series, [{ eventDigest }, extra]) as unknown,
-  ],
   ['openLog', () => openLog({ path, ...extra })],
   ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
   ['the trust of createGateway', () => createGateway({ to: endpoints, spool: path, trust: wrong })],
@@ -72,22 +65,14 @@ it.each<[string, () => unknown]>([
   await expect(Promise.resolve().then(call)).rejects.toThrow('unknown option "policie"');
 });
 
-it.each([true, 'false', [true]])('rejects acceptLoss: %j, which names no successor', async (acceptLoss) => {
-  const accept: object = { acceptLoss };
-  expect(() => qed.openSeries({ ...options, ...accept })).toThrow('array of vkeys');
-  await expect(createGateway({ to: endpoints, spool: path, ...accept })).rejects.toThrow('array of vkeys');
-});
-
 describe.each(['false', '', 0, null])('the switch value %j', (value) => {
-  const [send, accept]: readonly object[] = [{ sendEvents: value }, { findByName: value }];
+  const send: object = { sendEvents: value };
   it.each<[string, () => unknown]>([
     ['createClient', () => qed.createClient({ ...options, ...send })],
-    ['openSeries', () => qed.openSeries({ ...options, ...accept })],
     ['createGateway', () => createGateway({ to: endpoints, spool: path, ...send })],
     ['membership', () => client.membership('event', untyped({ linearizable: value }))],
     ['find', () => client.find('label', untyped({ digestsOnly: value }))],
     ['list', () => client.list(untyped({ byField: value }))],
-    ['find in a series', () => series.find('label', untyped({ byField: value })).next()],
   ])('is rejected by %s', async (_, call) => {
     await expect(Promise.resolve().then(call)).rejects.toThrow('must be true or false');
   });
@@ -108,7 +93,6 @@ it.each<[string, () => unknown]>([
     () => client.membership('event', Object.defineProperty({}, 'tenant', { value: 'acme' })),
   ],
   ['an inherited option of a client', () => qed.createClient(inheriting({ maxAgeMs: 1 }, options))],
-  ['an inherited option of a series', () => qed.openSeries(inheriting({ policies: [] }, options))],
   ['an empty path', () => openLog({ path: '', origin: '' })],
 ])('rejects %s', async (_, call) => {
   await expect(Promise.resolve().then(call)).rejects.toMatchObject({ code: 'bad-request' });

@@ -1,7 +1,6 @@
 // The generator of each vector file except trees.json and the fixed sdk.json.
 import { readFileSync } from 'node:fs';
 import { makeChainVectors } from './chains.ts';
-import { makeEndVectors } from './ends.ts';
 import { makeHeaderVectors } from './headers.ts';
 import { makeMembershipVectors } from './memberships.ts';
 import { makePayloadVectors } from './payloads.ts';
@@ -13,7 +12,6 @@ export const GENERATORS = {
   receipts: makeReceiptVectors,
   payloads: makePayloadVectors,
   chains: makeChainVectors,
-  ends: makeEndVectors,
   rotations: makeRotationVectors,
   memberships: makeMembershipVectors,
 };

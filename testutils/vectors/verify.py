@@ -3,7 +3,6 @@
 python3 verify.py trees.json [spec.md]   checks the vectors, and the example at the end of the page.
 python3 verify.py headers.json           checks headers, and tenant and label hashes.
 python3 verify.py memberships.json       checks bulk membership proofs.
-python3 verify.py ends.json              checks the vectors of closed logs.
 python3 verify.py rotations.json         checks the vectors of rotations.
 """
 
@@ -499,7 +498,7 @@ OPTIONAL = dict(header=unbase64, event=utf8)
 
 
 def entry(value):
-    """A public event: it has no tenant, labels or erasure."""
+    """An event without a tenant, labels or erasure."""
     return fields(**ENTRY, **{name: shape for name, shape in OPTIONAL.items() if name in value})(value)
 
 
@@ -590,54 +589,6 @@ def check_memberships(proof, queried, state):
     require([event["eventDigest"] for event in proof["events"]] == [key for _, key in found], "query-mismatch")
 
 
-def canonical(value):
-    return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
-
-
-def read_successor(vkey, log):
-    """Parses the key of a valid successor log."""
-    try:
-        name, _, key_type, key = parse_vkey(vkey)
-    except (AssertionError, AttributeError):
-        return False
-    return key_type == 1 and name != log[0] and key != log[3]
-
-
-def open_succession(note, log):
-    text, found = signatures_by(note, [log])
-    require(found, "note-unsigned")
-    lines = text.split("\n")
-    require(len(lines) == 6 and lines[0] == "qed successor v1", "note-malformed")
-    require(re.fullmatch("0|[1-9][0-9]{0,15}", lines[3]) and int(lines[3]) < LIMIT, "note-malformed")
-    root = strict_base64(lines[4])
-    require(root is not None and len(root) == 32 and lines[5] == "", "note-malformed")
-    require(lines[2] == log[0], "origin-mismatch")
-    require(read_successor(lines[1], log), "note-malformed")
-    return lines[1], int(lines[3]), root
-
-
-def verify_end(value, log):
-    """Returns the successor, the final size and root, and the successor's first event."""
-    if isinstance(value, dict) and "note" in value:
-        successor, size, root = open_succession(fields(note=text)(value)["note"], log)
-    else:
-        parsed = fields(**LIST, signedSnapshot=signed_snapshot)(value)
-        state = verify_signed_snapshot(parsed["signedSnapshot"], log)
-        last = state["version"]
-        require(state["kind"] == 3, "query-mismatch")
-        check_list(parsed, last, 1, state)
-        event = parsed["entries"][0].get("event")
-        require(event is not None, "payload-withheld")
-        try:
-            successor = json.loads(event)["closed"]["successor"]
-        except (TypeError, ValueError, KeyError):
-            raise Refused("query-mismatch")
-        require(event == canonical({"closed": {"successor": successor}}), "query-mismatch")
-        require(successor is None or read_successor(successor, log), "query-mismatch")
-        size, root = last + 1, state["historyDigest"]
-    return successor, size, root, canonical({"follows": {"origin": log[0], "root": root.hex(), "size": size}})
-
-
 def verify_incremental(value, start, end):
     parsed = incremental(value)
     require((parsed["start"], parsed["end"]) == (start["version"], end["version"]), "query-mismatch")
@@ -719,17 +670,6 @@ def check_membership_vectors(vectors):
     return sum(len(cases) for cases in vectors.values() if isinstance(cases, list))
 
 
-def check_end_vectors(vectors):
-    log = parse_vkey(vectors["vkey"])
-    for case in vectors["ends"]:
-        assert (code_of(verify_end, case["response"], log) is None) == case["holds"], case["why"]
-        if case["holds"]:
-            successor, size, root, beginning = verify_end(case["response"], log)
-            proven = dict(successor=successor, size=size, root=root.hex(), beginning=beginning.decode())
-            assert all(case[name] == value for name, value in proven.items()), case["why"]
-    return len(vectors["ends"])
-
-
 def check_rotation_vectors(vectors):
     for case in vectors["rotations"]:
         assert (code_of(lambda: open_rotations(case["proof"])) is None) == case["holds"], case["why"]
@@ -775,7 +715,7 @@ def check_example(page):
 
 if __name__ == "__main__":
     vectors = json.load(open(sys.argv[1]))
-    check = {"headers": check_header_vectors, "memberships": check_membership_vectors, "rotations": check_rotation_vectors, "ends": check_end_vectors}
+    check = {"headers": check_header_vectors, "memberships": check_membership_vectors, "rotations": check_rotation_vectors}
     done = [next((check[name] for name in check if name in vectors), check_vectors)(vectors)]
     done += [check_example(open(path, encoding="utf-8").read()) for path in sys.argv[2:]]
     print(f"all {' + '.join(map(str, done))} cases match the specification")

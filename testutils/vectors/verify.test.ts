@@ -13,7 +13,6 @@ import {
 import { thresholdPolicy } from '../../src/crypto/policy.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { digestOf } from '../reference/balloon.ts';
-import { OWN_END_VECTORS, readEndVectors } from './ends.ts';
 import { readVectorFile, vectorPath } from './files.ts';
 import { makeRotationVectors, OWN_ROTATION_VECTORS } from './rotations.ts';
 import { withTempDir } from '../fixtures/temp.ts';
@@ -81,11 +80,6 @@ describe('the verifier written from it', () => {
   it.each(['headers', 'memberships'] as const)('agrees with every vector of %s', (name) => {
     const count = Object.values(readVectorFile(name)).filter(Array.isArray).flat().length;
     expect(python(script, vectorPath(name))).toBe(`all ${count} cases match the specification\n`);
-  });
-
-  it('agrees with every vector of closed logs', () => {
-    const { length } = readEndVectors().ends;
-    expect(python(script, OWN_END_VECTORS)).toBe(`all ${length} cases match the specification\n`);
   });
 
   it('agrees with every vector of rotations', () => {

@@ -19,14 +19,13 @@ import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
 import { concat, encodeBase64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { sign } from '../../../src/crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { createLogSigner, signSuccession } from '../../../src/crypto/signer.ts';
 import { openCheckpoint } from '../../../src/crypto/checkpoint.ts';
 import { parsePolicy } from '../../../src/crypto/policy.ts';
 import { addSignatures, formatNote } from '../../../src/crypto/note.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { audit, type Audit, type AuditOptions } from './audit.ts';
 import { formatReport } from './html-report.ts';
-import { closing, erasureOf, retention } from '../../../testutils/fixtures/replay-inputs.ts';
+import { erasureOf, retention } from '../../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 
 const random = seededRandom(7);
@@ -59,35 +58,6 @@ describe('an audit', () => {
     expect(complaints(audited)).toEqual([]);
     expect(audited).toMatchObject({ status: 'verified', size: 1_532, distinct: 1_532 });
     expect(audited.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(1_532);
-  });
-
-  it('reports whether the log was closed', async () => {
-    const closed = signedLog([content[0]!, closing]);
-    const end = closed.list({ from: 3, limit: 1, detail: 'payloads' });
-    const files = filesOfLog(closed);
-    const reported = { bytes: encodeUtf8(JSON.stringify(end)), tag: '' };
-    const get: Files['get'] = (path) => (path === 'successor' ? Promise.resolve(reported) : files.get(path));
-    const { checks, status } = await auditFiles({ ...files, get });
-    expect(status).toBe('verified');
-    expect(checks.find(({ name }) => name === 'end')?.message).toMatch(
-      /^The log was closed on .* it has no successor\.$/,
-    );
-  });
-
-  it.each([
-    [0, 'incomplete'],
-    [1, 'verified'],
-    [2, 'incomplete'],
-  ])('compares the end that another source records after batch %i', async (batch, status) => {
-    const three = signedLog(batches(1, 1, 1));
-    const last = openCheckpoint(three.signedSnapshot(batch).checkpoint, trust.log);
-    const { verifier: successor } = createLogSigner('example.org/next', keyOfSeed(9));
-    const files = memoryFiles();
-    files.content.set('checkpoint', encodeUtf8(three.signedSnapshot(0).checkpoint));
-    const note = signSuccession(keyOfSeed(1), { successor, last });
-    files.content.set('successor', encodeUtf8(JSON.stringify({ note })));
-    const others = [{ files, paths: ['checkpoint'], publishes: false }];
-    expect((await auditFiles(filesOfLog(three, 2), { others })).status).toBe(status);
   });
 
   it('proves an invalid hyper tree at any position', async () => {

@@ -28,7 +28,6 @@ import {
 import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { readRejection, writeRejection } from '../rejection.ts';
 import {
-  checkEnd,
   checkOwner,
   checkQuorum,
   openCompared,
@@ -38,14 +37,10 @@ import {
   type Target,
 } from './target.ts';
 import { growTimeline, type GrowingTimeline, type Timeline } from './histogram.ts';
-import { violationCheck, type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
+import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders } from '../../../src/archive/private-reader.ts';
-import { checkTakeOver } from '../../../src/replay/handover-rules.ts';
-import { readEntries } from '../../../src/replay/tile-source.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
 import { isAccessDenied, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../private-data.ts';
 import { CHECKPOINT } from '../../../src/archive/signed-notes.ts';
 import { checkArchiveFormat } from '../../../src/archive/format-file.ts';
@@ -99,7 +94,6 @@ interface Findings {
   target?: Target;
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
-  isSuccessor?: boolean;
   /** The first version that was read. */
   first: number;
   timeline: GrowingTimeline;
@@ -213,7 +207,6 @@ function requiredChecks({
   historyOnly,
   publicOnly,
   skipsPayloads,
-  predecessor,
   policy,
   statePath,
   others,
@@ -222,7 +215,6 @@ function requiredChecks({
   if (!foreign && !historyOnly) required.push('map');
   if (required.includes('map') && !publicOnly) required.push('headers');
   if (required.includes('headers') && !skipsPayloads) required.push('payloads');
-  if (predecessor) required.push('take-over');
   if (policy) required.push('policy');
   if (statePath !== undefined) required.push('since');
   if (others.some(({ paths }) => paths.includes(CHECKPOINT))) required.push('compare');
@@ -300,7 +292,6 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   };
   const isReplayed = required.includes('headers') && (await replayPrivate(replayed, found));
   if (!isReplayed) await replayWith({}, replayed, found);
-  if (!foreign) await attempt('end', () => checkEnd(files, log, replayed.tree));
 }
 
 /** `extend` replaces its `target` and `tree`. */
@@ -310,7 +301,7 @@ type ReplayContext = AuditOptions &
 
 /** False if the private data is unavailable. The public checks can still find a failure then. */
 async function replayPrivate(context: ReplayContext, found: Findings): Promise<boolean> {
-  const { files, hash, tree, skipsPayloads, predecessor } = context;
+  const { files, tree, skipsPayloads } = context;
   const scan = new AbortController();
   const readers = context.readers ?? openPrivateReaders(files, { end: tree.size, signal: scan.signal });
   try {
@@ -324,19 +315,7 @@ async function replayPrivate(context: ReplayContext, found: Findings): Promise<b
   } finally {
     scan.abort();
   }
-  found.isSuccessor = tree.size > 0 && (await readEntries(tree, 0, 1))[ENTRY_KIND_AT] === KIND.predecessor;
-  if (predecessor) {
-    const result = checkTakeOver(hash, { tree, headers: readers.headers }, predecessor);
-    found.checks.push(await result.then(takeOverCheck, (error: unknown) => errorCheck('take-over', error)));
-  }
   return true;
-}
-
-function takeOverCheck(result: Awaited<ReturnType<typeof checkTakeOver>>): Check {
-  if (typeof result !== 'string') return violationCheck(result);
-  const isDone = result === 'verified';
-  const message = `The log has ${isDone ? '' : 'not yet '}taken over its predecessor's tenant secret, credentials, policies and rules.`;
-  return { name: 'take-over', status: isDone ? 'verified' : 'incomplete', message };
 }
 
 async function replayWith(
@@ -400,7 +379,7 @@ async function checkSince(before: SavedAudit | undefined, context: CompareOption
 }
 
 /** What a reader must not conclude from the verdict. */
-function limitsOf(options: AuditOptions, { first, walked, isSuccessor }: Findings): readonly string[] {
+function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly string[] {
   const required = requiredChecks(options);
   const limits: string[] = [];
   if (options.foreign) limits.push('the meaning of the entries, because of --foreign');
@@ -413,8 +392,6 @@ function limitsOf(options: AuditOptions, { first, walked, isSuccessor }: Finding
       limits.push('payloads and the labels derived from them, because of --no-events');
     if (walked?.payloads && walked.payloads.erased + walked.payloads.expired > 0)
       limits.push('the labels derived from erased or expired payloads');
-    if (isSuccessor && !options.predecessor)
-      limits.push("whether the log took over its predecessor's configuration (see --predecessor)");
   }
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);

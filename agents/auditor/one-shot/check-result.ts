@@ -6,13 +6,11 @@ import { QedError } from '../../../src/base/errors.ts';
 export type CheckName =
   | 'signature'
   | 'policy'
-  | 'end'
   | 'metadata'
   | 'since'
   | 'entries'
   | 'map'
   | 'headers'
-  | 'take-over'
   | 'payloads'
   | 'rotations'
   | 'compare'

@@ -11,15 +11,12 @@ import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
 import { includingRetired } from '../../../src/crypto/retired-key.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { type Policy } from '../../../src/crypto/policy.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
 import { openCompared, type LogIdentity, type Target } from './target.ts';
 import { CHECKPOINT, NEXT, readNote } from '../../../src/archive/signed-notes.ts';
-import { readClosure, SUCCESSOR } from '../../../src/archive/successor-file.ts';
-import { type LogEnd } from '../../../src/protocol/proofs/succession.ts';
 
 export interface ExternalSource {
   readonly files: Files;
@@ -39,7 +36,6 @@ export interface ComparedCheckpoint {
 /** A checkpoint from another source, or the reason why it could not be read. */
 export type Observation = { readonly files: Files; readonly from: string } & (
   | { readonly checkpoint: Target }
-  | { readonly end: LogEnd }
   | { readonly problem: Check }
 );
 
@@ -74,28 +70,7 @@ export async function observe(
         observations.push({ files, from, problem: { ...check, status } });
       }
     }
-  for (const { files, paths } of others)
-    if (paths.includes(CHECKPOINT) && !identity.foreign)
-      observations.push(...(await observeEnd(files, identity.log)));
   return observations;
-}
-
-/** The end of a log can be a source's only record of later entries. */
-async function observeEnd(files: Files, log: Verifier): Promise<readonly Observation[]> {
-  const from = `${files.name}/${SUCCESSOR}`;
-  try {
-    const end = await readClosure(files, log);
-    return end ? [{ files, from, end }] : [];
-  } catch (error) {
-    const check = errorCheck('compare', error, `${SUCCESSOR} of ${files.name}`);
-    return [{ files, from, problem: { ...check, status: 'incomplete' } }];
-  }
-}
-
-function compareEnd(from: string, { size, root }: LogEnd, target: Target): readonly Check[] {
-  if (size === target.size && equalBytes(root, target.root)) return [];
-  const message = `${from} ends the log after ${count(size, 'entry')}, at another state than the audited one.`;
-  return [{ name: 'compare', status: 'incomplete', message }];
 }
 
 /** The checkpoints of `options.files` can contradict the audited one, but cannot confirm it. */
@@ -111,10 +86,6 @@ export async function compareCheckpoints(
     if ('problem' in observation) {
       heads.push({ from, size: undefined, relation: 'silent' });
       checks.push(observation.problem);
-      continue;
-    }
-    if ('end' in observation) {
-      checks.push(...compareEnd(from, observation.end, options.target));
       continue;
     }
     const check = await compareOne(files, from, observation.checkpoint, options);

@@ -257,7 +257,6 @@ const CHECK_OF_RULE: Readonly<Record<Rule, CheckName>> = {
   'derived-labels': 'headers',
   'erasure-time': 'headers',
   'unknown-kind': 'headers',
-  'take-over': 'take-over',
   'unlogged-erasure': 'payloads',
   withheld: 'payloads',
 };

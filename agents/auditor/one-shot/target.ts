@@ -1,9 +1,7 @@
 // Reads and checks the audit target: the latest checkpoint, and archive metadata that no checkpoint
 // covers.
 import { OWNER } from '../../../src/archive/owner-file.ts';
-import { verifyClosure } from '../../../src/archive/successor-file.ts';
 import { corruptFile, type Files } from '../../../src/storage/archive-files.ts';
-import { type Tree } from '../../../src/replay/tile-reader.ts';
 import { openCheckpoint } from '../../../src/crypto/checkpoint.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeBase64, decodeDecimal } from '../../../src/crypto/encoding.ts';
@@ -67,20 +65,6 @@ export async function checkOwner(files: Files, log: Verifier): Promise<readonly 
   const text = await readNote(files, OWNER);
   if (text === undefined || vkeysOf(log).some((vkey) => text === `${vkey}\n`)) return [];
   return [errorCheck('metadata', corruptFile(files, OWNER, 'it names another log'))];
-}
-
-/** Reports whether the log has ended. */
-export async function checkEnd(files: Files, log: Verifier, tree: Tree): Promise<readonly Check[]> {
-  const { size } = tree;
-  const end = await verifyClosure(files, log, tree);
-  if (!end) return [];
-  if (end.size !== size) {
-    const message = `The log ended at size ${end.size}, but the audited checkpoint has size ${size}.`;
-    return [{ name: 'end', status: 'incomplete', message }];
-  }
-  const next = end.successor ? `its successor is ${end.successor.name}` : 'it has no successor';
-  const what = end.closedAt === null ? 'has lost its later entries' : `was closed on ${dateOf(end.closedAt)}`;
-  return [{ name: 'end', status: 'verified', message: `The log ${what}, and ${next}.` }];
 }
 
 export function checkQuorum({ note }: Target, log: Verifier, policy: Policy): Check {

@@ -33,8 +33,6 @@ export interface Conditions {
   readonly open: () => readonly string[];
   /** True from the first failure until the condition is cleared, even within its grace period. */
   readonly isActive: (kind: AlertKind, subject: string) => boolean;
-  /** True if a check has failed and not succeeded since, even within its grace period. */
-  readonly isFailing: () => boolean;
 }
 
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
@@ -61,20 +59,16 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
 
 export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
   const active = new Map<string, { readonly since: number; lastMessage: string | undefined }>();
-  /** When each failure was last observed. It expires, because not every check is repeated. */
-  const failedAt = new Map<string, number>();
   return {
     set(kind, subject, failure, afterMs = 0) {
       const key = `${kind} ${subject}`;
       const condition = active.get(key) ?? { since: now(), lastMessage: undefined };
       if (failure === undefined) {
         active.delete(key);
-        failedAt.delete(key);
         if (condition.lastMessage !== undefined) clear(kind, subject);
         return;
       }
       active.set(key, condition);
-      if (kind !== 'lag') failedAt.set(key, now());
       const lastedMs = now() - condition.since;
       // Allow time to discover a key rotation.
       const graceMs = failure.code === 'note-unsigned' ? Math.max(afterMs, ROTATION_MS) : afterMs;
@@ -85,7 +79,6 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions): Condi
       raise({ kind, subject, ...failure, message });
     },
     isActive: (kind, subject) => active.has(`${kind} ${subject}`),
-    isFailing: () => [...failedAt.values()].some((at) => now() - at < BACKLOG_MS),
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
   };
 }

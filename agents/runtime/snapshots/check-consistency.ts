@@ -1,9 +1,7 @@
 // Verifies a consistency proof between two signed snapshots, and returns the strongest available
 // evidence on failure. An invalid proof is inconclusive, because responses are unsigned. A proof
 // that links a different old root to the newer snapshot is conclusive.
-import { isClosed } from '../../../src/protocol/system-events/closing.ts';
 import {
-  afterClosing,
   contradiction,
   inconsistent,
   splitView,
@@ -33,7 +31,6 @@ export function createConsistencyCheck(
     const [older, newer] = one.snapshot.version <= other.snapshot.version ? [one, other] : [other, one];
     if (contradict(older, newer)) return splitView(log, older.checkpoint, newer.checkpoint);
     if (older.snapshot.version === newer.snapshot.version) return undefined;
-    if (isClosed(older.snapshot)) return afterClosing(log, older, newer.checkpoint);
     const response = await client.incremental(older.snapshot.version, newer.snapshot.version);
     try {
       verifyIncremental(response, { start: older.snapshot, end: newer.snapshot }, primitives);

@@ -23,8 +23,7 @@ export function forkAlert(log: Verifier, evidence: Evidence, versions: readonly 
   const alert = { subject: 'history', code: 'consistency-mismatch', evidence } as const;
   const where = `version ${[...new Set(versions)].join(' and ')}`;
   if (isConclusive(evidence)) {
-    const what = evidence.kind === 'after-closing' ? 'more after it was closed' : 'two histories';
-    const message = `${log.name} has signed ${what}, as the evidence proves: ${where}`;
+    const message = `${log.name} has signed two histories, as the evidence proves: ${where}`;
     return { ...alert, kind: 'tampering', message };
   }
   const message = `cannot verify that the snapshots of ${log.name} at ${where} are consistent: its nodes return invalid proofs`;

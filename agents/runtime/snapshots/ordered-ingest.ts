@@ -47,8 +47,6 @@ export interface Ingester {
   readonly recheck: () => void;
   /** How long the oldest offered snapshot has waited for the journal. */
   readonly waitedMs: () => number;
-  /** True if the journal has no gaps and holds every offered snapshot. */
-  readonly isSettled: () => boolean;
   readonly stats: () => { readonly dropped: number; readonly waiting: number };
   readonly close: () => Promise<void>;
 }
@@ -199,7 +197,6 @@ export function startIngester(options: IngesterOptions): Ingester {
       wake.abort();
     },
     waitedMs: () => Math.max(0, performance.now() - Math.min(waitingSince, stepSince)),
-    isSettled: () => waiting.size === 0 && stepSince === Infinity && journal.complete >= journal.versionLast,
     stats: () => ({ dropped, waiting: waiting.size }),
     async close() {
       stop.abort();

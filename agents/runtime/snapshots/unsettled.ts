@@ -19,8 +19,6 @@ export interface Unsettled {
   readonly load: () => Promise<readonly SavedSnapshot[]>;
   readonly add: (signed: SignedSnapshot) => Promise<void>;
   readonly remove: (signed: SignedSnapshot) => Promise<void>;
-  /** False until `load` has finished. */
-  readonly isEmpty: () => boolean;
 }
 
 export const UNSETTLED_MAX = 4_096;
@@ -46,7 +44,6 @@ export function openUnsettled(
   { durable, onFull }: { readonly durable: boolean; readonly onFull: () => void },
 ): Unsettled {
   const saved = new Set<string>();
-  let isLoaded = false;
 
   /** Undefined if a rotation has voided the signature. */
   function check(signed: SignedSnapshot): SavedSnapshot | undefined {
@@ -68,10 +65,8 @@ export function openUnsettled(
           found.push(one);
         }
       }
-      isLoaded = true;
       return found;
     },
-    isEmpty: () => isLoaded && saved.size === 0,
     async add(signed) {
       if (saved.has(idOf(signed))) return;
       if (saved.size >= UNSETTLED_MAX) {

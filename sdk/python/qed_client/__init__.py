@@ -12,7 +12,6 @@ seen so far, and matches the request. `VerificationError` means that verificatio
 """
 
 from .client import Client
-from .ends import End
 from .errors import IncompleteError, QedError, VerificationError
 from .fields import date_labels
 from .headers import Kind, Tenant
@@ -28,7 +27,6 @@ __all__ = [
     "Added",
     "Client",
     "Coverage",
-    "End",
     "Erasure",
     "Event",
     "Found",

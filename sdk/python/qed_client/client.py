@@ -13,15 +13,13 @@ from ssl import SSLContext
 
 from .chains import Interval, Order
 from .credentials import expects_unbound, is_label_bound, read_credential
-from .ends import End, check_closing, check_successor_note
 from .errors import IncompleteError, QedError, VerificationError, check_is_list, require
 from .fields import find_by_field
-from .head import Head, rolled_back
+from .head import Head
 from .headers import Tenant, bytes_of, lookup_digest
 from .notes import parse_log_key, policy_for
 from .payloads import Detail, LoggedEvent, check_list
 from .proofs import (
-    INCREMENTAL,
     LIST,
     MEMBERSHIP,
     MEMBERSHIPS,
@@ -29,10 +27,7 @@ from .proofs import (
     SignedSnapshot,
     read_canonical,
     read_digest,
-    read_list,
     read_membership,
-    read_object,
-    read_response,
 )
 from .query import Labels, Query, clauses_of, has_tenant
 from .receipts import (
@@ -47,11 +42,10 @@ from .receipts import (
     read_append,
 )
 from .results import Found, Incremental, Membership, membership_of, require_payloads
-from .rotations import Rotation, key_after, open_rotations
 from .session import Accepted, Session
 from .times import now_ms, to_ms
 from .transport import NodePool, Request, get, post
-from .trees import consistency_roots, digest_of
+from .trees import digest_of
 from .verify import check_membership, check_memberships
 from .viewer import ViewerToken, read_viewer_token
 
@@ -469,54 +463,6 @@ class Client:
         return Incremental(
             first, last, self._session.save("incremental", accepted, deadline, **fields)
         )
-
-    def end(self) -> End | None:
-        """The final state and successor of a closed log. None if its latest snapshot is open."""
-        deadline, since = self._deadline(), self._head.version
-        try:
-            response = self._pool.call(get("/successor"), deadline)
-        except QedError as error:
-            if error.code != "not-found":
-                raise
-            # An unsigned 404 proves nothing.
-            state = self._latest(deadline).snapshot
-            if not state.is_closed:
-                return None
-            response = self._pool.call(get(f"/events/{state.version}"), deadline)
-        if isinstance(response, dict) and "note" in response:
-            rotations = self._rotations(deadline)
-            # Another thread must change neither the key nor the head during the checks.
-            with self._head.lock:
-                log = key_after(self._head.log, rotations) or self._head.log
-                return self._accept_note(check_successor_note(response, log), deadline)
-        page, signed = read_response(response, LIST)
-        self._session.accept(signed, deadline, since)
-        return check_closing(page, signed.snapshot, self._head.log, self._session.context(deadline))
-
-    def _rotations(self, deadline: float) -> Sequence[Rotation]:
-        try:
-            response = self._pool.call(get("/rotations"), deadline)
-        except QedError as error:
-            if error.code != "not-found":
-                raise
-            return []
-        return open_rotations(read_object(response, "rotations")["rotations"])
-
-    def _accept_note(self, end: End, deadline: float) -> End:
-        if self.head is not None:
-            known, hashes = self.head.snapshot, []
-            if end.size <= known.version:
-                raise rolled_back(f"a final size of {end.size}", known.version)
-            message = f"the successor note is not consistent with version {known.version}"
-            require(not known.is_closed, "consistency-mismatch", message)
-            if end.size > known.version + 1:
-                proof = self._session.get_incremental(known.version, end.size - 1, deadline)
-                hashes = read_list(read_object(proof, *INCREMENTAL)["hashes"], 64, read_digest)
-            roots = consistency_roots(known.version + 1, known.history_digest, end.size, hashes)
-            require(roots == (known.history_digest, end.root), "consistency-mismatch", message)
-        needs_quorum = self._session.policy.quorum is not None
-        require(not needs_quorum, "cosignatures-missing", "a successor note has no cosignatures")
-        return end
 
 
 def _check_switches(**switches: object) -> None:

@@ -7,18 +7,17 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from tempfile import mkstemp
-from threading import RLock
+from threading import Lock
 from typing import Any
 
 from .errors import QedError, VerificationError
 from .notes import Key
 from .proofs import INCREMENTAL, SignedSnapshot, read_digest, read_list, read_object
-from .rotations import Rotation, key_after, open_rotations
 from .trees import consistency_roots, start_of_half
-from .verify import check_incremental, check_not_closed, check_snapshot
+from .verify import check_incremental, check_snapshot
 
 VERIFIED_MAX = 1_024
 Fetch = Callable[[int, int], object]
@@ -33,18 +32,14 @@ class Head:
         log: Key,
         file: str | os.PathLike[str] | None = None,
         known: SignedSnapshot | None = None,
-        rotations: Sequence[Rotation] = (),
     ) -> None:
         if file is not None and known is not None:
             raise QedError("bad-request", "pass either head or head_file")
         # The application may change its working directory, and a save would replace a link.
         self._file = None if file is None else Path(os.path.realpath(file))
-        self.lock = RLock()
+        self.lock = Lock()
         """Guards head updates."""
         self.log = log
-        """The current log key."""
-        self.rotations = rotations
-        """The chain from the configured key to the current key."""
         known = known or self._load()
         # Verified states, which need no further proof.
         self._verified: dict[int, SignedSnapshot] = {}
@@ -52,7 +47,7 @@ class Head:
         if known is not None:
             check_snapshot(known, self.log)
             self._remember(known)
-        self._saved = self.newest
+        self._saved: SignedSnapshot | None = self.newest
 
     @property
     def version(self) -> int:
@@ -71,8 +66,7 @@ class Head:
             known = self._verified.get(version)
             if known != signed:
                 check_snapshot(signed, self.log)
-            # A closed snapshot cannot be lag: it contradicts every larger head.
-            if version < since and not signed.snapshot.is_closed:
+            if version < since:
                 raise rolled_back(f"version {version} as its latest", since)
             if self.newest is not None:
                 self._check_consistency(known or self.newest, signed, fetch, prefix)
@@ -80,24 +74,11 @@ class Head:
             if self._file is not None and self.newest != self._saved:
                 self._save(self._file)
 
-    def switch_key(self, other: Head) -> None:
-        """Continues with the key of another head, which has verified the same history."""
-        with self.lock:
-            self.log, self.rotations, self.newest = other.log, other.rotations, other.newest
-            self._verified, self._saved = dict(other._verified), None
-            if self._file is not None:
-                self._save(self._file)
-
-    def trust(self, signed: SignedSnapshot | None) -> None:
-        """Begins with a state that was verified elsewhere."""
-        if signed is not None:
-            self._remember(signed)
-
     def _remember(self, signed: SignedSnapshot) -> None:
         if len(self._verified) >= VERIFIED_MAX:
             self._verified.clear()
         self._verified[signed.snapshot.version] = signed
-        # At the same version, the newer note may have the signature of a new key.
+        # At the same version, the newer note may have more cosignatures.
         if signed.snapshot.version >= self.version:
             self.newest = signed
 
@@ -110,7 +91,6 @@ class Head:
         response: object = None
         try:
             if start.version != end.version:
-                check_not_closed(start, end)
                 if prefix != (start.version + 1, start.history_digest):
                     response = fetch(start.version, end.version)
                     check_incremental(response, start, end)
@@ -118,7 +98,7 @@ class Head:
                 message = f"the log signed two histories for version {start.version}"
                 raise VerificationError("consistency-mismatch", message)
         except VerificationError as rejection:
-            rejection.evidence = evidence_of(self.log, self.rotations, older, newer, response)
+            rejection.evidence = evidence_of(self.log, older, newer, response)
             raise
 
     def _load(self) -> SignedSnapshot | None:
@@ -126,28 +106,15 @@ class Head:
             return None
         try:
             saved = json.loads(self._file.read_text())
-            rotations = open_rotations(saved.get("rotations", []))
-            self.rotations, self.log = rotations, key_after(self.log, rotations) or self.log
             return SignedSnapshot.from_json(saved["signedSnapshot"])
-        except (
-            OSError,
-            ValueError,
-            KeyError,
-            TypeError,
-            AttributeError,
-            VerificationError,
-        ) as cause:
+        except (OSError, ValueError, KeyError, TypeError, VerificationError) as cause:
             message = f"the head in {self._file} cannot be read: {cause}"
             raise QedError("store-failed", message) from cause
 
     def _save(self, file: Path) -> None:
-        """Replaces the file atomically.
-
-        It has the form of a saved snapshot, with an additional field for any rotations.
-        """
+        """Replaces the file atomically. It has the form of a saved snapshot."""
         assert self.newest is not None
         document = saved_proof("snapshot", self.log.vkey, signedSnapshot=self.newest.to_json())
-        document |= _rotation_fields(self.rotations)
         try:
             draft, name = mkstemp(prefix=f"{file.name}.", dir=file.parent)
             try:
@@ -174,24 +141,13 @@ def saved_proof(kind: str, vkey: str, **fields: object) -> dict[str, Any]:
     return {"format": "qed-proof/v2", "kind": kind, "vkey": vkey, **fields}
 
 
-def _rotation_fields(rotations: Sequence[Rotation]) -> dict[str, Any]:
-    return {"rotations": [one.to_json() for one in rotations]} if rotations else {}
-
-
 def evidence_of(
-    log: Key,
-    rotations: Sequence[Rotation],
-    older: SignedSnapshot,
-    newer: SignedSnapshot,
-    response: object,
+    log: Key, older: SignedSnapshot, newer: SignedSnapshot, response: object
 ) -> dict[str, Any]:
     """Builds evidence from two conflicting snapshots (docs/reference/spec.md, section 9)."""
     start, end = older.snapshot, newer.snapshot
-    head = {"format": "qed-evidence/v2", "vkey": log.vkey, **_rotation_fields(rotations)}
-    if start.version != end.version and start.is_closed:
-        closing = {"signedSnapshot": older.to_json(), "note": newer.checkpoint}
-        return {**head, "kind": "after-closing", **closing}
-    evidence = {**head, "notes": [older.checkpoint, newer.checkpoint]}
+    notes = [older.checkpoint, newer.checkpoint]
+    evidence = {"format": "qed-evidence/v2", "vkey": log.vkey, "notes": notes}
     if start.version == end.version:
         return {**evidence, "kind": "split-view"}
     try:

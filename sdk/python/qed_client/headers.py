@@ -26,8 +26,6 @@ class Kind(IntEnum):
     CLIENT = 0
     ERASURE = 1
     ROTATION = 2
-    CLOSING = 3
-    PREDECESSOR = 4
     RETENTION = 5
     RULES = 6
     TENANT_SECRET = 7

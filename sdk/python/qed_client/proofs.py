@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from .errors import QedError, VerificationError
-from .headers import Kind, Tenant, is_text
+from .headers import Tenant, is_text
 from .notes import NUMBER_LIMIT, decode_base64, decode_decimal
 from .trees import EMPTY, Empty, Leaf, Node, TreeItem, digest_of, u64
 
@@ -47,10 +47,6 @@ class Snapshot(Entry):
     """The state of the log after a batch: its last entry and the history digest."""
 
     history_digest: bytes
-
-    @property
-    def is_closed(self) -> bool:
-        return self.kind == Kind.CLOSING
 
 
 @dataclass(frozen=True, slots=True)

@@ -75,13 +75,7 @@ def check_incremental(response: object, start: Snapshot, end: Snapshot) -> None:
     check_consistency(hashes, start, end)
 
 
-def check_not_closed(start: Snapshot, end: Snapshot) -> None:
-    message = f"the log continued after version {start.version}, which closes it"
-    require(not start.is_closed or start.version >= end.version, "consistency-mismatch", message)
-
-
 def check_consistency(hashes: Sequence[bytes], start: Snapshot, end: Snapshot) -> None:
-    check_not_closed(start, end)
     roots = consistency_roots(start.version + 1, start.history_digest, end.version + 1, hashes)
     valid = roots == (start.history_digest, end.history_digest)
     message = f"version {end.version} is not consistent with version {start.version}"
@@ -117,7 +111,7 @@ def check_included(entries: Iterable[Entry], history: Sequence[bytes], state: Sn
 
 def check_age(state: Snapshot, dated: int | None, max_age: float | None, now: int) -> None:
     """`dated` is the quorum time of this snapshot or an earlier one. `max_age` is in seconds."""
-    if max_age is not None and not state.is_closed:
+    if max_age is not None:
         message = f"version {state.version} is not proven to be at most {max_age:g} s old"
         is_fresh = dated is not None and -SKEW_MS <= now - dated <= max_age * 1000
         require(is_fresh, "head-stale", message)

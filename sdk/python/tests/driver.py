@@ -60,11 +60,6 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
         case "snapshot":
             state = client.snapshot().snapshot
             return {"size": state.version + 1, "root": state.history_digest.hex()}, []
-        case "end":
-            if not (end := client.end()):
-                return {}, []
-            name = end.successor and end.successor.partition("+")[0]
-            return {"size": end.size, "root": end.root.hex(), "successor": name}, []
     raise ValueError(f"unknown operation {call['op']}")
 
 

@@ -12,7 +12,7 @@ from qed_client.verify import check_age
 
 class AgeTest(unittest.TestCase):
     def test_a_future_time_is_not_fresh(self) -> None:
-        state = Mock(version=0, is_closed=False)
+        state = Mock(version=0)
         check_age(state, SKEW_MS, 1, 0)
         with self.assertRaises(VerificationError):
             check_age(state, SKEW_MS + 1, 1, 0)

@@ -9,7 +9,6 @@ QED_EVENTS     the number of events to add
 QED_ROTATED    a node of a log whose key was rotated, and after a space the first vkey
 QED_BOTH_SIGN  the same while the first key still signs
 QED_RETIRED    a forged snapshot of version 0, signed with that first key
-QED_CLOSED     a node of a log that continued after its end, its vkey, and a closed node
 QED_TENANTS    a node, its vkey and an API key. Its label `accounting` has an erased payload, a
                present one and one that is not stored
 QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
@@ -51,7 +50,6 @@ POLICY = os.environ.get("QED_POLICY")
 FORK = os.environ.get("QED_FORK")
 ROTATED = os.environ.get("QED_ROTATED")
 BOTH_SIGN = os.environ.get("QED_BOTH_SIGN")
-CLOSED = os.environ.get("QED_CLOSED")
 TENANTS = os.environ.get("QED_TENANTS")
 DIGEST_ONLY = os.environ.get("QED_DIGEST_ONLY")
 
@@ -511,16 +509,6 @@ class LiveTest(unittest.TestCase):
         client = Client(endpoint, vkey=first)
         client.snapshot()
         self.assertNotEqual(client.vkey, first)
-
-    @unittest.skipUnless(CLOSED, "QED_CLOSED is not set")
-    def test_rejects_growth_after_close(self) -> None:
-        continued, vkey, closed = (CLOSED or "").split(" ")
-        for first, second in [(closed, continued), (continued, closed)]:
-            head = Client(first, vkey=vkey).snapshot()
-            with self.assertRaises(VerificationError) as caught:
-                Client(second, vkey=vkey, head=head).snapshot()
-            self.assertEqual(caught.exception.code, "consistency-mismatch")
-            save("after-closing", caught.exception.evidence)
 
     def test_rejects_two_heads(self) -> None:
         with self.assertRaises(QedError) as caught:

@@ -7,16 +7,13 @@ import re
 import unittest
 from base64 import b64decode
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 from qed_client import (
     Client,
-    End,
     Found,
     IncompleteError,
     QedError,
@@ -26,7 +23,6 @@ from qed_client import (
     ed25519,
 )
 from qed_client.chains import ChainQuery, Cursor, Interval
-from qed_client.ends import check_closing, check_successor_note
 from qed_client.errors import INCOMPLETE_CODES, require
 from qed_client.headers import (
     SYSTEM_CHAINS,
@@ -261,62 +257,6 @@ class VectorsTest(unittest.TestCase):
             self.assertEqual(result, case.get("result"))
 
         self.check(vectors["chains"], check)
-
-    def test_ends(self) -> None:
-        vectors = load("ends")
-        log = parse_vkey(vectors["vkey"])
-
-        def check(case: Vectors) -> None:
-            is_note = "note" in case["response"]
-            if is_note:
-                end = check_successor_note(case["response"], log)
-            else:
-                page, signed = read_response(case["response"], LIST)
-                check_snapshot(signed, log)
-                end = check_closing(page, signed.snapshot, log, Context(0, self.fail))
-            expected = End(case["size"], unhex(case["root"]), case["successor"], not is_note)
-            self.assertEqual(end, expected)
-
-        self.check(vectors["ends"], check)
-
-    def test_a_note_cannot_replace_a_closing(self) -> None:
-        vectors = load("ends")
-        closing = vectors["ends"][0]
-        _, head = read_response(closing["response"], LIST)
-        client = Client("http://a.example", vkey=vectors["vkey"], head=head)
-        note = End(closing["size"], unhex(closing["root"]), "another successor", False)
-        with (
-            patch("qed_client.client.NodePool.call", side_effect=[{"note": ""}, {"rotations": []}]),
-            patch("qed_client.client.check_successor_note", return_value=note),
-            self.assertRaisesRegex(VerificationError, "successor note"),
-        ):
-            client.end()
-
-    def test_a_note_is_checked_under_the_lock_of_the_head(self) -> None:
-        client = Client("http://a.example", vkey=load("ends")["vkey"])
-
-        def check(*_: object) -> End:
-            with ThreadPoolExecutor() as other:
-                self.assertFalse(other.submit(client._head.lock.acquire, False).result())
-            return End(1, bytes(32), "successor", False)
-
-        with (
-            patch("qed_client.client.NodePool.call", side_effect=[{"note": ""}, {"rotations": []}]),
-            patch("qed_client.client.check_successor_note", check),
-        ):
-            client.end()
-
-    def test_a_note_needs_the_current_key(self) -> None:
-        listed = load("rotations")["checkpoints"][0]["proof"]
-        rotations = open_rotations(listed["rotations"])
-        client = Client("http://a.example", vkey=rotations[0].old.vkey)
-        responses = [{"note": ""}, {"rotations": listed["rotations"]}]
-        with (
-            patch("qed_client.client.NodePool.call", side_effect=responses),
-            patch("qed_client.client.check_successor_note") as check,
-        ):
-            client.end()
-        self.assertEqual(check.call_args.args[1], rotations[-1].next)
 
     def test_a_policy_must_cover_the_log(self) -> None:
         [rotation, *_] = open_rotations(load("rotations")["checkpoints"][0]["proof"]["rotations"])

@@ -117,26 +117,15 @@ it('suspends keys until a local administrator confirms them', () =>
     expect(await status(api, b)).toBe(200);
   }));
 
-it('applies the deny list in a closed log', () => {
+it('applies the deny list', () => {
   const deniedKeys = new Set<string>();
   return withApi({ api: { access: () => ({ ...access(), deniedKeys }) } }, async (api) => {
     const key = await createKey(api, 'app', ['read']);
-    expect(
-      await status(api, 'root', '/close', { origin: api.node.identity.origin, successor: null }),
-    ).toBeLessThan(300);
-    expect([await status(api, 'root', '/keys/app/revoke', {}), await status(api, key)]).toEqual([410, 200]);
+    expect(await status(api, key)).toBe(200);
     deniedKeys.add('app');
     expect(await status(api, key)).toBe(401);
   });
 });
-
-it('accepts the keys of a closed log without a leader after the grace period', () =>
-  withApi({ api: { access: () => ({ ...access(), keyGraceMs: 0 }) } }, async (api) => {
-    const key = await createKey(api, 'app', ['read'], 'acme');
-    await postAs(api, 'root', '/close', { origin: api.node.identity.origin, successor: null });
-    Object.assign(api.node.reader, { linearize: () => Promise.reject(new Error('no leader')) });
-    expect(await status(api, key, '/proofs/label', {})).toBe(200);
-  }));
 
 function send({ addresses }: Server, key: string, url: string, body?: object) {
   return fetch(`http://${addresses.httpAddr}${url}`, {

@@ -95,8 +95,7 @@ function createResolver(node: Node, local: () => Access, features: readonly Feat
   function isDefinite(found: Credential, isLinearizable: boolean): boolean {
     if (found === REVOKED || found.name.startsWith(LOCAL_PREFIX)) return true;
     if (found.rejection || isLinearizable) return false;
-    // No revocation can follow the closing.
-    return reader.stalenessMs() < (local().keyGraceMs ?? GRACE_MS) || reader.isClosed;
+    return reader.stalenessMs() < (local().keyGraceMs ?? GRACE_MS);
   }
 
   return (presented, isLinearizable) => {

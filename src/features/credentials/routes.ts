@@ -171,11 +171,6 @@ function listKeys(view: LogView, { deniedKeys }: Access) {
 }
 
 function checkRevocable({ reader }: Node, access: Access, name: string): void {
-  if (reader.isClosed) {
-    throw new QedError('log-closed', `cannot revoke ${name}: the log is closed`, {
-      hint: 'Add the name to the --denied-keys-file of every node, and send SIGHUP.',
-    });
-  }
   const active = listKeys(reader.view, access).filter(({ status }) => status === 'active');
   if ([...access.keys, ...active].some((key) => key.name !== name && key.scopes.includes('admin'))) return;
   throw new QedError('bad-request', `cannot revoke ${name}: it is the last admin key`, {

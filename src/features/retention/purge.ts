@@ -34,8 +34,8 @@ export function purgeService(node: Node, context: NodeContext): Service {
     if (!payloads.isExpiryDue(before)) return true;
     if (!health.status().isStateUsable) return false;
     await checkClock(before + SKEW_MS);
-    // A lagging node may not have applied a hold yet. The state of a closed log is final.
-    if (!node.reader.isClosed) await withTimeout(LINEARIZE_MS, signal, (stop) => confirmCurrent(node, stop));
+    // A lagging node may not have applied a hold yet.
+    await withTimeout(LINEARIZE_MS, signal, (stop) => confirmCurrent(node, stop));
     await payloads.expire(before, AbortSignal.timeout(EXPIRE_MS));
     return true;
   }

@@ -45,8 +45,6 @@ export function startAccessLog(
   let isFailing = false;
   let flushedVersion = reader.version;
 
-  const report = (summary: MinuteCounts): void => logger.warn(summary, 'cannot append these access counts');
-
   async function append(summary: MinuteCounts): Promise<void> {
     try {
       await writer.addSystemEvent(accessEvent, { ...summary, nodeId: identity.nodeId, salt: randomSeed() });
@@ -54,8 +52,7 @@ export function startAccessLog(
     } catch (error) {
       if (!isFailing) logger.warn(`cannot log access: ${reasonOf(error)}`);
       isFailing = true;
-      if (reader.isClosed) report(summary);
-      else counter.requeue(summary);
+      counter.requeue(summary);
     }
   }
 
@@ -100,7 +97,8 @@ export function startAccessLog(
     async close() {
       clearInterval(timer);
       await waitAtMost(CLOSE_MS, appendAll(counter.take(Infinity, true)));
-      for (const summary of [...inFlight.keys(), ...counter.take(Infinity, true)]) report(summary);
+      for (const summary of [...inFlight.keys(), ...counter.take(Infinity, true)])
+        logger.warn(summary, 'cannot append these access counts');
     },
   };
 }

@@ -7,8 +7,9 @@ import { type Node } from '../../node/node.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { closeLog } from '../closing/service.ts';
 import { startAccessLog } from './access-log.ts';
+
+const failToAppend = () => Promise.reject(new Error('no leader'));
 
 function logged({ reader }: Node, kind: number): object[] {
   return versionsFrom(0, (reader.version ?? -1) + 1)
@@ -30,7 +31,7 @@ function post(address: string | null, path: string, body: object | string, heade
 }
 
 it(
-  'logs membership changes with their credential, and still makes them on a closed log',
+  'logs membership changes with their credential, and still makes them if appends fail',
   () =>
     withTestCluster(async ({ start }) => {
       const a = await start('a');
@@ -50,7 +51,7 @@ it(
       await change(c, '/leave', {});
       await change(b, '/leave', { nodeId: 'a' });
       expect((await post(b.addresses.mgmtAddr, '/leave', {})).ok).toBe(false);
-      await closeLog(b.node, null);
+      Object.assign(b.node.writer, { addSystemEvent: failToAppend });
       await start('d', joining(b));
       expect((await post(b.addresses.mgmtAddr, '/leave', { nodeId: 'd' })).status).toBe(200);
       const writer = 'local:default';
@@ -129,11 +130,11 @@ it('stops growing under a follower, and logs its deferred reads after the next e
     await log.close();
   }));
 
-it('retries failed appends, and writes to the process log once the log is closed', () =>
+it('retries failed appends, and writes to the process log if they fail at shutdown', () =>
   withApi({ api: { access: administrators('alice') } }, async (api) => {
     let time = 0;
     const warnings: unknown[] = [];
-    let writer: Node['writer']['addSystemEvent'] = () => Promise.reject(new Error('no leader'));
+    let writer: Node['writer']['addSystemEvent'] = failToAppend;
     const node: Node = {
       ...api.node,
       writer: { ...api.node.writer, addSystemEvent: (type, value) => writer(type, value) },
@@ -146,7 +147,7 @@ it('retries failed appends, and writes to the process log once the log is closed
     writer = api.node.writer.addSystemEvent;
     await log.flush();
     expect(logged(node, KIND.access)).toMatchObject([{ minute: 0, counts: [{ denied: 1 }] }]);
-    await closeLog(api.node, null);
+    writer = failToAppend;
     await api.app.inject('/members');
     await log.close();
     expect(warnings.at(-1)).toMatchObject({ minute: 60_000, counts: [{ denied: 1 }] });

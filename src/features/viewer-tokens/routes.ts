@@ -1,4 +1,4 @@
-// The route that issues viewer tokens. It changes no state, so it also works on a closed log.
+// The route that issues viewer tokens. It changes no state.
 import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
 import { encodeHex } from '../../crypto/encoding.ts';

@@ -1,6 +1,5 @@
 // A node's archive. Before the node signs, the archive is checked for a checkpoint ahead of the
 // local log. After that the leader keeps it in sync.
-import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
@@ -11,7 +10,6 @@ import { QedError } from '../../base/errors.ts';
 import { type Node } from '../node.ts';
 import { confirmCurrent } from '../safety/confirm-current.ts';
 import { createArchiver, type Archiver } from '../../archive/archiver.ts';
-import { readClosure } from '../../archive/successor-file.ts';
 import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
 import { openTileSource } from './tile-source.ts';
@@ -66,7 +64,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   let lastError = '';
   let archiver: Archiver | undefined;
   let syncLoop: SyncLoop | undefined;
-  const stop = new AbortController();
+  let isStopping = false;
   let polledSize = 0;
   let nextPollAt = 0;
 
@@ -80,32 +78,6 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       logger.debug({ err: error }, `cannot read the checkpoint of the archive ${files.name}`);
     }
     nextPollAt = performance.now() + everyMs;
-  }
-
-  /** Readers of a replaced log stop at its archived end, so they would never see a later event. */
-  async function checkReplaced(): Promise<void> {
-    const end = await readClosure(files, log).catch((error: unknown) => {
-      // Write access to the archive must not suffice to stop the log. The archiver reports the
-      // file.
-      if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
-    });
-    if (end?.closedAt !== null) return;
-    node.knownEnd = { note: end.note };
-    node.health.reportWriteFailure(
-      new QedError('read-only', `cannot append: a successor has replaced this log at size ${end.size}`, {
-        hint: 'Stop this node, and keep its data: it may hold events that the archive lacks. See docs/guides/recovery.md.',
-      }),
-    );
-  }
-
-  /** On followers too: a cluster that was presumed lost may only have been partitioned. */
-  async function pollReplaced(): Promise<void> {
-    while (await wait(everyMs, true, { signal: stop.signal }).catch(() => false)) {
-      if (!node.health.status().isStateUsable) continue;
-      await checkReplaced().catch((error: unknown) =>
-        logger.debug({ err: error }, `cannot read the successor of the archive ${files.name}`),
-      );
-    }
   }
 
   function makeArchiver(published: () => string | undefined): Archiver {
@@ -135,10 +107,9 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     start(published) {
       // At shutdown, the last acknowledged events may not be published yet.
       const newestNow = (): string | undefined =>
-        stop.signal.aborted && node.reader.version !== undefined
+        isStopping && node.reader.version !== undefined
           ? node.reader.latest().signedSnapshot.checkpoint
           : published();
-      void pollReplaced();
       archiver = makeArchiver(newestNow);
       syncLoop = startSyncLoop({
         archiver,
@@ -163,7 +134,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       return Math.max(archiver?.size ?? 0, polledSize);
     },
     async close() {
-      stop.abort();
+      isStopping = true;
       await syncLoop?.close();
       await files.close();
     },

@@ -8,12 +8,7 @@ import { FORMAT, FORMAT_CONTENT } from '../../archive/format-file.ts';
 import { readPrivateFile } from './private-files.ts';
 
 /** `published` returns the last published checkpoint, or undefined while the log is empty. */
-export function openTileSource(
-  { identity, reader, services }: Node,
-  published: () => string | undefined,
-): Files {
-  const documents = new Map(services.flatMap((service) => Object.entries(service.documents ?? {})));
-
+export function openTileSource({ identity, reader }: Node, published: () => string | undefined): Files {
   function read(path: string): Uint8Array | undefined {
     if (path === 'checkpoint') {
       const note = published();
@@ -21,9 +16,7 @@ export function openTileSource(
     }
     if (path === FORMAT) return FORMAT_CONTENT;
     const name = parseTilePath(path);
-    if (name) return reader.tile(name);
-    const document = documents.get(path)?.();
-    return document && encodeUtf8(JSON.stringify(document));
+    return name && reader.tile(name);
   }
 
   return {

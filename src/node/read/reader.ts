@@ -4,7 +4,6 @@ import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { QedError } from '../../base/errors.ts';
 import { tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { type NodeContext, type Reader } from '../node.ts';
-import { isClosed } from '../../protocol/system-events/closing.ts';
 import { createProver } from '../../state/prover.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { inclusionsProof } from '../../trees/history/reader.ts';
@@ -70,9 +69,6 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
   return {
     get version() {
       return balloon.snapshot?.version;
-    },
-    get isClosed() {
-      return isClosed(balloon.snapshot);
     },
     get view() {
       return state.view;

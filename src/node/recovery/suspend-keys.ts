@@ -1,5 +1,5 @@
 // Suspends the logged API keys after a loss of data, which may include the latest revocations.
-import { QedError } from '../../base/errors.ts';
+import { assert } from '../../base/errors.ts';
 import { credentialEvent, suspensionOf } from '../../protocol/system-events/credential.ts';
 import { encodeRecord } from '../../state/record.ts';
 import { randomSeed, systemRequest } from '../../state/request.ts';
@@ -11,8 +11,6 @@ export async function suspendKeys(state: StateMachine, time: number): Promise<vo
   if (!suspension) return;
   const { size, view } = state.balloon;
   const request = systemRequest(view.hash, credentialEvent, { ...suspension, salt: randomSeed() });
-  const rejection = state.findOutcome(request, time);
-  if (rejection) throw notSuspended(rejection.reason ?? rejection.kind);
   const { payload } = encodeRecord(
     { time, requests: [request] },
     { since: state.count, nonce: randomSeed() },
@@ -20,9 +18,5 @@ export async function suspendKeys(state: StateMachine, time: number): Promise<vo
   await state.applyAll([{ index: state.position + 1, payload }]);
   // Durable, and a new cluster starts with an empty table of records.
   await state.finishImport(state.position, []);
-  if (state.balloon.size === size) throw notSuspended('the record was skipped');
-}
-
-function notSuspended(reason: string): QedError {
-  return new QedError('bug', `cannot suspend the logged keys: ${reason}`);
+  assert(state.balloon.size > size, 'cannot suspend the logged keys: the event was not appended');
 }

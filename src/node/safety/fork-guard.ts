@@ -215,6 +215,6 @@ function rollback(seen: number | 'other', from: string, size: number): QedError 
   return new QedError('head-rollback', `${from} reports that the log key has signed ${what}`, {
     hint:
       'The data was rolled back or is corrupt, or another server uses the key. Restore the newest copy, or recover from a peer ' +
-      '(qed rebuild) or an archive (qed archive restore). If the data is lost, create a new log: qed successor --lost-key.',
+      '(qed rebuild) or an archive (qed archive restore). If the data is lost, start a new log with a new key.',
   });
 }

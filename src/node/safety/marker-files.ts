@@ -8,9 +8,9 @@ import { QedError } from '../../base/errors.ts';
 /**
  * `read-only`: the data was restored from an archive that may lack acknowledged events.
  * `recovering`: `qed recover` has begun to change the data and has not finished.
- * `succeeding`: `qed successor` has not yet logged all of the predecessor's configuration.
  */
-type Marker = 'read-only' | 'recovering' | 'succeeding';
+const MARKERS = ['read-only', 'recovering'] as const;
+type Marker = (typeof MARKERS)[number];
 
 export function hasMarker(path: string, marker: Marker): boolean {
   return existsSync(join(path, marker));
@@ -20,11 +20,8 @@ export function setMarker(path: string, marker: Marker): Promise<void> {
   return writeFileAtomic(join(path, marker), 'Do not remove this file. See docs/guides/recovery.md.\n');
 }
 
-export async function clearMarkers(
-  path: string,
-  markers: readonly Marker[] = ['read-only', 'superseded', 'recovering'],
-): Promise<void> {
-  for (const marker of markers) await rm(join(path, marker), { force: true });
+export async function clearMarkers(path: string): Promise<void> {
+  for (const marker of MARKERS) await rm(join(path, marker), { force: true });
   await syncDirectory(path);
 }
 
@@ -33,7 +30,7 @@ export function readOnlyError(operation: string): QedError {
     'read-only',
     `cannot ${operation}: the log was restored from an archive that may lack acknowledged events`,
     {
-      hint: 'Continue in a successor log (qed successor --lost-key), or accept a possible fork (qed recover --accept-data-loss). See docs/guides/recovery.md.',
+      hint: 'Start a new log, or accept a possible fork (qed recover --accept-data-loss). See docs/guides/recovery.md.',
     },
   );
 }

@@ -36,7 +36,6 @@ import {
   type ReservedPort,
 } from '../../http/listen.ts';
 import { clearMarkers, hasMarker, readOnlyError } from '../safety/marker-files.ts';
-import { loadKnownEnd } from '../recovery/known-end.ts';
 import { openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
 import { composeNode } from '../compose-node.ts';
 import { type Node, type NodeOptions } from '../node.ts';
@@ -183,7 +182,6 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
               onFailure: (error) => onEvent({ kind: 'trace-failed', error }),
             }),
           );
-    const isReadOnly = hasMarker(path, 'read-only');
     const parts = {
       identity,
       state,
@@ -192,8 +190,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       hash: nativeHash,
       storageBytes,
       handshakes,
-      isReadOnly,
-      knownEnd: isReadOnly ? await loadKnownEnd(path) : undefined,
+      isReadOnly: hasMarker(path, 'read-only'),
     };
     const node = await composeNode(parts, options);
     store.verifyDeferred().catch((error: unknown) => {

@@ -1,7 +1,6 @@
 // The write pipeline: requests are batched into records (proposer.ts), ordered by the engine and
 // applied (applier.ts). Shared by real nodes, the simulator and the lab.
 import { recordId } from '../../state/applied-records.ts';
-import { closedError } from '../../protocol/system-events/closing.ts';
 import { encodeRecord, NONCE_BYTES } from '../../state/record.ts';
 import { type AuditedSnapshot } from '../../state/balloon.ts';
 import { type Hash } from '../../crypto/hash.ts';
@@ -46,7 +45,6 @@ export async function openPipeline(options: PipelineOptions): Promise<Pipeline> 
     state: {
       find: state.find,
       isLate: (since) => state.records.isLate(since),
-      shutOut: state.closedErrorFor,
       prefetch: state.prefetch,
       get count() {
         return state.count;
@@ -63,7 +61,7 @@ export async function openPipeline(options: PipelineOptions): Promise<Pipeline> 
       const { payload, front } = encodeRecord(record, { since, nonce: random(NONCE_BYTES) });
       return { payload, id: recordId(hash, front), since };
     },
-    proposalError: () => applier?.proposalError() ?? closedError(state.balloon.snapshot),
+    proposalError: () => applier?.proposalError(),
   });
   applier = await openApplier({
     ...rest,

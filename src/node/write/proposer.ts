@@ -50,8 +50,6 @@ export interface ProposerOptions {
       | undefined;
     /** True if a record made at `since` that is not applied yet can never be applied. */
     readonly isLate: (since: number) => boolean;
-    /** An error if this record is certain never to be applied. */
-    readonly shutOut: (id: string) => QedError | undefined;
     /** Number of applied records. */
     readonly count: number;
     /** Speculatively computes a record's result without exposing it. */
@@ -281,10 +279,6 @@ export function createProposer(options: ProposerOptions): Proposer {
       onRecord({ events: eventsOf(requests), seconds: (clock.now() - submittedAt) / 1000 });
     } else if (state.isLate(record.since))
       rejectAll(waiters.splice(0), () => unknownOutcome('the proposal expired'));
-    else {
-      const shutOut = state.shutOut(record.id);
-      if (shutOut) rejectAll(waiters.splice(0), () => shutOut);
-    }
   }
 
   return {

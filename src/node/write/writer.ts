@@ -16,7 +16,7 @@ import { nodeClock } from '../../base/clock.ts';
 import { createTenantRateLimit } from './tenant-rate-limit.ts';
 
 export function createWriter(context: NodeContext): Writer {
-  const { identity, state, log, hash, health, metrics, tracing, pipeline, services } = context;
+  const { identity, state, log, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
   const [charge, chargeErasure] = [createLimit(), createLimit()];
@@ -33,12 +33,6 @@ export function createWriter(context: NodeContext): Writer {
       if (alarm) throw alarm;
       if (request.tenants?.some(Boolean) && !state.view.tenantSecret) await logTenantSecret(request.writer);
       return await pipeline().proposer.add(request, derivedLabelsMax(state.view, request));
-    } catch (error) {
-      for (const { onRejected } of services) {
-        const earlier = onRejected?.(request, error);
-        if (earlier) return earlier;
-      }
-      throw error;
     } finally {
       pending -= 1;
     }

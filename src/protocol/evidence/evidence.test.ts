@@ -13,7 +13,6 @@ import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
   digestBatches,
-  keyOfSeed,
   NATIVE,
   signedLog,
   witness,
@@ -21,24 +20,20 @@ import {
 } from '../../../testutils/fixtures/signed-log.ts';
 import { claimFalseBatch } from '../../../testutils/adversarial/forgeries/false-batch-claim.ts';
 import { addSignatures } from '../../crypto/note.ts';
-import { signSuccession } from '../../crypto/signer.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { concat } from '../../crypto/encoding.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../trees/history/reader.ts';
 import {
-  afterClosing,
   contradiction,
   falseTime,
   hyperMismatch,
   inconsistent,
   refusedProof,
   splitView,
-  twoSuccessors,
   type Evidence,
 } from './evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from './verify.ts';
 import { formatHyper, parseMembership, parseSignedSnapshot, type SignedSnapshot } from '../proofs/proof.ts';
-import { closing } from '../../../testutils/fixtures/replay-inputs.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 
 const names = (text: string): Uint8Array[] => text.split(' ').map(digestOf);
@@ -283,40 +278,6 @@ describe('a hyper tree that is not derived from the log', () => {
   });
 });
 
-describe('log closure', () => {
-  const closed = signedLog([names('a b c'), closing]);
-
-  it('proves that a log grew after it was closed', () => {
-    const evidence = afterClosing(log, signed(closed, 3), note(honest, 5));
-    expect(check(evidence)).toMatchObject({ kind: 'after-closing', conclusive: true });
-    expect(contradiction(log, [signed(honest, 5), signed(closed, 3)], null, nativeHash)).toEqual(evidence);
-  });
-
-  it.each([
-    ['a log that was not closed', afterClosing(log, signed(honest, 2), note(honest, 5)), 'evidence-void'],
-    ['a state from before', afterClosing(log, signed(closed, 3), note(closed, 2)), 'evidence-void'],
-    ['the closing itself', afterClosing(log, signed(closed, 3), note(closed, 3)), 'evidence-void'],
-  ])('is not evidence: %s', (_name, evidence, code) => {
-    expect(verdict(evidence)).toBe(code);
-  });
-
-  it('proves that a log named two successors', () => {
-    const [one, two] = [named(7, 3), named(8, 3)];
-    expect(check(twoSuccessors(log, one, two))).toMatchObject({ kind: 'two-successors', conclusive: true });
-    // An operator may find a more complete archive and name the same successor again.
-    expect(verdict(twoSuccessors(log, one, named(7, 6)))).toBe('evidence-void');
-    expect(verdict(twoSuccessors(log, one, note(honest, 5)))).toBe('note-malformed');
-  });
-});
-
-function named(seed: number, size: number): string {
-  const successor = signedLog([], { origin: 'example.org/next', seed }).trust.log;
-  return signSuccession(keyOfSeed(1), {
-    successor,
-    last: { origin: log.name, size, root: new Uint8Array(32).fill(size) },
-  });
-}
-
 describe('times', () => {
   const batches = [names('a b'), names('c'), names('d'), names('e f')];
   const log6 = signedLog(batches);
@@ -414,8 +375,6 @@ describe('mutated evidence', () => {
       startRoot: rootAt(rewritten.balloon.view, 3),
       hashes: consistencyProof(rewritten.balloon.view, 3, 6),
     }),
-    'after-closing': afterClosing(log, signed(signedLog([names('a b c'), closing]), 3), note(honest, 5)),
-    'two-successors': twoSuccessors(log, named(7, 3), named(8, 3)),
     'false-batch': claimFalseBatch(of, 2, 3, 2),
   };
 

@@ -18,10 +18,6 @@
 //                   A link that skips an event of its chain or names an invalid predecessor.
 //   false-time      "note", "entries"
 //                   Entries with decreasing or invalid times.
-//   after-closing   "signedSnapshot", "note"
-//                   The state with which the log was closed, and a checkpoint of a larger size.
-//   two-successors  "notes": [a, b]
-//                   Two notes that name different successors of a log that lost its latest entries.
 //   hyper-mismatch  "signedSnapshot", "entry", "history", "replayed"
 //                   The signed hyper digest of a batch, and the one that replaying the log gave.
 //   refused-proof   "eventDigest", "response", "code"
@@ -47,7 +43,6 @@ import { encodeEntry, ENTRY_BYTES, sharedEntries, type Entry } from '../../trees
 import { leafHash } from '../../trees/history/merkle.ts';
 import { tilePeaks } from '../../trees/history/tile.ts';
 import { type HyperTree } from '../../trees/hyper/tree.ts';
-import { isClosed } from '../system-events/closing.ts';
 import {
   formatEntryRest,
   type EntryRestJson,
@@ -181,12 +176,6 @@ export type Evidence =
       readonly entries: readonly RawEntryJson[];
     })
   | (EvidenceHeader & {
-      readonly kind: 'after-closing';
-      readonly signedSnapshot: SignedSnapshotJson;
-      readonly note: string;
-    })
-  | (EvidenceHeader & { readonly kind: 'two-successors'; readonly notes: readonly [string, string] })
-  | (EvidenceHeader & {
       readonly kind: 'hyper-mismatch';
       readonly signedSnapshot: SignedSnapshotJson;
       readonly entry: VersionedEntryJson;
@@ -210,16 +199,6 @@ function header(log: Verifier): EvidenceHeader {
 
 export function splitView(log: Verifier, one: string, other: string): Evidence {
   return { ...header(log), kind: 'split-view', notes: [one, other] };
-}
-
-/** `closed` is the log's final snapshot, `later` a checkpoint of a larger size. */
-export function afterClosing(log: Verifier, closed: SignedSnapshot, later: string): Evidence {
-  return { ...header(log), kind: 'after-closing', signedSnapshot: formatSignedSnapshot(closed), note: later };
-}
-
-/** `one` and `other` are signed succession notes. */
-export function twoSuccessors(log: Verifier, one: string, other: string): Evidence {
-  return { ...header(log), kind: 'two-successors', notes: [one, other] };
 }
 
 /** A consistency proof. `startRoot` is null if it does not verify from any root. */
@@ -259,7 +238,6 @@ export function contradiction(
   const [older, newer] = one.snapshot.version <= other.snapshot.version ? [one, other] : [other, one];
   const [startSize, endSize] = [older.snapshot.version + 1, newer.snapshot.version + 1];
   if (startSize === endSize) return splitView(log, older.checkpoint, newer.checkpoint);
-  if (isClosed(older.snapshot)) return afterClosing(log, older, newer.checkpoint);
   const hashes = hashesOf(incremental);
   const startRoot = startRootOf(hash, startSize, endSize, newer.snapshot.historyDigest, hashes);
   const leaf = leafHash(hash, encodeEntry(newer.snapshot));

@@ -29,7 +29,6 @@ import {
   readObject,
   readSignedSnapshot,
   type Fields,
-  type SignedSnapshot,
 } from '../proofs/proof.ts';
 import { BATCH_EVENTS_MAX } from '../limits.ts';
 import { parseTree } from '../proofs/multiproof.ts';
@@ -52,8 +51,6 @@ export type ParsedEvidence =
     }
   | ({ readonly kind: 'false-link' } & FalseLink)
   | { readonly kind: 'false-time'; readonly note: string; readonly entries: readonly RawEntry[] }
-  | { readonly kind: 'after-closing'; readonly signedSnapshot: SignedSnapshot; readonly note: string }
-  | { readonly kind: 'two-successors'; readonly notes: Notes }
   | ({ readonly kind: 'hyper-mismatch'; readonly replayed: Uint8Array } & SignedEntry)
   | {
       readonly kind: 'refused-proof';
@@ -143,18 +140,6 @@ const readers: Readonly<Record<EvidenceKind, Reader>> = {
       note: readNote(note),
       entries: readList(entries, 'entries', 2).map(readRawEntry),
     }),
-  },
-  'after-closing': {
-    names: ['signedSnapshot', 'note'],
-    read: ({ signedSnapshot, note }) => ({
-      kind: 'after-closing',
-      signedSnapshot: readSignedSnapshot(signedSnapshot, 'signedSnapshot'),
-      note: readNote(note),
-    }),
-  },
-  'two-successors': {
-    names: ['notes'],
-    read: ({ notes }) => ({ kind: 'two-successors', notes: readNotes(notes) }),
   },
   'hyper-mismatch': {
     names: ['signedSnapshot', 'entry', 'history', 'replayed'],

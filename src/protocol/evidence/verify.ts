@@ -9,7 +9,6 @@
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { keyAfter } from '../../crypto/log-key.ts';
-import { openSuccession } from '../../crypto/succession.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { quorumTimeOf } from '../../crypto/policy.ts';
 import { trackRetired } from '../../crypto/retired-key.ts';
@@ -32,7 +31,6 @@ import {
   insertedRoot,
   type HyperLeaf,
 } from '../../trees/hyper/verify.ts';
-import { isClosed } from '../system-events/closing.ts';
 import { parseEvidence, type ParsedEvidence, type Notes, type EvidenceOf } from './parse.ts';
 import { type SignedEntry, type EvidenceKind, type HyperStep } from './evidence.ts';
 import { openRotations } from '../system-events/rotation.ts';
@@ -98,10 +96,6 @@ function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding
       return verifyFalseLink(evidence, context);
     case 'false-time':
       return verifyFalseTime(evidence, context);
-    case 'after-closing':
-      return verifyAfterClosing(evidence, context);
-    case 'two-successors':
-      return verifyTwoSuccessors(evidence.notes, context);
     case 'hyper-mismatch':
       return verifyHyperMismatch(evidence, context);
     case 'refused-proof':
@@ -293,27 +287,6 @@ function verifyFalseTime(
     before = { version, time };
   }
   throw voidEvidence('the times are valid');
-}
-
-/** An honest log never signs a larger size after it is closed. */
-function verifyAfterClosing(
-  { signedSnapshot, note }: EvidenceOf<'after-closing'>,
-  context: VerifyContext,
-): Finding {
-  const { snapshot } = checkSignedSnapshot(signedSnapshot, context.trust, context);
-  const { origin, size } = context.open(note);
-  const end = snapshot.version + 1;
-  if (!isClosed(snapshot)) throw voidEvidence(`the log was not closed with ${end} entries`);
-  if (size <= end) throw voidEvidence('the checkpoint is not of a larger size');
-  return conclusive(`${origin} was closed with ${end} entries, and has signed a history of ${size}`);
-}
-
-function verifyTwoSuccessors(notes: Notes, { trust, verify }: VerifyContext): Finding {
-  const { log } = trust;
-  const [one, other] = [openSuccession(notes[0], log, verify), openSuccession(notes[1], log, verify)];
-  const [vkey, another] = [formatVkey(one.successor), formatVkey(other.successor)];
-  if (vkey === another) throw voidEvidence('both notes name the same successor');
-  return conclusive(`${log.name} has named two successors: ${vkey} and ${another}`);
 }
 
 function verifyHyperMismatch(evidence: EvidenceOf<'hyper-mismatch'>, context: VerifyContext): Finding {

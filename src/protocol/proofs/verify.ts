@@ -33,7 +33,6 @@ import {
   type Snapshot,
 } from './proof.ts';
 import { checkVersion, checkDigest } from '../arguments.ts';
-import { isClosed } from '../system-events/closing.ts';
 
 export interface Trust {
   /** The log's key. Its name is the origin that every checkpoint must have. */
@@ -110,14 +109,6 @@ export function verifyMembership(
   return { ...verified, exists, version: proof.version, time: proof.entry?.time ?? null };
 }
 
-export function checkNotClosed(start: Snapshot, end: Snapshot): void {
-  if (isClosed(start) && start.version < end.version)
-    throw verificationError(
-      'consistency-mismatch',
-      `the log grew after it was closed at version ${start.version}`,
-    );
-}
-
 /** `start` and `end` must be snapshots that have been verified before. */
 export function verifyIncremental(
   json: unknown,
@@ -128,7 +119,6 @@ export function verifyIncremental(
   if (start.version > end.version) {
     throw new QedError('range-reversed', `version ${start.version} is after version ${end.version}`);
   }
-  checkNotClosed(start, end);
   const proof = parseIncremental(json);
   if (proof.start !== start.version || proof.end !== end.version) {
     throw verificationError(

@@ -15,7 +15,6 @@ export interface MembershipChange {
 export const membershipEvent: SystemEvent<Salted<MembershipChange>> = {
   name: 'membership',
   kind: KIND.membership,
-  position: 'any',
   ...saltedCodec<MembershipChange>(({ action, nodeId }) => ({
     action: readString(action, 'action', TEXT_BYTES_MAX),
     nodeId: readString(nodeId, 'nodeId', TEXT_BYTES_MAX),
@@ -40,7 +39,6 @@ export interface AccessSummary {
 export const accessEvent: SystemEvent<Salted<AccessSummary>> = {
   name: 'access',
   kind: KIND.access,
-  position: 'any',
   ...saltedCodec<AccessSummary>(({ counts, minute, nodeId }) => ({
     counts: readList(counts, 'counts', ACCESS_COUNTS_MAX).map(readCount),
     minute: readNumber(minute, 'minute'),

@@ -26,7 +26,6 @@ export interface CredentialChange {
 export const credentialEvent: SystemEvent<Salted<CredentialChange>> = {
   name: 'credential',
   kind: KIND.credential,
-  position: 'any',
   ...saltedCodec(readChange),
   validate({ action, name, keyHash, tenant }, _context, before) {
     if (name === null) return undefined;
@@ -35,7 +34,7 @@ export const credentialEvent: SystemEvent<Salted<CredentialChange>> = {
     const known = before.credentials.get(name);
     if (action === 'create') return known && `reuses the name ${name}`;
     if (known?.keyHash === null) return `names the revoked key ${name}`;
-    // A successor or a restored log revokes names that it never created.
+    // A restored log may have lost the creation of a name that must stay revoked.
     return known || action === 'revoke' ? undefined : `names the unknown key ${name}`;
   },
   apply({ action, name, keyHash, scopes, tenant }, { version }, before) {

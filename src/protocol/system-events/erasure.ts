@@ -24,7 +24,6 @@ export type LoggedErasure = Erasure & Pick<EventContext, 'version' | 'time' | 't
 export const erasureEvent: SystemEvent<Salted<Erasure>> = {
   name: 'erasure',
   kind: KIND.erasure,
-  position: 'any',
   ...saltedCodec<Erasure>(({ ranges, reason }) => ({
     ranges: readRanges(ranges),
     reason: readString(reason, 'the reason', REASON_BYTES_MAX),

@@ -11,7 +11,6 @@ const WHY_BYTES_MAX = 1_024;
 export const gatewayClaimEvent: SystemEvent<Salted<RangeClaim>> = {
   name: 'gateway-claim',
   kind: KIND['gateway-claim'],
-  position: 'any',
   ...saltedCodec<RangeClaim>(({ follows, offset, owner, range }) => ({
     follows: follows === null ? null : readFollows(follows),
     offset: readNumber(offset, 'offset'),

@@ -4,11 +4,9 @@ import { nativeDigest, nativeHash } from '../../crypto/hash-node.ts';
 import { KIND } from '../entry-kinds.ts';
 import { DEFAULT_TENANT_ID, tenantFromSecret } from '../tenant.ts';
 import { accessEvent, membershipEvent } from './activity.ts';
-import { predecessorEvent } from './closing.ts';
 import { credentialEvent, credentialOfKey, credentialStatus } from './credential.ts';
 import { erasureEvent } from './erasure.ts';
 import { gatewayClaimEvent } from './gateway-claim.ts';
-import { handoverEvents } from './handover.ts';
 import { applySystemEvent, EMPTY_VIEW, referencedVersion, SYSTEM_EVENTS, type SystemEvent } from './index.ts';
 import { expiresAtOf, MINIMUM_AGE_DELAY_MS as WEEK, retentionEvent } from './retention.ts';
 import { effectiveRules, rulesEvent } from './label-rules.ts';
@@ -129,7 +127,6 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
 });
 
 it.each<[string, SystemEvent, object]>([
-  ['not the first event', predecessorEvent, { origin: 'example.org/log', size: 2, root: secret }],
   ['replaces the tenant secret', tenantSecretEvent, { secret }],
   ['is taken', gatewayClaimEvent, CLAIM],
 ])('rejects a repetition: %s', (violation, type, value) => {
@@ -210,26 +207,4 @@ it('holds 10,000 keys and leaves earlier views unchanged', () => {
     'active',
     1,
   ]);
-});
-
-it('hands the configuration over to a successor', () => {
-  const [old, next] = [withSecret(), new TestLog()];
-  for (const change of [
-    create('a'),
-    { action: 'suspend-all' },
-    create('b'),
-    create('c'),
-    { action: 'revoke', name: 'c' },
-  ])
-    old.add(credentialEvent, { ...NO_KEY, ...change });
-  old.setPolicy({ lifetimeMs: 5 }, 'acme');
-  old.setPolicy({ minimumAgeMs: 100 });
-  old.setPolicy({ lifetimeMs: 10 });
-  old.add(rulesEvent, { rules: [RULE], tenant: 'acme' }, 'acme');
-  for (const { type, payload, tenant } of handoverEvents(old.view, 0, () => salt))
-    expect(next.apply(type, payload, tenant)).toBe('ok');
-  expect(['a', 'b', 'c'].map((key) => next.status(key))).toEqual(['suspended', 'active', undefined]);
-  expect(next.add(credentialEvent, create('c'))).toContain('reuses the name');
-  expect(['acme', null].map((name) => expiresAtOf(next.view, idOf(name), 0))).toEqual([5, 100]);
-  expect(effectiveRules(next.view, idOf('acme'))).toEqual([RULE]);
 });

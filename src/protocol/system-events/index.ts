@@ -2,7 +2,6 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { isTenantKind } from '../entry-kinds.ts';
 import { accessEvent, membershipEvent } from './activity.ts';
-import { closingEvent, predecessorEvent } from './closing.ts';
 import { credentialEvent } from './credential.ts';
 import { erasureEvent } from './erasure.ts';
 import { gatewayClaimEvent } from './gateway-claim.ts';
@@ -20,8 +19,6 @@ export { EMPTY_VIEW, type LogView } from './log-view.ts';
 export const SYSTEM_EVENTS: readonly SystemEvent[] = [
   erasureEvent,
   rotationEvent,
-  closingEvent,
-  predecessorEvent,
   retentionEvent,
   rulesEvent,
   tenantSecretEvent,
@@ -45,14 +42,10 @@ export function referencedVersion(type: SystemEvent, payload: Uint8Array): numbe
   return value === undefined ? undefined : type.references?.(value);
 }
 
-/**
- * Returns the view after the event, or the rule that it violates. The caller must reject all
- * entries after an event with position `last`.
- */
+/** Returns the view after the event, or the rule that it violates. */
 export function applySystemEvent(hash: Hash, event: LoggedSystemEvent, before: LogView): LogView | string {
   const { type, version, tenantId, payload } = event;
   const subject = `the ${type.name} event at version ${version}`;
-  if (type.position === 'first' && version > 0) return `${subject} is not the first event of the log`;
   const value = type.decode(payload);
   if (value === undefined) return `${subject} is malformed`;
   const tenant = isTenantKind(type.kind) ? type.tenantOf?.(value) : null;

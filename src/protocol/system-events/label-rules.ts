@@ -16,7 +16,6 @@ import { inherited, type LogView, type RuleSet } from './log-view.ts';
 export const rulesEvent: SystemEvent<Salted<RuleSet>> = {
   name: 'rules',
   kind: KIND.rules,
-  position: 'any',
   ...saltedCodec<RuleSet>(({ rules, tenant }) => ({
     rules: readList(rules, 'rules', RULES_MAX).map(readRule),
     tenant: readTenant(tenant),

@@ -12,7 +12,6 @@ export const MINIMUM_AGE_DELAY_MS = 7 * 24 * 3_600_000;
 export const retentionEvent: SystemEvent<Salted<RetentionPolicy>> = {
   name: 'retention',
   kind: KIND.retention,
-  position: 'any',
   ...saltedCodec<RetentionPolicy>(({ hold, lifetimeMs, minimumAgeMs, tenant }) => ({
     hold: readOneOf(hold, 'hold', [true, false]),
     lifetimeMs: readNumber(lifetimeMs, 'lifetimeMs'),

@@ -26,7 +26,6 @@ export const ROTATIONS_MAX = 1_000;
 export const rotationEvent: SystemEvent<Omit<LoggedRotation, 'version'>> = {
   name: 'rotation',
   kind: KIND.rotation,
-  position: 'any',
   encode: ({ event }) => event,
   decode(event) {
     const rotation = read(event);

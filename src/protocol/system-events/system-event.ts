@@ -13,7 +13,6 @@ export interface EventContext {
 export interface SystemEvent<T = unknown> {
   readonly name: string;
   readonly kind: number;
-  readonly position: 'first' | 'last' | 'any';
   /** Throws `bad-request` for an invalid value. */
   encode(value: T): Uint8Array;
   /** Undefined unless the payload is canonical. */

@@ -12,7 +12,6 @@ export const SECRET_MISSING = 'names a tenant before the tenant secret is logged
 export const tenantSecretEvent: SystemEvent<Salted<{ readonly secret: Uint8Array }>> = {
   name: 'tenant-secret',
   kind: KIND['tenant-secret'],
-  position: 'any',
   ...saltedCodec(({ secret }) => ({ secret: readBytes(secret, 'secret', TENANT_SECRET_BYTES) })),
   validate: (_value, _context, { tenantSecret }) => (tenantSecret ? 'replaces the tenant secret' : undefined),
   apply: ({ secret }, _context, before) => ({ ...before, tenantSecret: secret }),

@@ -1,14 +1,12 @@
 // The explorer as an operator sees it: for client events, or for administrative events.
 import { hasTenant } from '../../client/query.ts';
 import { type Evidence } from '../../protocol/evidence/evidence.ts';
-import { isClosed } from '../../protocol/system-events/closing.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { type LogConnection } from './connect.ts';
 import { EmptyLog } from './empty-log.tsx';
 import { useHead } from './hooks.tsx';
 import { LogState } from './log-state.tsx';
-import { Closed, Follows } from './series.tsx';
 import { SignIn } from './sign-in.tsx';
 
 /** Each type has its own chain and proof, so one is shown at a time. */
@@ -21,8 +19,6 @@ const ADMINISTRATIVE = [
   ['qed:rotation', 'Key rotations'],
   ['qed:membership', 'Cluster members'],
   ['qed:gateway-claim', 'Gateway claims'],
-  ['qed:predecessor', 'Predecessor'],
-  ['qed:closing', 'Closing'],
 ] as const;
 
 interface EventsPageProps {
@@ -65,8 +61,6 @@ export function EventsPage({ log, page, fields, evidence, hasKey, onApiKey, onRe
   return (
     <>
       <h1 class="offscreen">{page === 'admin' ? 'Administrative events' : 'Events'}</h1>
-      {newest && isClosed(newest.snapshot) && <Closed log={log} newest={newest} />}
-      <Follows log={log} />
       <Explorer
         client={log.client}
         head={head}

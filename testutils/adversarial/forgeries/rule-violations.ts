@@ -6,11 +6,10 @@ import { type EvidenceKind } from '../../../src/protocol/evidence/evidence.ts';
 import { type LabelLink } from '../../../src/protocol/header.ts';
 import { KIND } from '../../../src/protocol/entry-kinds.ts';
 import { labelDigest } from '../../../src/protocol/labels.ts';
-import { predecessorEvent } from '../../../src/protocol/system-events/closing.ts';
-import { systemRequest, type AppendRequest } from '../../../src/state/request.ts';
+import { type AppendRequest } from '../../../src/state/request.ts';
 import { type StoredPayload } from '../../../src/storage/segments/types.ts';
 import { payloadRequest } from '../../fixtures/records.ts';
-import { closing, erasureOf, retention, secret, userRule } from '../../fixtures/replay-inputs.ts';
+import { erasureOf, retention, secret, userRule } from '../../fixtures/replay-inputs.ts';
 import { keyOfSeed, type BatchInput } from '../../fixtures/signed-log.ts';
 import { type EventForgery } from './forged-events.ts';
 import { withTime } from './forged-log.ts';
@@ -38,11 +37,6 @@ const digest = [new Uint8Array(32).fill(9)];
 const plain = [event, event, event];
 const chain = [event, event, other, event, event];
 const pair = [event, payloadRequest(['one', 'two'])];
-const predecessor = systemRequest(hash, predecessorEvent, {
-  origin: 'example.org/old',
-  size: 1,
-  root: digest[0]!,
-});
 const rotation = encodeUtf8(signRotation('example.org/log', keyOfSeed(2), keyOfSeed(1), 0));
 const rotated = [event, payloadRequest([rotation], { kind: KIND.rotation })];
 const erased = [event, erasureOf(0)];
@@ -76,7 +70,6 @@ export const ruleViolations: readonly [
   byCaller?: Record<string, RegExp>,
 ][] = [
   ['valid chains', { batches: chain }, ACCEPTED],
-  ['a valid predecessor', { batches: [predecessor, event] }, ACCEPTED],
   ['a valid rotation', { batches: rotated, rotations: [{ version: 1, event: rotation }] }, ACCEPTED],
   ['a valid erasure', { batches: erased }, ACCEPTED],
   [
@@ -147,20 +140,9 @@ export const ruleViolations: readonly [
     /^log-invalid.*unequal times/,
   ],
   [
-    'an entry after the closing, in its batch',
-    { batches: pair, forge: { 1: as(closing) }, evidence: 'false-batch' },
+    'a system event that shares its batch',
+    { batches: pair, forge: { 1: as(retention()) }, evidence: 'false-batch' },
     /^log-invalid.*not alone/,
-  ],
-  [
-    'a batch after the closing',
-    { batches: [event, other, event], forge: { 1: as(closing) } },
-    /^log-invalid.*2 follows the closing/,
-    { 'agent, batch by batch': /more after it was closed/ },
-  ],
-  [
-    'a late predecessor',
-    { batches: [event, other], forge: { 1: as(predecessor) } },
-    /^log-invalid.*not the first event/,
   ],
   [
     'an unlisted rotation',

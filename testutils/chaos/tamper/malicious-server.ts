@@ -19,9 +19,8 @@ import { buildApi } from '../../../src/server/api.ts';
 import { createMetrics } from '../../../src/http/metrics.ts';
 import { type Node } from '../../../src/node/node.ts';
 import { signedOf, type Signed } from '../../../src/node/read/snapshot-signer.ts';
-import { currentKeyMac } from '../../../src/node/startup/join-mac.ts';
+import { createJoinMac } from '../../../src/node/startup/join-mac.ts';
 import { seededRandom } from '../../fixtures/random.ts';
-import { memoryKeys } from '../../fixtures/test-node.ts';
 import { keyOfSeed, signedLog, witness, type SignedLog } from '../../fixtures/signed-log.ts';
 import { forgeries as mapLies, ForgedHyperTree } from '../../adversarial/forgeries/forged-hyper-tree.ts';
 import { withTime, forgedLog } from '../../adversarial/forgeries/forged-log.ts';
@@ -31,6 +30,7 @@ import { payloadRequest } from '../../fixtures/records.ts';
 import { parseChain } from '../../../src/protocol/proofs/chain-proof.ts';
 import { EMPTY_VIEW } from '../../../src/protocol/system-events/index.ts';
 import { versionsFrom } from '../../../src/state/payloads.ts';
+import { createLogSigner } from '../../../src/crypto/signer.ts';
 
 /** The state served to clients. */
 export interface ServedState {
@@ -218,10 +218,11 @@ function nodeOf(served: ServedState): Node {
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',
-      signer: memoryKeys([keyOfSeed(1)]),
+      signer: createLogSigner('example.org/log', keyOfSeed(1)),
+      logKey: keyOfSeed(1),
       cosigner: witness(3, 'example.org/log/liar'),
       nodeKey: keyOfSeed(1),
-      joinMac: currentKeyMac(memoryKeys([keyOfSeed(1)])),
+      joinMac: createJoinMac(keyOfSeed(1)),
       keepsEvents: true,
       host: undefined,
     },
@@ -238,7 +239,6 @@ function nodeOf(served: ServedState): Node {
       view: EMPTY_VIEW,
       receipt: none,
       inclusions: none,
-      rotations: none,
       table: none,
       signed,
       snapshot: (version) => signed(version).signedSnapshot.snapshot,
@@ -274,7 +274,6 @@ function nodeOf(served: ServedState): Node {
       payloads: (versions) => served.log.state.payloads.read(versions),
       systemPayload: (version) => served.log.state.systemPayload(version),
       erasedBy: (version) => served.log.state.payloads.erasedBy(version),
-      isClosed: false,
       incremental: (start, end) => parseIncremental(served.log.incremental(start, end)),
       keepsEvents: true,
       tile: (name) => tileBytes(served.log.balloon.view, name),
@@ -314,7 +313,6 @@ function nodeOf(served: ServedState): Node {
       reportCorruption: none,
       reportWriteFailure: none,
     },
-    services: [{ info: () => ({ isClosed: false, follows: null }) }],
     close: () => Promise.resolve(),
   };
 }
