@@ -27,13 +27,13 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
   [
     'mirror',
     () => buildMirror({ files: unused, eventKeys: keys, logger }),
-    '/checkpoint /next /log.vkey /rotations /format /tile/*',
+    '/checkpoint /next /log.vkey /format /tile/*',
     '/private/*',
   ],
   [
     'store',
     () => buildStoreApi({ ...options, database: unused }, createStoreMetrics(unused)),
-    '/openapi.json /count /snapshot /checkpoint /rotations /snapshots /gaps /conflicts /alert',
+    '/openapi.json /count /snapshot /checkpoint /snapshots /gaps /conflicts /alert',
     '+/batch +/alert',
   ],
   ['witness', () => buildWitness({ logger }, unused, '', unused), '+/add-checkpoint /vkey', ''],

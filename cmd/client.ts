@@ -15,7 +15,6 @@ import { membership } from './client/membership.ts';
 import { tail } from './client/tail.ts';
 import { verify } from './client/verify.ts';
 import { verifyEvidence } from './client/verify-evidence.ts';
-import { vkey } from './client/vkey.ts';
 
 const EPILOGUE =
   'Exit codes: 0 verified, 1 rejected, 2 incomplete, 64 usage error.\n' +
@@ -39,7 +38,6 @@ export function addClient(main: Argv, context: ProcessContext): Argv {
       addCommand(client, get, context);
       addCommand(client, verify, context);
       addCommand(client, verifyEvidence, context);
-      addCommand(client, vkey, context);
       addCommand(client, info, context);
       return client.demandCommand(1).epilogue(EPILOGUE);
     },

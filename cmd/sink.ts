@@ -5,11 +5,13 @@ import { readVkey } from './cli/flags.ts';
 import { reportError } from './cli/command.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { withSettings } from './cli/settings.ts';
-import { NOT_CHECKED, confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm-with.ts';
+
+/** For commands that verify only the signatures of stored snapshots. */
+export const NOT_CHECKED =
+  'Not checked: that snapshots of different sizes belong to one history; that none is missing; cosignatures.';
 
 const options = {
   vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
-  ...confirmOptions,
 } as const;
 
 function buildCheck(command: Argv) {
@@ -36,16 +38,10 @@ export function addSink(main: Argv, context: ProcessContext): Argv {
   );
 }
 
-async function check({
-  sink = '',
-  vkey,
-  ...flags
-}: ConfirmFlags & { readonly sink?: string; readonly vkey: string }): Promise<void> {
+async function check({ sink = '', vkey }: { readonly sink?: string; readonly vkey: string }): Promise<void> {
   const { checkSink } = await import('../agents/publisher/verify-sink.ts');
   const trust = { log: readVkey(vkey) };
-  const { snapshots, versions, first, last, late } = await verifyConfirmed(flags, trust.log, (log) =>
-    checkSink(parseSinkName(sink), { log }),
-  );
+  const { snapshots, versions, first, last, late } = await checkSink(parseSinkName(sink), trust);
   console.log(
     `${snapshots} snapshots of ${versions} versions, ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
   );

@@ -202,7 +202,6 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
         const renewed = readTls(flags);
         if (renewed) server.renewTls(renewed);
       },
-      'log keys': () => server.node.identity.signer.reload(),
     });
   if (earlyReloads > 0) reload();
   await stopped;

@@ -11,7 +11,7 @@ import { reportError } from './cli/command.ts';
 import { type ProcessContext } from './cli/process-context.ts';
 import { withSettings } from './cli/settings.ts';
 import { software } from './version.ts';
-import { NOT_CHECKED, confirmOptions, verifyConfirmed, type ConfirmFlags } from './archive/confirm-with.ts';
+import { NOT_CHECKED } from './sink.ts';
 
 const sharedOptions = {
   path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
@@ -52,7 +52,7 @@ export function addStore(main: Argv, context: ProcessContext): Argv {
       .command(
         'verify',
         'Verify the contents of a stopped store',
-        (argv: Argv) => withSettings(argv, { ...sharedOptions, ...confirmOptions }),
+        (argv: Argv) => withSettings(argv, sharedOptions),
         (flags) => verify(flags, context).catch((error: unknown) => reportError(error, flags, context)),
       )
       .command('$0', 'Run the store', build, serve),
@@ -99,7 +99,7 @@ export async function runStore(
 }
 
 async function verify(
-  { path, vkey, ...flags }: ConfirmFlags & InferredOptionTypes<typeof sharedOptions>,
+  { path, vkey }: InferredOptionTypes<typeof sharedOptions>,
   context: ProcessContext,
 ): Promise<void> {
   if (!existsSync(path)) throw usage(`--path: there is no store at ${path}`);
@@ -110,9 +110,7 @@ async function verify(
   const trust = { log: readVkey(vkey) };
   const ledger = await openSnapshotDatabase({ store: await openLevelStore(path), trust, binds: false });
   try {
-    const { snapshots, first, last, gaps, conflicts } = await verifyConfirmed(flags, trust.log, (log) =>
-      verifySnapshotDatabase(ledger, { log }),
-    );
+    const { snapshots, first, last, gaps, conflicts } = await verifySnapshotDatabase(ledger, trust);
     context.out(
       `${snapshots} snapshots, versions ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
     );

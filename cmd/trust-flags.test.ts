@@ -1,7 +1,5 @@
 // Every command that accepts a trust flag must fail if the log does not satisfy it.
 import { writeFileSync } from 'node:fs';
-import { createServer, request as httpRequest } from 'node:http';
-import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { createClient } from '../src/client/client.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
@@ -28,7 +26,6 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   'client incremental': '--start 0 --end 0',
   'client get': '',
   'client verify': '$DIR/proof --event a --vkey $VKEY',
-  'client vkey': '',
   'client info': '',
   console: '',
   'key create': '$NAME --scope read',
@@ -43,18 +40,13 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   'retention set': '--no-hold',
   'retention show': '',
   erase: '--version 0 --reason r',
-  rotate: '--mgmt-endpoint $URL',
 };
 
 /** These do not use the shared connection flags with one log, and have their own tests. */
 const OTHERS = /^(?:gateway|agent|store|sink|audit|archive|notifierstore|client verify-evidence)\b/;
 
 async function qed(log: TestServer, line: string, options: RunOptions = {}) {
-  const args = line
-    .replaceAll('$DIR', log.directory)
-    .replaceAll('$URL', log.url)
-    .replaceAll('$VKEY', log.vkey)
-    .split(/ +/);
+  const args = line.replaceAll('$DIR', log.directory).replaceAll('$VKEY', log.vkey).split(/ +/);
   const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
   const stdin = new TextEncoder().encode('add_log a b\n');
   return runCommand(add, [...args, '-e', log.url, '-k', API_KEY], { stdin, ...options });
@@ -82,8 +74,6 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
       'client membership --event a --save $DIR/proof',
     ])
       expect(await qed(log, line)).toMatchObject({ exitCode: 0 });
-    // The first run generates the next key.
-    if (name === 'rotate') await qed(log, 'rotate --mgmt-endpoint $URL');
     writeFileSync(join(directory, 'records'), '{"a":1}\n');
     writeFileSync(join(directory, 'policy'), `witness w ${witness(3).vkey}\nquorum w\n`);
     openPins(join(directory, 'pins')).pin([url], OTHER_VKEY);
@@ -105,29 +95,3 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
       expect(await qed(log, `${withoutKey()} --vkey $VKEY`)).toMatchObject({ exitCode: 0 });
   }),
 );
-
-it('does not confirm a rotation with --stolen that a proxy replays after an older state', () =>
-  withTestServer(async (log) => {
-    await qed(log, 'client add --event a');
-    const headers = { 'api-key': API_KEY };
-    const older = await (await fetch(`${log.url}/snapshots/latest`, { headers })).text();
-    await qed(log, 'rotate --stolen --mgmt-endpoint $URL');
-    const { out } = await qed(log, 'rotate --stolen --json --mgmt-endpoint $URL');
-    const replies = [older, out];
-    const proxy = createServer((request, reply) => {
-      const replayed = /^\/(snapshots\/latest|rotate\b)/.test(request.url!) && replies.shift();
-      const options = { method: request.method, headers: request.headers, agent: false };
-      if (replayed) reply.setHeader('content-type', 'application/json').end(replayed);
-      else
-        request.pipe(
-          httpRequest(log.url + request.url!, options, (response) =>
-            response.pipe(reply.writeHead(response.statusCode!, response.headers)),
-          ),
-        );
-    });
-    await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-    const forged = await qed({ ...log, url }, 'rotate --stolen --vkey $VKEY --mgmt-endpoint $URL');
-    proxy.close().closeAllConnections();
-    expect([forged.exitCode, forged.out]).toEqual([2, expect.stringContaining('an earlier rotation')]);
-  }));

@@ -6,8 +6,6 @@ import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { createLogKey, keyAfter } from '../../src/crypto/log-key.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
 import { tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
@@ -34,7 +32,6 @@ import { type ArchivedEntries } from '../../src/replay/log-source.ts';
 import { readersOf, userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
-import { rotatedLog } from '../../testutils/fixtures/rotated-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 
@@ -142,7 +139,6 @@ function clientOf(at: World): LogClient {
     membership: (digest) => response('membership', () => truth.membership(digest)),
     entry: (version) => response('entry', () => truth.entry(version)),
     tile: (name) => response('tile', () => truth.tile(name)),
-    rotations: () => response('rotations', () => ({ rotations: [] })),
     failover: () => void (at.turns += 1),
     ...at.lies,
   };
@@ -163,12 +159,11 @@ interface Options {
   readonly path?: string;
   readonly keepsFiles?: boolean;
   readonly archived?: ArchivedEntries;
-  readonly vkey?: Verifier;
 }
 
 async function start(
   at: World,
-  { sample = false, path, keepsFiles = true, archived, vkey = log.trust.log }: Options = {},
+  { sample = false, path, keepsFiles = true, archived }: Options = {},
 ): Promise<Started> {
   const client: LogClient = clientOf(at);
   const now = (): number => performance.now() + at.skewMs;
@@ -179,7 +174,7 @@ async function start(
     if (!active.has(key)) at.alerts.push(alert);
     active.add(key);
   };
-  const prove = createConsistencyCheck(vkey, client, NATIVE);
+  const prove = createConsistencyCheck(log.trust.log, client, NATIVE);
   const below = (limit: number): number => Math.floor(Math.random() * limit);
   const conditions = watchConditions({
     raise,
@@ -188,7 +183,7 @@ async function start(
     },
     now,
   });
-  const watch = { log: vkey, primitives: NATIVE, raise, conditions, now };
+  const watch = { log: log.trust.log, primitives: NATIVE, raise, conditions, now };
   const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log', true);
   const parts = { ...watch, client, prove, state, below, onSigned };
   const limiter = createRateLimiter({ widthMax: 4, slowMs: 1_000, now, sleep: () => Promise.resolve() });
@@ -747,22 +742,6 @@ it('compares the snapshot that the log returns as the end of a segment', async (
   conclusive(await raised(at, 'tampering'));
 });
 
-it('resumes from a head that lacks the signature of the key that followed it', async () => {
-  const { after, trust } = rotatedLog(batches([1]), batches([1, 1], { seed: 5 }));
-  const signed = snapshotOf(2, after);
-  const checkpoint = log.signer.signCheckpoint({ size: 3, root: signed.snapshot.historyDigest });
-  const at = world({
-    log: after,
-    size: 4,
-    lies: { latest: () => Promise.resolve({ ...signed, checkpoint }) },
-  });
-  await reaches((await start(at, { sample: true })).coverage, 3);
-  await stop(at);
-  at.lies = {};
-  await reaches((await start(at, { sample: true, vkey: trust.log })).coverage, 4);
-  expect(kinds(at)).toEqual([]);
-});
-
 it('keeps a listed snapshot that is ahead of the replica', async () => {
   const at = world({ size: ends[2]! + 1 });
   const lists = [[snapshotOf(ends[2]!), snapshotOf(ends[4]!, forkOf(3))]];
@@ -771,69 +750,6 @@ it('keeps a listed snapshot that is ahead of the replica', async () => {
   await until('the list is read', () => lists.length === 0);
   at.size = last + 1;
   conclusive(await raised(at, 'tampering'));
-});
-
-it('does not replay past a rotation that it has not followed', async () => {
-  const { after, files, trust } = rotatedLog(batches([1]), batches([1], { seed: 5 }));
-  const rotations: unknown = JSON.parse(new TextDecoder().decode((await files.get('rotations'))!.bytes));
-  const key = createLogKey(log.trust.log);
-  // A thief of the retired key continues the real history.
-  const stolen = (signed: SignedSnapshot): SignedSnapshot => {
-    const { version, historyDigest: root } = signed.snapshot;
-    return { ...signed, checkpoint: log.signer.signCheckpoint({ size: version + 1, root }) };
-  };
-  let latest = stolen(snapshotOf(2, after));
-  const at = world({ log: after, size: 3 });
-  at.lies = { latest: () => Promise.resolve(latest), rotations: () => Promise.resolve(rotations) };
-  const { coverage } = await start(at, { vkey: key.verifier });
-  await until('the replay waits', () => {
-    at.skewMs += 1_000;
-    return at.alerts.length > 0 || coverage.size > 0;
-  });
-  expect([kinds(at), coverage.size]).toEqual([['outage log: entries busy'], 0]);
-  latest = snapshotOf(2, after);
-  key.update(trust.log);
-  await reaches(coverage, 3);
-});
-
-describe('a snapshot that a retired key has signed after its rotation', () => {
-  const real = rotatedLog(batches([1]), batches([1], { seed: 5 }));
-  const forged = rotatedLog(batches([1]), batches([1], { seed: 6 })).after;
-  const { snapshot, audit } = snapshotOf(2, forged);
-  const checkpoint = log.signer.signCheckpoint({ size: 3, root: snapshot.historyDigest });
-
-  it.each<[string, keyof LogClient, boolean]>([
-    ['awaits the replay', 'latest', false],
-    ['is being replayed', 'rotations', false],
-    ['awaits a proof', 'latest', true],
-  ])('is not verified if the key changes while it %s', async (_name, during, sample) => {
-    const listed = (await real.files.get('rotations'))!.bytes;
-    const key = createLogKey(log.trust.log);
-    const at = world({ log: forged, size: 3 });
-    at.rejection = (query) => (query === 'incremental' && !key.verifier.earlier ? 'busy' : undefined);
-    let isDue = false;
-    function respond<Result>(query: keyof LogClient, result: Result): Promise<Result> {
-      if (isDue && query === during) key.update(real.trust.log);
-      return Promise.resolve(result);
-    }
-    let latest: SignedSnapshot | undefined = snapshotOf(0, real.before);
-    at.lies = {
-      latest: () => respond('latest', latest).finally(() => (at.looks += 1)),
-      rotations: () => respond<unknown>('rotations', JSON.parse(new TextDecoder().decode(listed))),
-    };
-    const started = await start(at, { vkey: key.verifier, sample });
-    await reaches(started.coverage, 1);
-    latest = undefined;
-    started.audit.offer({ snapshot, audit, checkpoint }, 'gossip');
-    await looksOn(at);
-    isDue = true;
-    await until('a result', () => at.alerts.length > 0 || started.coverage.size > 1);
-    expect([kinds(at), started.coverage.size]).toEqual([['inconsistent retired key retired-key-misused'], 1]);
-    at.log = real.after;
-    latest = snapshotOf(2, real.after);
-    await reaches(started.coverage, 3);
-    expect(started.coverage.head).toEqual(latest);
-  });
 });
 
 describe('a restart', () => {
@@ -855,27 +771,20 @@ describe('a restart', () => {
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
   });
 
-  it('is an outage while the log withholds a saved snapshot of a retired key', async () => {
+  it('is an outage while the log withholds the entries of a saved snapshot', async () => {
     const at = world({ size: 1 });
     const { audit } = await start(at);
-    await looksOn(at);
-    await until('it is settled', audit.isSettled);
     audit.offer(fork, 'gossip');
     await looksOn(at);
     await stop(at);
-    const [old, next] = [log.trust.log, signedLog(batches([1]), { seed: 2 })];
-    const rotation = { old, next: next.trust.log, until: 0, version: 9, event: new Uint8Array(0) };
-    at.log = next;
-    const restarted = await start(at, { vkey: keyAfter(old, [rotation]) });
-    expect(restarted.audit.isSettled()).toBe(false);
+    await start(at);
     await looksOn(at);
-    expect(restarted.audit.isSettled()).toBe(false);
-    expect(kinds(at)).toEqual([]);
     for (let step = 0; step < 2; step++) {
+      expect(kinds(at)).not.toContain('outage backlog undefined');
       at.skewMs += 150_000;
       await looksOn(at);
     }
-    expect(kinds(at)).toEqual(['outage backlog undefined']);
+    await raised(at, 'outage', 'backlog');
   });
 
   it('keeps a snapshot whose proof was invalid, but none that is settled', async () => {

@@ -13,13 +13,12 @@ import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { encodeU64, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
-import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { BACKLOG_MS, ROLLBACK_MS, trackDrops, type Failure } from '../runtime/alerts/conditions.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
-import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
+import { isSignedBy } from '../runtime/snapshots/signatures.ts';
 import { idOf, openUnsettled, UNSETTLED_MAX } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -254,7 +253,6 @@ export function startAudit(options: AuditOptions): Audit {
     await attempt('pending proofs', async () => {
       for (const [key, one] of unproven) {
         if (stop.signal.aborted) return;
-        if (isAhead(one)) continue;
         await compare(one, true);
         unproven.delete(key);
       }
@@ -279,19 +277,7 @@ export function startAudit(options: AuditOptions): Audit {
     return furthest;
   }
 
-  /** A snapshot whose key was retired while it waited must not extend the verified history. */
-  async function retire(one: Pending): Promise<void> {
-    const { signed } = one;
-    pending.delete(signed.snapshot.version);
-    if (signatureOf(signed, log, primitives) === 'retired') unproven.set(idOf(signed), one);
-    else {
-      raise(voidedAlert(log, signed.snapshot.version));
-      await unsettled.remove(signed);
-    }
-  }
-
   async function advance(one: Pending): Promise<void> {
-    if (!isOfCurrentKey(one.signed)) return retire(one);
     const step = await attempt('entries', () => coverage.advance(one.signed));
     isStopped = step === 'stopped';
     // A step that fails may have replayed part of its segment.
@@ -327,20 +313,17 @@ export function startAudit(options: AuditOptions): Audit {
     if (coverage.isFull) await compareListed();
   }
 
-  function isOfCurrentKey(signed: SignedSnapshot): boolean {
-    return signatureOf(signed, log, primitives) === 'current';
-  }
-
   /** Compares the log's published snapshots with the replica. Later ones wait for the replay. */
   async function compareListed(): Promise<void> {
     for (let pages = 0; pages < PAGES_AT_ONCE && listed + 1 < coverage.size; pages++) {
       const page = await attempt('list', async () => {
         const found = await client.published(listed + 1, PAGE, timing.pollMs);
         try {
-          for (const signed of found) checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
+          for (const signed of found) checkSignedSnapshot(signed, { log }, primitives);
         } catch (error) {
           // An invalid snapshot must not hide a fork beside it.
-          for (const signed of found.filter(isOfCurrentKey)) await handleSnapshot(pendingOf(signed, 'log'));
+          for (const signed of found.filter((one) => isSignedBy(one, log, primitives)))
+            await handleSnapshot(pendingOf(signed, 'log'));
           throw error;
         }
         return found;
@@ -353,7 +336,7 @@ export function startAudit(options: AuditOptions): Audit {
         if (!isAhead(one)) {
           await compareNow(one);
           listed = signed.snapshot.version;
-        } else if (isOfCurrentKey(signed)) await handleSnapshot(one);
+        } else await handleSnapshot(one);
       }
       if (listed > before)
         await state.write([{ type: 'put', key: LISTED, value: encodeU64(listed + 1) }], { durable: false });
@@ -375,7 +358,6 @@ export function startAudit(options: AuditOptions): Audit {
 
   /** Runs on its own timer, because slow responses can block the loop without any failing. */
   function watchBacklog(): void {
-    // A snapshot of a retired key waits here until the replay reaches it.
     const [oldest] = unproven.values();
     const ageMs = Math.max(behindMs(), now() - Math.min(turnedAt, oldest?.seenAt ?? turnedAt));
     const message = `signed snapshots of ${log.name} have been unverified for ${Math.round(ageMs / 1000)} s`;
@@ -414,9 +396,9 @@ export function startAudit(options: AuditOptions): Audit {
   }
 
   async function resume(): Promise<void> {
-    for (const { signed, isRetired } of await unsettled.load()) {
+    for (const signed of await unsettled.load()) {
       const one = { ...pendingOf(signed, 'gossip'), retryAt: now() };
-      if (isRetired || !isAhead(one)) unproven.set(idOf(signed), one);
+      if (!isAhead(one)) unproven.set(idOf(signed), one);
       else await handleSnapshot(one);
     }
   }

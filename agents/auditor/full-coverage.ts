@@ -4,12 +4,10 @@ import { inconsistent, splitView, type Evidence } from '../../src/protocol/evide
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
-import { endsWithKey } from '../../src/crypto/log-key.ts';
 import { QedError, assert } from '../../src/base/errors.ts';
 import { isHeldIn } from '../../src/archive/holds.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
-import { signatureOf } from '../runtime/snapshots/saved-signatures.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verified-head.ts';
@@ -20,15 +18,9 @@ import { keepRejection, readRejection } from './rejection.ts';
 import { type RateLimiter } from './rate-limiter.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { AUDIT_ENTRIES, type AuditReplica } from '../../src/replay/audit-replica.ts';
-import {
-  headOf,
-  payloadsByVersion,
-  type LogSource,
-  type ArchivedEntries,
-} from '../../src/replay/log-source.ts';
+import { headOf, type LogSource, type ArchivedEntries } from '../../src/replay/log-source.ts';
 import { replay } from '../../src/replay/replay.ts';
 import { implicatesLog, type Rule, type Violation } from '../../src/replay/public-rules.ts';
-import { openRotations } from '../../src/protocol/system-events/rotation.ts';
 import { createPrivateData, isAccessDenied, READ_KEY_HINT, type PrivateDataOptions } from './private-data.ts';
 
 export interface FullOptions extends Omit<WatchContext, 'now'>, PrivateDataOptions {
@@ -144,19 +136,16 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   // --- replay
 
-  async function startReplay(target: SignedSnapshot): Promise<NonNullable<typeof run>> {
+  function startReplay(target: SignedSnapshot): NonNullable<typeof run> {
     const { size } = headOf(target);
-    /** The snapshot that authenticates the current segment. */
-    let authority = target;
     const source: LogSource = {
-      ...(await privateData.open(headOf(target))),
+      ...privateData.open(headOf(target)),
       size,
       async bounds(from, to) {
         const end = headOf(to === size ? target : await endOfSegment(from, to - 1, target));
         return { to: end.size, head: end };
       },
       entries: (from, to) => fetchEntries(client, limiter, from, to),
-      rotations: () => followedRotations(authority),
     };
     const events = replay(source, replica, {
       segmentEntries: AUDIT_ENTRIES,
@@ -173,31 +162,12 @@ export function openFullCoverage(options: FullOptions): Coverage {
       evidence: { log, eventsMax: options.keepsFiles ? undefined : SENT_EVENTS_MAX },
       signal: options.signal,
       async onAuthenticated({ signed }) {
-        if (!signed) return;
-        requireCurrentKey(signed);
-        authority = signed;
-        const isLater = !reached || reached.snapshot.version < signed.snapshot.version;
-        if (!isLater && signatureOf(reached!, log, primitives) !== 'invalid') return;
+        if (!signed || (reached && reached.snapshot.version >= signed.snapshot.version)) return;
         await saveVerifiedHead(state, signed);
         reached = signed;
       },
     });
     return { size, events };
-  }
-
-  /** The replay waits at a rotation, or a thief of the old key could get its sequel cosigned. */
-  async function followedRotations(authority: SignedSnapshot): Promise<ReadonlyMap<number, Uint8Array>> {
-    const rotations = openRotations(await client.rotations(), primitives.verify);
-    if (!endsWithKey(rotations, log))
-      throw new QedError('busy', 'the log key was rotated, and the new key is not verified yet');
-    requireCurrentKey(authority);
-    return payloadsByVersion(rotations);
-  }
-
-  /** The key can change during a replay, or between two runs. */
-  function requireCurrentKey(signed: SignedSnapshot): void {
-    if (signatureOf(signed, log, primitives) !== 'current')
-      throw new QedError('busy', `the key that signed version ${signed.snapshot.version} was retired`);
   }
 
   async function covering(version: number): Promise<SignedSnapshot> {
@@ -243,7 +213,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
 
   async function replaySegment(target: SignedSnapshot): Promise<Step> {
     unfinished = undefined;
-    const current = run ?? (await startReplay(target));
+    const current = run ?? startReplay(target);
     run = undefined;
     try {
       const { value: event } = await current.events.next();

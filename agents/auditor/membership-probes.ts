@@ -69,8 +69,6 @@ export function startProbes(options: ProbeOptions): Probes {
       return checkFound(found, picked);
     } catch (error) {
       if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
-      // The key may just have been rotated, so retry instead of alerting.
-      if (error.code === 'note-unsigned') throw error;
       const isShort =
         isShallow(response, RESPONSE_DEPTH_MAX) && JSON.stringify(response).length <= RESPONSE_CHARS_MAX;
       const evidence = isShort ? refusedProof(log, eventDigest, response, error.code) : undefined;

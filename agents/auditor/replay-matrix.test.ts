@@ -3,16 +3,13 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { concatAll, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { signRotation } from '../../src/crypto/signer.ts';
-import { KIND } from '../../src/protocol/entry-kinds.ts';
+import { concatAll } from '../../src/crypto/encoding.ts';
 import { encodeHeaderPage, encodePayloadPage } from '../../src/node/recovery/catch-up-protocol.ts';
 import { createCatchUpServer } from '../../src/node/recovery/catch-up-server.ts';
 import { catchUp } from '../../src/node/recovery/catch-up.ts';
 import { restore } from '../../src/node/recovery/restore.ts';
 import { isOwed } from '../../src/node/read/withheld-payloads.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { openReplica } from '../../src/replay/audit-replica.ts';
 import { type PayloadReader } from '../../src/replay/log-source.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
@@ -21,13 +18,7 @@ import { tileBytes } from '../../src/trees/history/tlog-tiles.ts';
 import { forgedLog } from '../../testutils/adversarial/forgeries/forged-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest, applyRecord } from '../../testutils/fixtures/records.ts';
-import {
-  batchOf,
-  keyOfSeed,
-  type SignedLog,
-  NATIVE,
-  signedLog,
-} from '../../testutils/fixtures/signed-log.ts';
+import { batchOf, type SignedLog, NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
@@ -47,7 +38,7 @@ import { type AuditScope } from './private-data.ts';
 const { hash } = NATIVE;
 const { signal } = new AbortController();
 
-function build({ batches, forge = {}, signs, serves, servesPrivate, payload, rotations = [] }: Scenario) {
+function build({ batches, forge = {}, signs, serves, servesPrivate, payload }: Scenario) {
   const honest = signedLog(batches);
   const change = (of: SignedLog, how: Scenario['signs']) =>
     forgedLog(of, (entry, version) => (how && version === 1 ? how(entry) : entry));
@@ -65,11 +56,8 @@ function build({ batches, forge = {}, signs, serves, servesPrivate, payload, rot
     ...change(signer, serves),
     state: { ...unsigned, payloads: { ...state.payloads, erasedBy } },
   };
-  const list = { bytes: encodeUtf8(JSON.stringify(rotationsJson(rotations))), tag: '' };
   const get: Files['get'] = (path) =>
-    path === 'rotations'
-      ? Promise.resolve(list)
-      : filesOfLog(/^(checkpoint|tile\/\d)/.test(path) ? signer : served).get(path);
+    filesOfLog(/^(checkpoint|tile\/\d)/.test(path) ? signer : served).get(path);
   const { size } = honest.balloon;
   const snapshotAt = (version: number) => parseSignedSnapshot(signer.signedSnapshot(version));
   const files = { ...filesOfLog(signer), get };
@@ -80,7 +68,6 @@ function build({ batches, forge = {}, signs, serves, servesPrivate, payload, rot
     size,
     batches,
     served,
-    rotations,
     files,
     readers: readersOf(() => served),
   };
@@ -101,7 +88,7 @@ const auditOf = ({ log, files, readers }: Forged, options: Partial<AuditOptions>
   audit({ files, readers, log, hash, others: [], now: Date.now, onProgress: () => undefined, ...options });
 
 async function openAgent(
-  { log, signed, served, rotations, files, readers }: Forged,
+  { log, signed, served, files, readers }: Forged,
   scope: AuditScope = {},
   saved: Partial<Pick<FullOptions, 'replica' | 'state' | 'statePath'>> = {},
 ) {
@@ -121,7 +108,6 @@ async function openAgent(
       tile: (name) => Promise.resolve(tileBytes(served.balloon.view, name)),
       covering: () => Promise.resolve(signed),
       latest: () => Promise.resolve(signed),
-      rotations: () => Promise.resolve(rotationsJson(rotations)),
       failover: () => undefined,
       published: unexpected,
       incremental: unexpected,
@@ -236,16 +222,6 @@ describe.each(Object.entries(callers))('%s', (caller, run) => {
 });
 
 const event = payloadRequest(['event'], { labels: [['a']] });
-
-it('does not accept a rotation between keys that the log never had', async () => {
-  const note = encodeUtf8(signRotation('example.org/log', keyOfSeed(7), keyOfSeed(8), 0));
-  const forged = build({
-    batches: [event, payloadRequest([note], { kind: KIND.rotation }), event],
-    rotations: [{ version: 1, event: note }],
-  });
-  expect((await auditOf(forged)).status).toBe('incomplete');
-  expect(summary(await callers.agent(forged))).toMatch(/^busy/);
-});
 
 describe('without a read key', () => {
   const denied = { items: () => Promise.reject(new QedError('unauthorized', 'no API key')) };

@@ -7,8 +7,7 @@ import { trackDrops } from '../runtime/alerts/conditions.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { classifyFailure } from '../runtime/log/log-client.ts';
 import { isConclusive } from '../runtime/snapshots/check-consistency.ts';
-import { signatureOf, voidedAlert } from '../runtime/snapshots/saved-signatures.ts';
-import { idOf, openUnsettled, UNSETTLED_MAX, type SavedSnapshot } from '../runtime/snapshots/unsettled.ts';
+import { idOf, openUnsettled, UNSETTLED_MAX } from '../runtime/snapshots/unsettled.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type VerifiedHistory } from './verified-history.ts';
@@ -44,7 +43,7 @@ const EXPECTED_MS = 5_000;
 
 export function openConsistencyChecker(options: ConsistencyCheckerOptions): ConsistencyChecker {
   const { log, history, raise, conditions, watermarks, now } = options;
-  const unproven = new Map<string, SavedSnapshot>();
+  const unproven = new Map<string, SignedSnapshot>();
   const expected = new Map<string, { readonly signed: SignedSnapshot; readonly at: number }>();
   let knownSize = (history.head?.snapshot.version ?? -1) + 1;
   const drops = trackDrops(conditions, now);
@@ -61,7 +60,7 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       await unsettled.remove(signed);
       return;
     }
-    unproven.set(idOf(signed), { signed, isRetired: false });
+    unproven.set(idOf(signed), signed);
     await unsettled.add(signed);
   }
 
@@ -75,12 +74,6 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       unproven.delete(idOf(signed));
       // Without conclusive evidence, the alert ends with this run, so the next one checks again.
       return isConclusive(result.evidence) ? unsettled.remove(signed) : unsettled.add(signed);
-    }
-    const isRetired = result.kind === 'unproven' && result.error.code === 'key-retired';
-    if (isRetired && signatureOf(signed, log, options.primitives) === 'invalid') {
-      raise(voidedAlert(log, version));
-      unproven.delete(idOf(signed));
-      return unsettled.remove(signed);
     }
     // The size is signed, so it needs no proof.
     watermarks.record(version + 1);
@@ -119,21 +112,18 @@ export function openConsistencyChecker(options: ConsistencyCheckerOptions): Cons
       await unsettled.add(signed);
     },
     async resume() {
-      for (const one of await unsettled.load()) {
-        unproven.set(idOf(one.signed), one);
-        if (!one.isRetired) recordSize(one.signed);
+      for (const signed of await unsettled.load()) {
+        unproven.set(idOf(signed), signed);
+        recordSize(signed);
       }
     },
     async retry() {
       drops.watch();
       for (const { signed, at } of [...expected.values()])
         if (now() - at >= EXPECTED_MS && expected.has(idOf(signed))) await tryVerify(signed);
-      for (const { signed, isRetired } of [...unproven.values()]) {
-        const isAhead = signed.snapshot.version > (history.head?.snapshot.version ?? -1);
-        if (!(isRetired && isAhead)) await tryVerify(signed);
-      }
+      for (const signed of [...unproven.values()]) await tryVerify(signed);
       const [first] = unproven.values();
-      const message = `${log.name} signed version ${first?.signed.snapshot.version ?? -1}, but no node proves its consistency with version ${history.head?.snapshot.version ?? -1}`;
+      const message = `${log.name} signed version ${first?.snapshot.version ?? -1}, but no node proves its consistency with version ${history.head?.snapshot.version ?? -1}`;
       conditions.set('outage', 'proofs', first && { message, code: 'version-unknown' }, options.maxOutageMs);
     },
     unproven: () => unproven.size,

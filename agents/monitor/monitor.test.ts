@@ -13,8 +13,7 @@ import { type Transport } from '../../src/client/transport.ts';
 import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { keyAfter } from '../../src/crypto/log-key.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
 import { errorTable, type ErrorCode } from '../../src/base/errors.ts';
 import { formatLine, type Heads, type Received } from '../../src/gossip/snapshots.ts';
 import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
@@ -82,7 +81,6 @@ interface World {
   /** Delays the responses to proof requests. */
   beforeProof?: () => Promise<void>;
   beforeList?: () => Promise<void>;
-  vkey?: Verifier;
 }
 
 const open: Monitor[] = [];
@@ -202,7 +200,7 @@ async function agentOf(at: World): Promise<Agent> {
     identity: openAgentIdentity(undefined, 'monitor0'),
     trustResolver: await openTrustResolver({
       store: state,
-      given: at.isUnknown === true ? undefined : (at.vkey ?? log.trust.log),
+      given: at.isUnknown === true ? undefined : log.trust.log,
       onLearned: () => undefined,
     }),
     source: createSnapshotSource({ ...clock, urls, transport }),
@@ -613,20 +611,6 @@ describe('a store', () => {
     expect(checked(at).conclusive).toBe(true);
   });
 
-  it('proves a fork that it rejected for a snapshot signed by a retired key', async () => {
-    const events = Array.from({ length: 10 }, (_, i) => [new Uint8Array(32).fill(i)]);
-    const [before, after] = [signedLog(events), signedLog(events, { seed: 2 })];
-    const refused = snapshot(3, signedLog(events.toReversed(), { seed: 2 }));
-    const conflicts = [{ version: 3, stored: snapshot(3, before), refused }];
-    const at = world({ a: { log: after } }, { store: { conflicts } });
-    const [old, next] = [before.trust.log, after.trust.log];
-    at.vkey = keyAfter(old, [{ old, next, until: 0, version: 6, event: new Uint8Array(0) }]);
-    await start(at);
-    await until('a conflict with the head', () =>
-      at.alerts.some(({ message }) => message.endsWith('proves: version 9 and 3')),
-    );
-  });
-
   it('proves a fork at a version evicted from the journal', async () => {
     const at = world({ a: {} }, { store: {} });
     at.published.push(...published);
@@ -762,9 +746,6 @@ describe('no response', () => {
       path === '/info' ? { ...(truth as object), vkey: formatVkey(outsider.trust.log) } : truth;
     const at = world({ a: {}, b: { forgeries } });
     await start(at);
-    // It could be a new key of the same log.
-    expect(alertsOf(at)).toEqual([]);
-    await pass(at, 20);
     expect(alertsOf(at)).toEqual(['inconsistent vkey of http://b']);
   });
 
@@ -775,8 +756,6 @@ describe('no response', () => {
         : truth;
     const at = world({ a: {}, b: { forgeries } });
     await start(at);
-    expect(alertsOf(at)).toEqual([]);
-    await pass(at, 20);
     expect(alertsOf(at)).toEqual(['inconsistent node http://b note-unsigned']);
   });
 });
@@ -906,30 +885,6 @@ describe('a snapshot that is not verified', () => {
     at.alerts.length = 0;
     await start(at);
     await isReported(at, TAMPERING);
-  });
-
-  it.each([
-    ['a saved snapshot', 25],
-    ['the verified head', 10],
-  ])('is reported when a rotation voids %s', async (_name, version) => {
-    const at = world({ a: { size: 20 } });
-    const monitor = await start(at);
-    await until('the head', () => monitor.head() !== undefined);
-    if (version > 20) {
-      at.hear(received(snapshot(30, forked)));
-      await until('the attempt', () => JSON.stringify(monitor.status()).includes('"unproven":1'));
-    }
-    await open.pop()!.close();
-    at.disk.holder = undefined;
-    const old = log.trust.log;
-    const next = outsider.trust.log;
-    at.vkey = keyAfter(old, [{ old, next, until: 0, version, event: new Uint8Array(0) }]);
-    const events = Array.from({ length: 20 }, (_, i) => [new Uint8Array(32).fill(i)]);
-    if (version < 20) at.nodes.get('http://a')!.log = signedLog(events, { seed: 2 });
-    await start(at, 0);
-    await until('the alert', () =>
-      at.alerts.some(({ code }) => code === (version > 20 ? 'retired-key-misused' : 'consistency-mismatch')),
-    );
   });
 
   it('raises an outage when it is evicted from the journal', async () => {

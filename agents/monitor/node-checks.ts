@@ -9,7 +9,6 @@
 import { z } from 'zod';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { dialable } from '../../src/client/node-pool.ts';
@@ -17,7 +16,6 @@ import { type Transport } from '../../src/client/transport.ts';
 import { createLogClient, classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { createConsistencyCheck, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { createSnapshotSource, type SnapshotSource } from '../runtime/log/snapshot-source.ts';
-import { rotationGraceMs } from '../runtime/log/resolve-trust.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
 
@@ -116,10 +114,9 @@ export function watchNodes(options: NodesOptions): Nodes {
     if (info === undefined) return;
     node.gossips = info.gossipAddr !== undefined;
     const { vkey = '' } = info;
-    const isOther = info.vkey !== undefined && !vkeysOf(log).includes(vkey);
+    const isOther = info.vkey !== undefined && vkey !== formatVkey(log);
     const message = `${node.url} reports the vkey ${vkey}, expected ${formatVkey(log)}`;
-    const graceMs = rotationGraceMs(vkey, log);
-    conditions.set('inconsistent', `vkey of ${node.url}`, isOther ? { message } : undefined, graceMs);
+    conditions.set('inconsistent', `vkey of ${node.url}`, isOther ? { message } : undefined);
     if (isOther) return;
     source.addClusterUrls(await shardsOf(node, options.now));
     addNewNodes();

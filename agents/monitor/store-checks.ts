@@ -2,7 +2,6 @@
 // log. A signed conflicting snapshot, whether the store served or rejected it, is evidence of a
 // fork.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { isCurrent } from '../../src/protocol/proofs/verify.ts';
 import { type Transport } from '../../src/client/transport.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
@@ -86,12 +85,8 @@ export function watchStores(options: StoresOptions): Stores {
         take(signed).catch(options.onFailure);
       },
       async afterPoll() {
-        for (const one of await conflictsOf(sources[at]!, log, primitives, now)) {
+        for (const one of await conflictsOf(sources[at]!, log, primitives, now))
           raise(conflictAlert(log, one));
-          // A pair with a retired key proves nothing, but the rejected side may contradict the log.
-          if (!isCurrent(one.known, log, primitives) && isCurrent(one.other, log, primitives))
-            await take(one.other).catch(options.onFailure);
-        }
       },
       hasRoom: () => older < OLDER_MAX / 4,
       timing: {

@@ -13,7 +13,6 @@ import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
-import { signatureOf } from '../runtime/snapshots/saved-signatures.ts';
 import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verified-head.ts';
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 
@@ -39,7 +38,7 @@ export type ConsistencyResult =
   /** Lists nodes that returned an invalid proof although another returned a valid one. */
   | { readonly kind: 'agrees'; readonly faultyNodes: readonly string[] }
   | { readonly kind: 'contradicts'; readonly known: SignedSnapshot; readonly evidence: Evidence }
-  /** No node returned a proof, valid or invalid, or the snapshot's key was retired meanwhile. */
+  /** No node returned a proof, valid or invalid. */
   | { readonly kind: 'unproven'; readonly error: QedError };
 
 export interface VerifiedHistory {
@@ -73,13 +72,7 @@ export function openVerifiedHistory(options: VerifiedHistoryOptions): VerifiedHi
       reference === undefined
         ? { kind: 'agrees' as const, faultyNodes: [] }
         : await join(reference, signed, options);
-    if (result.kind === 'agrees') {
-      // The key can be rotated while a snapshot waits for its proof.
-      const isAhead = signed.snapshot.version > (head?.snapshot.version ?? -1);
-      if (isAhead && signatureOf(signed, log, primitives) !== 'current')
-        return { kind: 'unproven', error: new QedError('key-retired', 'a retired key signed the snapshot') };
-      await take(signed);
-    }
+    if (result.kind === 'agrees') await take(signed);
     const hasResponded = result.kind === 'unproven' && result.error.kind !== 'unavailable';
     return hasResponded ? ((await verifyAgainstEarlier(signed)) ?? result) : result;
   }

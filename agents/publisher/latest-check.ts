@@ -8,7 +8,7 @@ import { checkSignedSnapshot, type Primitives } from '../../src/protocol/proofs/
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
-import { ROLLBACK_MS, ROTATION_MS, type Conditions } from '../runtime/alerts/conditions.ts';
+import { ROLLBACK_MS, type Conditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
@@ -21,6 +21,8 @@ export interface LatestCheckOptions extends Pick<LogClient, 'latest' | 'failover
   readonly onContradiction: (found: Contradiction) => void;
 }
 
+/** Time without a valid head before an outage is reported. */
+const OUTAGE_MS = 15_000;
 /** Several polls of the list, and time for witnesses to cosign. */
 const UNLISTED_MS = 60_000;
 /** More than the polls within `UNLISTED_MS`. */
@@ -76,7 +78,7 @@ export function createLatestCheck(options: LatestCheckOptions) {
     } catch (error) {
       const code = error instanceof QedError ? error.code : 'bug';
       const message = `cannot verify the latest snapshot of ${log.name}: ${reasonOf(error)}`;
-      conditions.set('outage', 'log', { code, message }, ROTATION_MS);
+      conditions.set('outage', 'log', { code, message }, OUTAGE_MS);
     }
     compareWithJournal();
     if (journal.versionLast >= target) {

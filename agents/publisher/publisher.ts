@@ -3,17 +3,13 @@
 // alert with both as evidence.
 import { repeat } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
-import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { startFailure } from '../runtime/alerts/alerts.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
-import { signatureOf, voidedAlert, withoutPadding } from '../runtime/snapshots/saved-signatures.ts';
-import { classifyFailure, createLogClient } from '../runtime/log/log-client.ts';
-import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
+import { createLogClient } from '../runtime/log/log-client.ts';
+import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
 import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
 import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
@@ -84,7 +80,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     });
     stopLatestCheck = repeat(LATEST_MS, check);
     sinks.push(...openSinks(agent, options, log, onContradiction));
-    for (const sink of sinks) workers.push(deliver(agent, log.verifier, journal, sink, metrics));
+    for (const sink of sinks) workers.push(deliver(agent, journal, sink, metrics));
     logger.info(
       `publishing the snapshots of ${log.verifier.name} to ${[...sinks, ...servers].map(({ name }) => name).join(', ')}`,
     );
@@ -148,39 +144,7 @@ function openSinks(
   return [...stores, ...others];
 }
 
-/** Fetches snapshots again whose signature a rotation has voided, or else omits them. */
-async function withValidSignatures(
-  { source, primitives, alert }: Agent,
-  log: Verifier,
-  entries: readonly SnapshotLine[],
-): Promise<readonly SnapshotLine[]> {
-  if (!log.earlier?.length) return entries;
-  const valid: SnapshotLine[] = [];
-  for (const entry of entries) {
-    const { version } = entry;
-    const signed = parseLine(entry.line);
-    if (signatureOf(signed, log, primitives) !== 'invalid') {
-      valid.push(entry);
-      continue;
-    }
-    const served = await createLogClient(source, Date.now)
-      .covering(version)
-      .catch((error: unknown) => void classifyFailure(error));
-    const isSame = served?.snapshot.version === version && !contradict(served, signed);
-    if (isSame && signatureOf(served, log, primitives) === 'current')
-      valid.push({ version, line: formatLine(withoutPadding(served, log)) });
-    else alert(voidedAlert(log, version));
-  }
-  return valid;
-}
-
-function deliver(
-  agent: Agent,
-  log: Verifier,
-  journal: Journal,
-  sink: Sink,
-  metrics: Metrics,
-): DeliveryWorker {
+function deliver(agent: Agent, journal: Journal, sink: Sink, metrics: Metrics): DeliveryWorker {
   const { name } = sink;
   let hasWarned = false;
   const worker = startDeliveryWorker({
@@ -189,8 +153,7 @@ function deliver(
     store: agent.state,
     batchMax: BATCH,
     async send(items, signal) {
-      const entries = await withValidSignatures(agent, log, items.map(journal.lineOf));
-      if (entries.length === 0) return;
+      const entries = items.map(journal.lineOf);
       await sink.send(entries, await journal.versionBefore(entries[0]!.version), signal);
       metrics.delivered.inc({ sink: name }, entries.length);
       agent.logger.debug(

@@ -14,7 +14,6 @@ import { resolve } from 'node:path';
 import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
-import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
@@ -77,7 +76,7 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
     if (typeof stored !== 'string' || stored === line) return;
     const found = { known: parseLine(stored), other: parseLine(line) };
     if (!contradict(found.known, found.other)) return;
-    verifyLine(stored, { log: includingRetired(trust.log) });
+    verifyLine(stored, trust);
     onContradiction(found);
   }
 

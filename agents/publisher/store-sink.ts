@@ -7,7 +7,6 @@ import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { type Sink } from './sink.ts';
@@ -33,11 +32,11 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
     let isFound = false;
     for (const { version, line } of entries) {
       const response = await httpRequest(`${base}/snapshot?v=${version}`, { transport, apiKey, signal });
-      // A store skips the snapshots of a retired key.
+      // A store may not have kept the snapshot.
       if (response.status === 404) continue;
       requireSuccess(base, response);
       const known = parseSignedSnapshot(JSON.parse(decodeUtf8(response.bytes) ?? ''));
-      checkSignedSnapshot(known, { log: includingRetired(trust.log) }, primitives);
+      checkSignedSnapshot(known, trust, primitives);
       const other = parseLine(line);
       if (!contradict(known, other)) continue;
       isFound = true;

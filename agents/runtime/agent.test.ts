@@ -1,6 +1,6 @@
 // Tests what all agents have in common, over real gossip and HTTP: where the API key is sent, and
 // how a script learns that tampering is proven.
-import { generateKeyPairSync, sign } from 'node:crypto';
+import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -13,12 +13,7 @@ import { startMembership } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { qedProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
-import { retiredKeyLogs } from '../../testutils/fixtures/rotated-log.ts';
-import { keyOfSeed, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { conflictingRotation, keyAfter } from '../../src/crypto/log-key.ts';
-import { signRotation } from '../../src/crypto/signer.ts';
-import { openChain, rotationsJson } from '../../src/protocol/system-events/rotation.ts';
+import { type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { startPublisher } from '../publisher/publisher.ts';
 import { openJournal } from './snapshots/journal.ts';
@@ -85,10 +80,10 @@ it('never sends its API key to a URL from gossip', async () => {
   expect(keys.filter((key) => key !== undefined)).toEqual([]);
 });
 
-async function storeOf(database = openMemoryStore(), vkey = log) {
+async function storeOf(database = openMemoryStore()) {
   const store = await serveStore({
     store: database,
-    trust: { log: vkey },
+    trust: { log },
     http: anywhere,
     metrics: anywhere,
     access: () => ({ keys: [singleKey('key of the store')], readsNeedKey: false }),
@@ -131,8 +126,8 @@ it('sends an alert for a case that an earlier run did not report', () =>
 const textAt = async (url: string): Promise<string> => (await fetch(url)).text();
 const snapshotOf = (of: SignedLog, version: number) => parseSignedSnapshot(of.signedSnapshot(version));
 
-async function publish(agent: Agent, endpoints: readonly string[] = []): Promise<void> {
-  const options = { endpoints, sinks: [], storeKey: 'key of the store', keep: 100 };
+async function publish(agent: Agent): Promise<void> {
+  const options = { endpoints: [], sinks: [], keep: 100 };
   opened.push((await startPublisher(agent, options)).close);
 }
 
@@ -149,72 +144,14 @@ it("reports an invalid snapshot in the log's list, and a fork beside it", async 
   await until('the invalid snapshot', () => agent.conditions.open().length > 0);
 });
 
-it('delivers past a journaled snapshot that a retired key signed after its rotation', async () => {
-  const { after, trust } = retiredKeyLogs();
-  const url = `http://${(await storeOf(undefined, trust.log)).httpAddr}`;
-  const agent = await agentOf({ vkey: trust.log });
-  await (await openJournal(agent.state, 100)).add([snapshotOf(logOf(5), 4), snapshotOf(after, 5)]);
-  await publish(agent, [url]);
-  await until('the delivery', async () => (await textAt(`${url}/count`)) === '1');
-  expect(agent.health()).toBe('degraded');
-});
-
-/** Starts a second agent that joins the first and sends it a head. */
-async function gossipHead(to: Agent, vkey: typeof log, head: ReturnType<typeof snapshotOf>): Promise<Agent> {
+it("compares a peer's head with its own snapshots", async () => {
+  const agent = await agentOf({ vkey: log });
+  await (await openJournal(agent.state, 100)).add([snapshotOf(logOf(3), 2)]);
+  await publish(agent);
   const ignore = (): undefined => undefined;
-  to.listen(to.trustResolver.log!, ignore, ignore, () => []);
-  const other = await agentOf({ vkey, join: [to.gossipAddr] });
-  other.listen(other.trustResolver.log!, ignore, ignore, () => [head]);
-  return other;
-}
-
-it('fails a check if gossip shows a rotation that its log hides', async () => {
-  const { before, after, trust } = retiredKeyLogs();
-  const deceived = await agentOf({ vkey: before.trust.log });
-  const other = await gossipHead(deceived, trust.log, snapshotOf(after, 5));
-  await until('the failed check', () => deceived.conditions.isFailing());
-  expect(other.conditions.isFailing()).toBe(false);
-});
-
-it('is degraded if gossip shows another rotation than the one that it followed', async () => {
-  const { before, after, trust } = retiredKeyLogs();
-  const event = encodeUtf8(signRotation('example.org/log', keyOfSeed(1), keyOfSeed(3), 0));
-  const forged = openChain([{ version: 3, event }]);
-  const deceived = await agentOf({ vkey: before.trust.log });
-  await deceived.trustResolver.headStore.save({ rotations: rotationsJson(forged).rotations } as never);
-  expect(deceived.trustResolver.log!.vkey).toBe(formatVkey(forged[0]!.next));
-  await gossipHead(deceived, trust.log, snapshotOf(after, 5));
-  await until('the alert', () => deceived.conditions.isActive('inconsistent', 'rotation'));
-  expect(deceived.health()).toBe('degraded');
-  // An agent that was given the new key does not depend on the retired one.
-  expect(conflictingRotation(trust.log, trust.log, forged)).toBeUndefined();
-  expect(conflictingRotation(keyAfter(before.trust.log, forged), before.trust.log, forged)).toBeUndefined();
-});
-
-it('fails a check if gossip shows a hidden rotation that is not among the last 16', async () => {
-  const { before, after } = retiredKeyLogs();
-  const rotations = openChain(
-    Array.from({ length: 17 }, (_, at) => ({
-      version: at + 3,
-      event: encodeUtf8(signRotation('example.org/log', keyOfSeed(at + 1), keyOfSeed(at + 2), 0)),
-    })),
-  );
-  const deceived = await agentOf({ vkey: before.trust.log });
-  await gossipHead(deceived, keyAfter(before.trust.log, rotations), snapshotOf(after, 5));
-  await until('the failed check', () => deceived.conditions.isFailing());
-});
-
-it('fails a check if gossip shows a hidden rotation while both keys sign', async () => {
-  const { before, after, trust } = retiredKeyLogs();
-  const head = snapshotOf(after, 5);
-  const text = head.checkpoint.slice(0, head.checkpoint.indexOf('\n\n') + 1);
-  const signature = Buffer.alloc(68);
-  signature.writeUInt32BE(before.trust.log.id);
-  sign(undefined, Buffer.from(text), keyOfSeed(1)).copy(signature, 4);
-  const checkpoint = `${head.checkpoint}— example.org/log ${signature.toString('base64')}\n`;
-  const deceived = await agentOf({ vkey: before.trust.log });
-  await gossipHead(deceived, trust.log, { ...head, checkpoint });
-  await until('the failed check', () => deceived.conditions.isFailing());
+  const peer = await agentOf({ vkey: log, join: [agent.gossipAddr] });
+  peer.listen(peer.trustResolver.log!, ignore, ignore, () => [snapshotOf(logOf(3, 2), 2)]);
+  await until('the fork', () => agent.health() === 'tampering');
 });
 
 it('is degraded once a write to its state has failed', () =>

@@ -10,10 +10,7 @@ import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
-import { conflictingRotation, isRetiredBy, type LoggedRotation } from '../../src/crypto/log-key.ts';
-import { type Policy } from '../../src/crypto/policy.ts';
-import { attributed } from './snapshots/fork-alert.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
 import { startMembership, type Member, type Members } from '../../src/gossip/members.ts';
@@ -35,19 +32,13 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
-import { ROTATION_MS, watchConditions, type Conditions } from './alerts/conditions.ts';
+import { watchConditions, type Conditions } from './alerts/conditions.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
 import { gauge, gauges, counters } from '../../src/base/metrics.ts';
 import { openAgentIdentity, type AgentIdentity } from './identity.ts';
-import { watchRotations } from './log/rotation-watcher.ts';
-import {
-  openTrustResolver,
-  rotationGraceMs,
-  type TrustedLog,
-  type TrustResolver,
-} from './log/resolve-trust.ts';
+import { openTrustResolver, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
 import { createSnapshotSource, gossipAddressOf, type SnapshotSource } from './log/snapshot-source.ts';
 
 export interface AgentOptions {
@@ -65,8 +56,6 @@ export interface AgentOptions {
   /** CA certificates in PEM. The public CAs remain trusted, because webhooks need them. */
   readonly ca?: string | undefined;
   readonly vkey?: Verifier | undefined;
-  /** The witnesses whose quorum makes a retired key's checkpoint evidence of tampering. */
-  readonly policy?: Policy | undefined;
   readonly alertsUrls: readonly string[];
   /** Without a path, state is in memory and lost on exit. */
   readonly statePath?: string | undefined;
@@ -201,18 +190,6 @@ async function composeAgent(
   const urlListeners: (() => void)[] = [];
   const members = joinMembers({ options, gossip, source, trustResolver, conditions, urlListeners });
   closeLater(members.close);
-  let gossiped: readonly LoggedRotation[] = [];
-  closeLater(
-    watchRotations({
-      trustResolver,
-      source,
-      transport,
-      primitives,
-      logger,
-      conditions,
-      gossiped: () => gossiped,
-    }),
-  );
   let roleStatus: () => Readonly<Record<string, unknown>> = () => ({});
   function health(): Health {
     if (evidence.tampering().length > 0) return 'tampering';
@@ -253,9 +230,7 @@ async function composeAgent(
     primitives,
     metricsAddr,
     gossipAddr,
-    alert(input) {
-      const log = trustResolver.log?.verifier;
-      const alert = log ? attributed(input, { log, policy: options.policy }, primitives) : input;
+    alert(alert) {
       // A new case must not be suppressed as a duplicate of an acknowledged one.
       if (evidence.opensCase(alert)) alerts.clear(alert.kind, alert.subject);
       alerts.raise(alert);
@@ -273,29 +248,7 @@ async function composeAgent(
           receive(received);
         },
       });
-      closeLater(
-        subscribeHeads(gossip, {
-          trust: { log: log.verifier },
-          primitives,
-          receive(head, _author, rotations) {
-            // Rotations accompany only the head of a key that is not trusted yet. It is sent again.
-            if (rotations.length === 0) receiveHead(head);
-          },
-          onRotations(rotations) {
-            if (isRetiredBy(log.verifier, rotations)) {
-              gossiped = rotations;
-              // A witness must stop now, and the log can delay the next poll.
-              const message = 'gossip shows that the log has retired the trusted key';
-              conditions.set('outage', 'rotation', { message }, ROTATION_MS);
-            }
-            const conflict = conflictingRotation(log.verifier, options.vkey, rotations);
-            if (!conflict) return;
-            // Not an outage, which would let the thief of a retired key stop a witness.
-            const message = `gossip shows a second rotation of ${formatVkey(conflict.old)}, to ${formatVkey(conflict.next)}: confirm the current vkey with the operator, and pass it as --vkey`;
-            conditions.set('inconsistent', 'rotation', { message });
-          },
-        }),
-      );
+      closeLater(subscribeHeads(gossip, { trust: { log: log.verifier }, primitives, receive: receiveHead }));
       members.announce();
       closeLater(snapshots.close);
       return snapshots;
@@ -365,7 +318,7 @@ function joinMembers({
       return;
     }
     const message = `${who} reports the vkey ${vkey}, expected ${log.vkey}`;
-    conditions.set('inconsistent', subject, { message }, rotationGraceMs(vkey, log.verifier));
+    conditions.set('inconsistent', subject, { message });
   }
 
   async function discover(): Promise<readonly string[]> {
@@ -383,9 +336,7 @@ function joinMembers({
       observeVkey(vkey, 'first heard from a joined member', `the joined member ${member.name}`);
     const before = source.urls.length;
     const { log } = trustResolver;
-    // Responses from these URLs are verified, so matching the origin is sufficient.
-    if (log && member.vkeys.some((one) => rotationGraceMs(one, log.verifier) > 0))
-      source.addGossipUrls(member.qedUrls);
+    if (log && member.vkeys.includes(log.vkey)) source.addGossipUrls(member.qedUrls);
     if (source.urls.length === before) return;
     logger.info(`gossip member ${member.name} advertised log endpoints: ${source.urls.join(', ')}`);
     for (const listener of urlListeners) listener();

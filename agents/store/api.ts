@@ -6,7 +6,6 @@ import { Registry } from 'prom-client';
 import { z } from 'zod';
 import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { rotationsJson } from '../../src/protocol/system-events/rotation.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
@@ -185,11 +184,6 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
         .header('cache-control', 'no-cache')
         .send(checkpoint);
     },
-  );
-  app.get(
-    '/rotations',
-    route('read', "The log's key rotations; a rolled-back log needs them to verify the checkpoint"),
-    (_request, reply) => sendJson(reply, JSON.stringify(rotationsJson(database.rotations()))),
   );
   app.get(
     '/snapshots',

@@ -5,7 +5,6 @@ import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
-import { includingRetired } from '../../src/crypto/retired-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
@@ -31,7 +30,7 @@ function readConflict(json: unknown, log: Verifier, primitives: Primitives): rea
   if (typeof json !== 'object' || json === null || !('stored' in json) || !('refused' in json)) return [];
   try {
     const [known, other] = [parseSignedSnapshot(json.stored), parseSignedSnapshot(json.refused)];
-    for (const one of [known, other]) checkSignedSnapshot(one, { log: includingRetired(log) }, primitives);
+    for (const one of [known, other]) checkSignedSnapshot(one, { log }, primitives);
     return contradict(known, other) ? [{ known, other }] : [];
   } catch (error) {
     // A store that does not verify snapshots may contain anything.

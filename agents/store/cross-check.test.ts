@@ -1,6 +1,5 @@
 // Threat 21: stores that serve unsigned or conflicting snapshots, lose snapshots, lag or are down.
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { createLogKey } from '../../src/crypto/log-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
@@ -34,7 +33,7 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((one) => one.close()));
 });
 
-function start(holds: SignedSnapshot[], key = log.trust.log): { at: World; watch: StoreWatch } {
+function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
   const at: World = {
     holds,
     fails: undefined,
@@ -60,7 +59,7 @@ function start(holds: SignedSnapshot[], key = log.trust.log): { at: World; watch
         return Promise.resolve(at.holds.filter(({ snapshot }) => snapshot.version >= from).slice(0, limit));
       },
     },
-    log: key,
+    log: log.trust.log,
     primitives: NATIVE,
     onSigned: ({ snapshot }) => void at.signed.push(snapshot.version),
     hasRoom: () => at.hasRoom,
@@ -135,19 +134,10 @@ it.each([
   expect(at.signed).toEqual([0, 1, 2, 3, 4]);
 });
 
-it('waits for a rotation before it reports an unknown key', async () => {
-  const key = createLogKey(signedLog([[new Uint8Array(32)]], { seed: 2 }).trust.log);
-  const [rotated, unknown] = [
-    start(range(0, 3), key.verifier).at,
-    start(range(0, 1), { ...key.verifier }).at,
-  ];
-  await Promise.all([turnsOn(rotated), turnsOn(unknown)]);
-  key.update(log.trust.log);
-  await until('the store is read', () => rotated.signed.length === 3);
-  expect([kinds(rotated), kinds(unknown)]).toEqual([[], []]);
-  unknown.skewMs += 15_000;
-  await turnsOn(unknown);
-  expect(kinds(unknown)).toEqual(['inconsistent store http://store version 0 note-unsigned']);
+it('reports a snapshot of another key', async () => {
+  const { at } = start([snapshotOf(0, signedLog([[new Uint8Array(32)]], { seed: 2 }))]);
+  await turnsOn(at);
+  expect([kinds(at), at.signed]).toEqual([['inconsistent store http://store version 0 note-unsigned'], []]);
 });
 
 it('finds insertions in every page, even more than a page of them', async () => {

@@ -3,16 +3,14 @@
 // count as lag.
 //
 // A store lists by version, not by arrival, so snapshots can be inserted among those that were
-// read, or deleted. The watch therefore lists those again in rotation, and compares their digest.
+// read, or deleted. The watch therefore lists those again in turn, and compares their digest.
 import { repeat } from '../../src/base/sleep.ts';
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { isCurrent } from '../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { concat, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
-import { ROTATION_MS } from '../runtime/alerts/conditions.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
@@ -90,8 +88,6 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   let polls = 0;
   let read = 0;
   let missing = 0;
-  /** The trusted key when the store first served a snapshot of an unknown one. */
-  let unknownKey: { readonly vkey: string; readonly since: number } | undefined;
 
   function extend(range: Range, signed: SignedSnapshot): Range {
     range.first ??= signed.snapshot.version;
@@ -104,40 +100,28 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     options.raise({ kind: 'inconsistent', subject: about, code, message });
   }
 
-  /** The store may be ahead of the agent after a rotation. Granted once for each trusted key. */
-  function awaitsRotation(): boolean {
-    const vkey = formatVkey(log);
-    if (unknownKey?.vkey !== vkey) unknownKey = { vkey, since: now() };
-    return now() - unknownKey.since < ROTATION_MS;
-  }
-
-  /** True if the current key has signed it. Undefined if it must be read again later. */
-  function verify(signed: SignedSnapshot): boolean | undefined {
+  /** Reports a snapshot that the log has not signed. */
+  function verify(signed: SignedSnapshot): boolean {
     const { version } = signed.snapshot;
     try {
-      return isCurrent(signed, log, primitives);
+      checkSignedSnapshot(signed, { log }, primitives);
+      return true;
     } catch (error) {
       if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
-      if (error.code === 'note-unsigned' && awaitsRotation()) return undefined;
       const message = `${url} returned a snapshot for version ${version} that ${log.name} has not signed: ${error.message}`;
       reportInconsistency(error.code, message, `${subject} version ${version}`);
       return false;
     }
   }
 
-  /** Returns false if the snapshot must be read again later. */
-  function take(signed: SignedSnapshot): boolean {
+  function take(signed: SignedSnapshot): void {
     const { snapshot } = signed;
     const { version } = snapshot;
-    const isOfCurrentKey = verify(signed);
-    if (isOfCurrentKey === undefined) return false;
     versionFirst ??= version;
     versionLast = Math.max(versionLast, version);
     if (!served.has(version)) served.set(version, { snapshot });
     read += 1;
-    // Stores legitimately hold snapshots from before a rotation, but none may become a head.
-    if (isOfCurrentKey) options.onSigned(signed);
-    return true;
+    if (verify(signed)) options.onSigned(signed);
   }
 
   function expect({ snapshot }: State): void {
@@ -156,11 +140,10 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     }
   }
 
-  function append(signed: SignedSnapshot): boolean {
+  function append(signed: SignedSnapshot): void {
     if (ranges.at(-1)!.count >= PAGE - 1) ranges.push(rangeFrom(versionLast + 1));
-    if (!take(signed)) return false;
+    take(signed);
     extend(ranges.at(-1)!, signed);
-    return true;
   }
 
   /** Returns false if reading has to wait. */
@@ -169,9 +152,8 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
       const from = versionLast + 1;
       const page = await store.published(from, PAGE, REQUEST_TIMEOUT_MS);
       if (!options.hasRoom()) return false;
-      const isTaken = page.every(append);
+      page.forEach(append);
       await expectJournaled(from);
-      if (!isTaken) return false;
       if (page.length < PAGE) break;
     }
     return true;
@@ -200,8 +182,8 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     if (found.length !== range.count || !equalBytes(listed.digest, range.digest)) {
       for (const signed of found) {
         const known = served.get(signed.snapshot.version);
-        const isNew = known === undefined || contradict(known, signed);
-        if (isNew ? !take(signed) : verify(signed) === undefined) return;
+        if (known === undefined || contradict(known, signed)) take(signed);
+        else verify(signed);
       }
       if (found.length < PAGE) await checkDeleted(range, end, found);
     }

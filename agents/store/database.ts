@@ -9,7 +9,7 @@
 import { fieldOf, fieldsOf } from '../../src/base/json.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { isCurrent, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
 import {
   concat,
   encodeHex,
@@ -21,10 +21,8 @@ import {
 } from '../../src/crypto/encoding.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { rotationsOf } from '../../src/crypto/log-key.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
+import { formatLine } from '../../src/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
@@ -82,9 +80,6 @@ export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
   readonly covering: (version: number) => Promise<string | undefined>;
   readonly list: (from: number, limit: number) => Promise<readonly string[]>;
   readonly gaps: () => readonly Gap[];
-  /** The rotations that came with the trusted key. */
-  readonly rotations: () => ReturnType<typeof rotationsOf>;
-  /** Those signed by the current key first. */
   readonly conflicts: () => Promise<readonly Conflict[]>;
   readonly addAlert: (json: string) => Promise<void>;
   /** Newest last. */
@@ -100,7 +95,7 @@ const ALERT = 0x61; // a
 const PROOF = 0x70; // p
 const GAP = 0x67; // g
 const OWNER = Uint8Array.of(0x6f); // o
-/** Per rank. Further conflicts add no evidence. */
+/** Further conflicts add no evidence. */
 const CONFLICTS_MAX = 1_000;
 /** Maximum total size of the alerts in one response. */
 const ALERTS_CHARS_MAX = 4_000_000;
@@ -125,11 +120,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
   for await (const [key] of store.range({ from: rowKey(GAP, 0), to: Uint8Array.of(GAP + 1) }))
     noteGap(missing, readU64(key, 1)!, readU64(key, 1 + U64_BYTES)!);
   let snapshots = await countOf(store, SNAPSHOT);
-  /** Conflict keys by rank, so that a flood signed with a retired key cannot hide a later fork. */
-  const ranks = [new Set<string>(), new Set<string>(), new Set<string>()] as const;
-  const rankAt = (key: Uint8Array): number => ranks.findIndex((keys) => keys.has(encodeHex(key)));
-  for await (const [key, value] of store.range(CONFLICT_ROWS))
-    ranks[rankOf(textOf(value).split('\n'), trust)]!.add(encodeHex(key));
+  let conflictCount = await countOf(store, CONFLICT);
   const proofs = new Set<string | undefined>();
   for await (const { value } of rowsOf(store, PROOF)) proofs.add(evidenceOf(textOf(value)));
   const alertCount = (): number => Math.min(alerts.next - alerts.first, alertsMax);
@@ -163,23 +154,18 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 
   async function addAll(list: readonly SignedSnapshot[], previous: number | null): Promise<Added> {
     const { added, contradictions } = await index.insert(list, async (inserted, writes) => {
-      const room = ranks.map(({ size }) => CONFLICTS_MAX - size);
-      const refused = new Map<string, number>();
+      const refused = new Set<string>();
       const also: Write[] = [];
       for (const { known, other } of inserted.contradictions) {
+        const key = conflictKey(other);
+        if (store.get(key) !== undefined || conflictCount + refused.size >= CONFLICTS_MAX) continue;
+        refused.add(encodeHex(key));
         // Both sides, because the stored snapshot may be evicted.
-        const lines = [formatLine(known), formatLine(other)];
-        const [key, rank] = [conflictKey(other), rankOf(lines, trust)];
-        if (rank <= rankAt(key) || room[rank]!-- <= 0) continue;
-        refused.set(encodeHex(key), rank);
-        also.push({ type: 'put', key, value: encodeUtf8(lines.join('\n')) });
+        also.push({ type: 'put', key, value: encodeUtf8(`${formatLine(known)}\n${formatLine(other)}`) });
       }
       also.push(...writes, ...gapWrites(list, inserted.added, previous));
       if (also.length > 0) await store.write(also);
-      for (const [key, rank] of refused) {
-        for (const keys of ranks) keys.delete(key);
-        ranks[rank]!.add(key);
-      }
+      conflictCount += refused.size;
     });
     snapshots += added.length;
     for (const { snapshot } of added) missing.delete(snapshot.version);
@@ -195,10 +181,8 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 
   return {
     async add(list, previous) {
-      // Skipped, not rejected: a publisher with a backlog from before a rotation must get past it.
-      const accepted = list.filter((one) => !trust || isCurrent(one, trust.log, primitives));
-      const skipped = accepted[0] && list[list.indexOf(accepted[0]) - 1];
-      return mutex.run(() => addAll(accepted, skipped?.snapshot.version ?? previous));
+      if (trust) for (const one of list) checkSignedSnapshot(one, { log: trust.log }, primitives);
+      return mutex.run(() => addAll(list, previous));
     },
     from: index.from,
     async covering(version) {
@@ -214,14 +198,13 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       [...missing]
         .sort(([a], [b]) => a - b)
         .flatMap(([version, list]) => list.map((before) => ({ missing: version, before }))),
-    rotations: () => (trust ? rotationsOf(trust.log) : []),
     async conflicts() {
-      const found: [number, Conflict][] = [];
+      const found: Conflict[] = [];
       for await (const [key, value] of store.range(CONFLICT_ROWS)) {
         const [stored = '', refused = ''] = textOf(value).split('\n');
-        found.push([rankAt(key), { version: readU64(key, 1)!, stored, refused }]);
+        found.push({ version: readU64(key, 1)!, stored, refused });
       }
-      return found.sort(([a], [b]) => b - a).map(([, one]) => one);
+      return found;
     },
     addAlert: (json) =>
       mutex.run(async () => {
@@ -249,7 +232,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       snapshots,
       alerts: alertCount(),
       gaps: missing.size,
-      conflicts: ranks.reduce((sum, { size }) => sum + size, 0),
+      conflicts: conflictCount,
       versionLast: index.versionLast,
     }),
     close: () => mutex.run(() => store.close()),
@@ -260,14 +243,13 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 async function claim({ store, trust, binds = true }: SnapshotDatabaseOptions): Promise<void> {
   if (trust === undefined) return;
   const { log } = trust;
-  const ownerOf = ({ name, publicKey }: Verifier): Uint8Array => concat(publicKey, encodeUtf8(name));
-  const keys = [log, ...(log.earlier ?? []).map(({ verifier }) => verifier)];
+  const owner = concat(log.publicKey, encodeUtf8(log.name));
   const before = store.get(OWNER);
   if (before === undefined) {
-    if (binds) await store.write([{ type: 'put', key: OWNER, value: ownerOf(log) }]);
-  } else if (!keys.some((key) => equalBytes(before, ownerOf(key)))) {
+    if (binds) await store.write([{ type: 'put', key: OWNER, value: owner }]);
+  } else if (!equalBytes(before, owner)) {
     throw new QedError('node-mismatch', `the store belongs to another log or key, not ${log.name}`, {
-      hint: 'Pass the original vkey or use another directory. After a key rotation, pass a file with the output of qed client vkey for the old key.',
+      hint: 'Pass the original vkey or use another directory.',
     });
   }
 }
@@ -277,19 +259,6 @@ function evidenceOf(json: string, trust?: Trust): string | undefined {
   const { kind, evidence } = fieldsOf(fieldOf(JSON.parse(json), 'alert'));
   if (kind !== 'tampering' || evidence === undefined) return undefined;
   return !trust || provesTampering(evidence, trust, primitives) ? JSON.stringify(evidence) : undefined;
-}
-
-/** How many sides of a conflict the current key has signed. Only two prove tampering. */
-function rankOf(lines: readonly string[], trust: Trust | undefined): number {
-  return lines.slice(0, 2).filter((line) => {
-    try {
-      return !trust || isCurrent(parseLine(line), trust.log, primitives);
-    } catch (error) {
-      // `qed store verify` reports invalid rows.
-      if (error instanceof QedError) return false;
-      throw error;
-    }
-  }).length;
 }
 
 function gapKey(missing: number, before: number): Uint8Array {

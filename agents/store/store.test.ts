@@ -1,15 +1,9 @@
 // Tests the snapshot store through its API, in memory and on disk.
 import pino from 'pino';
-import { parseRotations } from '../../src/archive/rotations.ts';
 import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
 import { splitView } from '../../src/protocol/evidence/evidence.ts';
-import { openChain } from '../../src/protocol/system-events/rotation.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { keyAfter } from '../../src/crypto/log-key.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
-import { signRotation } from '../../src/crypto/signer.ts';
-import { confirmRetired } from '../../src/crypto/retired-key.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type App } from '../../src/http/create-server.ts';
 import { rowKey } from '../../src/storage/numbered-rows.ts';
@@ -21,7 +15,7 @@ import { openSnapshotDatabase, type SnapshotDatabase, type SnapshotDatabaseOptio
 import { verifySnapshotDatabase } from './verify.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
-import { keyOfSeed, signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 
 const random = seededRandom(5);
@@ -152,14 +146,6 @@ it('lists no more conflicts than a monitor can read', async () => {
   expect(json()).toMatchObject({ conflicts: [{ version: 7 }, { version: 9 }] });
 });
 
-it('serves the rotations that a rolled-back node needs to verify its checkpoint', async () => {
-  const event = encodeUtf8(signRotation(log.trust.log.name, keyOfSeed(1), keyOfSeed(2), 0));
-  const rotations = openChain([{ version: 5, event }]);
-  const store = await open({ trust: { log: keyAfter(log.trust.log, rotations) } });
-  const { rawPayload: bytes } = await store.app.inject({ method: 'GET', url: '/rotations' });
-  expect(parseRotations({ bytes, tag: '' })).toEqual(rotations);
-});
-
 it('keeps both sides of a conflict after the stored snapshot is evicted', async () => {
   const store = await open({ snapshotsMax: 1 });
   await post(store, '/batch', batch([7]));
@@ -271,40 +257,23 @@ it('enforces retention and does not report pruned snapshots as gaps', async () =
   expect(store.database.stats()).toMatchObject({ snapshots: 3, gaps: 0, versionLast: 11 });
 });
 
-it('follows a key rotation and stops accepting the retired key', async () => {
+it('counts each conflict once, up to a limit, also after a restart', async () => {
   const store = openMemoryStore();
-  await (await open({}, store)).database.add([snapshotOf(1), snapshotOf(5)], null);
-  const note = signRotation('example.org/log', keyOfSeed(1), keyOfSeed(3), 0);
-  const trust = { log: keyAfter(log.trust.log, openChain([{ version: 6, event: encodeUtf8(note) }])) };
-  const { database } = await open({ trust }, store);
-  await database.add([snapshotOf(7, impostor)], null);
-  expect(await codeOfPromise(database.add([snapshotOf(9)], null))).toBe('note-unsigned');
-  expect(await database.add([snapshotOf(3), snapshotOf(5, twoFaced)], null)).toEqual({
-    stored: 0,
-    known: 0,
-    conflicts: [],
-  });
-  expect(await codeOfPromise(verifySnapshotDatabase(database, trust))).toBe('key-retired');
-  const rootAt = (size: number) => Promise.resolve(snapshotOf(size - 1).snapshot.historyDigest);
-  const verified = await confirmRetired(trust.log, rootAt, (key) =>
-    verifySnapshotDatabase(database, { log: key }),
-  );
-  expect(verified).toMatchObject({ snapshots: 3, last: 7 });
-  expect(await codeOfPromise(open({ trust: impostor.trust }, store))).toBe('node-mismatch');
+  const signed = snapshotOf(1);
+  const forks = Array.from({ length: 1_002 }, () => ({
+    ...signed,
+    snapshot: { ...signed.snapshot, historyDigest: random.bytes(32) },
+  }));
+  for (const [count, conflicts] of [
+    [3, 2],
+    [3, 2],
+    [1_002, 1_000],
+  ]) {
+    const database = await openSnapshotDatabase({ store });
+    await database.add(forks.slice(0, count), null);
+    expect([database.stats().conflicts, (await database.conflicts()).length]).toEqual([conflicts, conflicts]);
+  }
 });
-
-it('lists a fork of the current key first, even after a flood signed with a retired key', async () => {
-  const store = openMemoryStore();
-  const flood = Array.from({ length: 1_002 }, () => snapshotOf(0, signedLog([[random.bytes(32)]])));
-  await (await open({}, store)).database.add(flood, null);
-  const note = signRotation('example.org/log', keyOfSeed(1), keyOfSeed(3), 0);
-  const trust = { log: keyAfter(log.trust.log, openChain([{ version: 6, event: encodeUtf8(note) }])) };
-  const { database } = await open({ trust }, store);
-  const fork = signedLog(pairs(digests.toReversed()), { seed: 3 });
-  await database.add([snapshotOf(7, impostor), snapshotOf(7, fork)], null);
-  expect((await database.conflicts())[0]).toMatchObject({ version: 7 });
-  expect(database.stats().conflicts).toBe(1_001);
-}, 60_000);
 
 it('fails verification if a snapshot is stored under another version', async () => {
   const store = openMemoryStore();

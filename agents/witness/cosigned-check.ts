@@ -28,7 +28,7 @@ export function createCosignedCheck(options: CosignedCheckOptions): () => Promis
 
   async function settle(cosigned: SignedCheckpoint): Promise<void> {
     const [log, head] = [options.log(), options.head()];
-    const { size, root, note } = cosigned;
+    const { size, root } = cosigned;
     const headSize = (head?.snapshot.version ?? -1) + 1;
     if (!log || !head || size > headSize)
       throw new QedError('version-unknown', `only ${headSize} events are verified`);

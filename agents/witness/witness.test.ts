@@ -1,15 +1,11 @@
 // Protocol conformance: exact responses, concurrent requests, and a crash between persisting and
 // responding.
 import pino from 'pino';
-import { Registry } from 'prom-client';
-import { fieldOf } from '../../src/base/json.ts';
 import { sign } from '../../src/crypto/ed25519-node.ts';
 import { addSignatures, formatNote } from '../../src/crypto/note.ts';
 import { openCosignatures } from '../../src/crypto/checkpoint.ts';
 import { encodeBase64, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { createLogKey, keyAfter } from '../../src/crypto/log-key.ts';
-import { createLogSigner } from '../../src/crypto/signer.ts';
-import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { parseVkey } from '../../src/crypto/vkey.ts';
 import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
 import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
 import {
@@ -30,9 +26,8 @@ import {
 } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
-import { buildWitness, serveWitness, type ServeWitnessOptions } from './serve.ts';
+import { buildWitness } from './serve.ts';
 import { openWitness, type Approve, type Witness } from './witness.ts';
 
 const log = logOf(20);
@@ -58,9 +53,9 @@ const world = (): World => ({
   approve: undefined,
 });
 
-function open(at: World, store = openMemoryStore(at.disk), known = () => log.trust.log): Witness {
+function open(at: World, store = openMemoryStore(at.disk)): Witness {
   return openWitness({
-    log: known,
+    log: () => log.trust.log,
     cosigner,
     store,
     primitives: NATIVE,
@@ -315,54 +310,6 @@ it('persists its size on disk and rejects edited state', () =>
     await again.close();
   }));
 
-it('follows a key rotation, and continues a retired key only in the same history', async () => {
-  const next = createLogSigner(log.trust.log.name, keyOfSeed(7));
-  const after = (version: number): Verifier =>
-    keyAfter(log.trust.log, [
-      { old: log.trust.log, next: next.verifier, until: 0, version, event: new Uint8Array(0) },
-    ]);
-  const signAgain = (size: number): string =>
-    next.signCheckpoint({ size, root: log.snapshots[size - 1]!.historyDigest });
-  const at = world();
-  let known: Verifier = log.trust.log;
-  const witness = open(at, undefined, () => known);
-  expect((await witness.addCheckpoint(grow(0, 5))).status).toBe(200);
-  expect((await witness.addCheckpoint(body(5, proof(5, 9), signAgain(9)))).status).toBe(403);
-  known = after(6);
-  for (const size of [5, 6, 9]) expect((await witness.addCheckpoint(grow(5, size))).status).toBe(403);
-  expect((await witness.addCheckpoint(body(5, proof(5, 9), signAgain(9)))).status).toBe(200);
-  expect((await witness.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).status).toBe(200);
-
-  const late = world();
-  known = log.trust.log;
-  const deceived = open(late, undefined, () => known);
-  expect((await deceived.addCheckpoint(grow(0, 9, forked))).status).toBe(200);
-  known = after(6);
-  expect((await deceived.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).status).toBe(422);
-  expect([deceived.size(), late.conflicts.length]).toEqual([9, 1]);
-
-  // Anyone can remove or corrupt the new key's signature before the witness knows that key.
-  for (const added of ['', signAgain(8).split('\n\n')[1]!]) {
-    known = log.trust.log;
-    const stripped = open(world(), undefined, () => known);
-    expect((await stripped.addCheckpoint(body(0, [], note(9) + added))).status).toBe(200);
-    known = after(6);
-    expect((await stripped.addCheckpoint(body(9, proof(9, 12), signAgain(12)))).status).toBe(200);
-  }
-});
-
-it('does not cosign for a key that is retired during the approval', async () => {
-  const key = createLogKey(log.trust.log);
-  const next = createLogSigner(log.trust.log.name, keyOfSeed(7)).verifier;
-  const rotation = { old: log.trust.log, next, until: 0, version: 6, event: new Uint8Array(0) };
-  const approve: Approve = () => {
-    key.update(keyAfter(log.trust.log, [rotation]));
-    return Promise.resolve('yes');
-  };
-  const witness = open({ ...world(), approve }, undefined, () => key.verifier);
-  expect([(await witness.addCheckpoint(grow(0, 9))).status, witness.size()]).toEqual([403, 0]);
-});
-
 it.each([
   ['a proof from the verified head', grow(7, 9, forked), 409],
   ['an old size beyond the checkpoint', body(9, [], note(5, forked)), 400],
@@ -394,34 +341,6 @@ it('implements the tlog-witness HTTP protocol', async () => {
   expect(parseVkey(vkey.trim())).toEqual(cosigner.verifier);
   expect(statuses).toEqual([200, 409, 409]);
   await app.close();
-});
-
-it.each(['rotation', 'rotations'])('does not cosign while the check %s fails', async (subject) => {
-  const conditions = watchConditions({ raise: () => undefined, clear: () => undefined, now: () => 0 });
-  const agent = {
-    ...silent,
-    identity: { verifier: cosigner.verifier, privateKey: keyOfSeed(9) },
-    trustResolver: { log: { verifier: log.trust.log } },
-    state: openMemoryStore(),
-    primitives: NATIVE,
-    registry: new Registry(),
-    conditions,
-  } as unknown as ServeWitnessOptions['agent'];
-  const wanted = { address: { host: '127.0.0.1', port: 0 }, flag: '--witness', allowPortFallback: false };
-  const served = await serveWitness({ agent, wanted, replays: true, head: () => undefined, now: Date.now });
-  const url = `http://${String(fieldOf(served.status()['witness'], 'address'))}/add-checkpoint`;
-  const post = async () => (await fetch(url, { method: 'POST', body: Buffer.from(grow(0, 5)) })).status;
-  try {
-    // Both before and after the alert.
-    for (const graceMs of [15_000, 0]) {
-      conditions.set('outage', subject, { message: 'unproven' }, graceMs);
-      expect(await post()).toBe(503);
-    }
-    conditions.set('outage', subject);
-    expect(await post()).toBe(200);
-  } finally {
-    await served.close();
-  }
 });
 
 it('gives the witness client a quorum at each size and after either side restarts', async () => {

@@ -27,7 +27,6 @@ import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency, startRootOf } from '../../src/trees/history/verify.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { openOwnState } from '../runtime/snapshots/saved-signatures.ts';
 
 /** A checkpoint that the log has signed, with its note. Other signatures are removed. */
 export interface SignedCheckpoint extends Checkpoint {
@@ -114,7 +113,7 @@ export function openWitness(options: WitnessOptions): Witness {
   function latestOf(log: Verifier): SignedCheckpoint | undefined {
     const value = store.get(keyOf(log));
     try {
-      return value && openOwnState(log, (key) => openSigned(value, key, primitives));
+      return value && openSigned(value, log, primitives);
     } catch (cause) {
       throw new QedError('store-corrupt', 'the last cosigned checkpoint is corrupt or was modified', {
         cause,
@@ -133,12 +132,6 @@ export function openWitness(options: WitnessOptions): Witness {
     const verdict = await approve(signed);
     if (verdict === 'later') return rejected(503, 'checkpoint not verified yet');
     if (verdict === 'never') return rejected(422, 'checkpoint failed verification');
-    try {
-      // The key may have been retired while the request waited.
-      openCheckpoint(signed.note, log, primitives.verify);
-    } catch (error) {
-      return parseRejection(error);
-    }
     await store.write([{ type: 'put', key: keyOf(log), value: encodeUtf8(signed.note) }]);
     const lines = options.cosigner.cosign(signed, timeOf(signed));
     return { status: 200, lines } as const;
@@ -189,14 +182,11 @@ function parseAddCheckpoint(body: Uint8Array): AddCheckpoint {
   return { oldSize, proof, note: text.slice(end + 2) };
 }
 
-/**
- * Verifies the log's signature on a note. Retains all of the log's signature lines, because one may
- * be by a new key that the witness has not seen yet.
- */
+/** Verifies the log's signature on a note, and removes all others. */
 function openSigned(note: string | Uint8Array, log: Verifier, { verify }: Primitives): SignedCheckpoint {
   const checkpoint = openCheckpoint(note, log, verify);
   const { text, signatures } = parseNote(note);
-  const own = signatures.filter(({ name }) => name === log.name);
+  const own = signatures.filter(({ name, id }) => name === log.name && id === log.id);
   return { ...checkpoint, note: formatNote(text, own) };
 }
 
@@ -242,7 +232,6 @@ function parseRejection(error: unknown): WitnessResponse {
   if (!(error instanceof QedError)) throw error;
   const isUnsigned = error.code === 'note-unsigned' || error.code === 'signature-invalid';
   if (isUnsigned) return rejected(403, 'the checkpoint is not signed by the log');
-  if (error.code === 'key-retired') return rejected(403, 'the checkpoint is signed only by a retired key');
   if (error.code === 'consistency-mismatch') return rejected(422, error.message);
   if (error.kind === 'bug') throw error;
   return rejected(400, error.message);

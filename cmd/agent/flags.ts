@@ -87,9 +87,7 @@ export function readLogKey(vkey: string | undefined, policy: Policy | undefined)
   if (vkey === undefined) return logs[0];
   const log = readVkey(vkey);
   if (!policy || coversLog(policy, log)) return log;
-  throw usage(`--policy: the policy does not cover the log ${formatVkey(log)}`, {
-    hint: 'If the policy names another key of the log, pass the file from qed client vkey as --vkey.',
-  });
+  throw usage(`--policy: the policy does not cover the log ${formatVkey(log)}`);
 }
 
 /** A slash at the end of a webhook's URL is significant. */
@@ -157,7 +155,6 @@ export async function runAgent(
     storeKey: flags['store-key'],
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     vkey: readLogKey(flags.vkey, policy),
-    policy,
     alertsUrls: readReceivers(flags.alertsUrls),
     statePath: state,
     identityPath: flags.identity ?? (state === undefined ? undefined : `${state}/agent_key.pem`),

@@ -77,21 +77,17 @@ export function reportError(
 
 /** CLI hints for errors that carry none. Only commands that pin keys have --forget. */
 function hintFor(code: ErrorCode, hasForget: boolean): string | undefined {
-  const sentences: Partial<Record<ErrorCode, readonly [string, string, string]>> = {
+  const sentences: Partial<Record<ErrorCode, readonly [string, string]>> = {
     'note-unsigned': [
       'The vkey does not match this log. Contact the log operator.',
       'If the log was recreated on purpose, clear its pins with --forget.',
-      'If its key was rotated, get the current one with qed client vkey.',
     ],
     'head-rollback': [
       'Contact the log operator.',
       'If the log was recreated on purpose, clear the saved head with --forget.',
-      '',
     ],
   };
-  const [what, forgetting, more] = sentences[code] ?? [];
-  if (what === undefined) return undefined;
-  return [what, hasForget ? forgetting : '', more].filter((sentence) => sentence !== '').join(' ');
+  return hasForget ? sentences[code]?.join(' ') : sentences[code]?.[0];
 }
 
 export function formatJson(json: unknown): string {

@@ -1,9 +1,7 @@
 // Parses flag values. Errors name the flag and are raised before any resource is opened.
 import { readFileSync } from 'node:fs';
-import { parseLogKey } from '../../src/protocol/system-events/rotation.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
+import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
 export { usage };
@@ -54,12 +52,12 @@ export function readText(path: string, flag: string, hint?: string): string {
 const VKEY_HINT =
   'Pass the vkey published by the log operator, such as example.org/audit+1a2b3c4d+AbCd…, or a file containing it.';
 
-/** Parses --vkey: a literal vkey, or a key file as printed by `qed client vkey`. */
+/** Parses --vkey: a literal vkey, or a file that contains one. */
 export function readVkey(given: string, flag = '--vkey'): Verifier {
   // File names may contain plus signs too; the vkey interpretation takes precedence.
   const text = /^[^+\s]+\+[0-9a-f]{8}\+/.test(given) ? given : readText(given, flag, VKEY_HINT);
   try {
-    return parseLogKey(text, nativeVerify);
+    return parseVkey(text.trim());
   } catch (cause) {
     throw usage(`${flag}: ${reasonOf(cause)}`, { cause });
   }

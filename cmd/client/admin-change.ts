@@ -19,17 +19,10 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { urlOf } from '../../src/http/listen.ts';
 import { NONCE_BYTES, type Salted } from '../../src/protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
-import { apiOptions, mgmtOptions, printUnverified, UNVERIFIED } from '../cli/admin.ts';
-import { print } from '../cli/command.ts';
-import { listOption, splitList } from '../cli/flags.ts';
+import { apiOptions, UNVERIFIED } from '../cli/admin.ts';
+import { splitList } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import {
-  connect,
-  connectionOptions,
-  trustOptions,
-  type Connection,
-  type ConnectionFlags,
-} from './connect.ts';
+import { connect, connectionOptions, trustOptions, type ConnectionFlags } from './connect.ts';
 
 export const changeOptions = { ...trustOptions, verify: connectionOptions.verify, ...apiOptions } as const;
 
@@ -38,54 +31,6 @@ export function connectionFlagsOf(flags: InferredOptionTypes<typeof changeOption
   const isTls = flags['tls-ca'] !== undefined || flags.insecure;
   const endpoint = splitList(flags.endpoint).map((one) => urlOf(one, { flag: '--endpoint', isTls }));
   return { ...flags, endpoint, forget: false, discover: false, 'max-age': undefined };
-}
-
-/** For changes through the management address, which serves no proofs. */
-export const confirmableOptions = {
-  ...trustOptions,
-  endpoint: {
-    ...listOption,
-    alias: apiOptions.endpoint.alias,
-    describe: 'API addresses for confirming the change; --vkey, --pins and --policy also enable this',
-    defaultDescription: '127.0.0.1:8800',
-  },
-  ...mgmtOptions,
-} as const;
-
-/** Connects before a management request, so that invalid trust settings leave the log unchanged. */
-export async function connectToConfirm(
-  flags: InferredOptionTypes<typeof confirmableOptions>,
-  context: ProcessContext,
-): Promise<Connection | undefined> {
-  if ((flags.endpoint ?? flags.vkey ?? flags.pins ?? flags.policy) === undefined) return undefined;
-  const endpoint = flags.endpoint ?? apiOptions.endpoint.default;
-  return connect(connectionFlagsOf({ ...flags, endpoint, verify: true }), context);
-}
-
-/** Prints a management response. `confirm` returns the version that records the change, if any. */
-export async function printConfirmed(
-  context: ProcessContext,
-  isJson: boolean,
-  report: { readonly json: unknown; readonly text: string; readonly confirmed: readonly string[] },
-  confirm: (() => Promise<number | undefined>) | undefined,
-): Promise<void> {
-  if (!confirm) {
-    printUnverified(context, isJson, report.json, report.text);
-    return;
-  }
-  let version = -1;
-  const check = await confirm().then(
-    (logged): CheckResult => {
-      if (logged === undefined) return incomplete('the log does not have this change');
-      version = logged;
-      return { name: 'change', status: 'verified', message: `event ${logged} records this change` };
-    },
-    (error: unknown) => checkFromError('change', error),
-  );
-  const verdict = verdictOn(report.json, report.confirmed, [check]);
-  const json = { ...fieldsOf(report.json), verified: verdict.status === 'verified', verdict };
-  print(context, isJson, json, `${report.text}\n${describe(verdict, version)}`);
-  context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
 interface Change<Value, Response> {

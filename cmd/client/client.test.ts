@@ -6,7 +6,6 @@
 //   $ qed client …        runs it; lines of standard error begin with "! ", and the last line is
 //                         the exit code unless that is 0
 //   $ qed client … < FILE
-//   $ qed rotate …        gives the log the key of $OTHER_VKEY
 //   $ write FILE TEXT     makes a file; \n is a newline, and ' is a double quote
 //   $ cat FILE
 //
@@ -15,18 +14,15 @@
 // $URL, $VKEY, $OTHER_VKEY (of another log) and $DIR stand for what differs between runs.
 // $DIR/ahead.json holds pins of a longer log.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { digestOf, logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { keyOfSeed, signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { NOW, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
-import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { addClient } from '../client.ts';
-import { addRotate } from '../rotate.ts';
 import { useConstantSeeds } from '../../testutils/fixtures/constant-seeds.ts';
 
 const DIRECTORY = new URL('testdata/', import.meta.url).pathname;
-const OTHER_KEY = formatPrivateKey(keyOfSeed(2));
 let drawn = 0;
 const isUpdate = process.env['UPDATE_TRANSCRIPTS'] === '1';
 
@@ -83,31 +79,22 @@ function pinsAhead({ vkey }: TestServer): string {
 }
 
 /** Runs a line of the transcript, and returns its output. */
-async function runLine(
-  [command, ...args]: readonly string[],
-  { directory, logKeyPath }: TestServer,
-): Promise<string> {
+async function runLine([command, ...args]: readonly string[], { directory }: TestServer): Promise<string> {
   if (command === 'cat') return readFileSync(args[0] ?? '', 'utf8');
   if (command === 'write') {
     writeFileSync(args[0] ?? '', (args[1] ?? '').replaceAll('\\n', '\n').replaceAll("'", '"'));
     return '';
   }
-  if (command !== 'qed' || (args[0] !== 'client' && args[0] !== 'rotate'))
-    throw new Error(`no command ${String(command)}`);
-  if (args[0] === 'rotate') writeFileSync(`${dirname(logKeyPath)}/key-2.pem`, OTHER_KEY, { mode: 0o600 });
+  if (command !== 'qed' || args[0] !== 'client') throw new Error(`no command ${String(command)}`);
   const at = args.indexOf('<');
   const stdin = at < 0 ? undefined : readFileSync(args[at + 1] ?? '');
   mkdirSync(join(directory, 'config'), { recursive: true });
-  const ran = await runCommand(
-    args[0] === 'client' ? addClient : addRotate,
-    args.slice(0, at < 0 ? undefined : at),
-    {
-      stdin,
-      random: (length) => new Uint8Array(length).fill(++drawn),
-      configHome: join(directory, 'config'),
-      now: () => NOW + 60_000,
-    },
-  );
+  const ran = await runCommand(addClient, args.slice(0, at < 0 ? undefined : at), {
+    stdin,
+    random: (length) => new Uint8Array(length).fill(++drawn),
+    configHome: join(directory, 'config'),
+    now: () => NOW + 60_000,
+  });
   const errors = ran.err.replaceAll(/^/gm, '! ').replace(/! $/, '');
   return ran.out + errors + (ran.exitCode === 0 ? '' : `exit ${ran.exitCode}\n`);
 }

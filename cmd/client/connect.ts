@@ -11,7 +11,6 @@ import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
 import { coversLog, type Policy } from '../../src/crypto/policy.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -23,7 +22,7 @@ import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readPolicy, readSeconds, readUrls, readVkey, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Cursor } from '../../src/tools/feed/cursor.ts';
-import { checkLinked, openPins, type Pins } from '../../src/tools/pinned-keys.ts';
+import { openPins, rejectOtherKeys, type Pins } from '../../src/tools/pinned-keys.ts';
 import { withRetryNotice } from './retry-notice.ts';
 import { readMoment } from './range-flags.ts';
 import { decodeHex } from '../../src/crypto/encoding.ts';
@@ -157,16 +156,13 @@ export type ConnectionFlags = InferredOptionTypes<typeof connectionOptions> & Sc
 
 export interface Connection {
   readonly client: Client;
-  /** The vkey that verifies responses. Follows key rotations; undefined with --no-verify. */
+  /** The vkey that verifies responses. Undefined with --no-verify. */
   readonly vkey: string | undefined;
   readonly close: () => Promise<void>;
 }
 
 /** Client options that do not depend on the trusted log. */
-export function readConnection(
-  flags: Omit<ConnectionFlags, 'policy' | 'verify' | 'forget'>,
-  context: ProcessContext,
-) {
+export function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
   const pins = pinsFor(flags, endpoints, context);
   const deadlineMs = readSeconds(flags.timeout, '--timeout');
@@ -208,44 +204,19 @@ export async function connect(
   if (flags.forget) pins?.forget(endpoints, given ?? logOf(policy));
   try {
     if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), vkey: undefined, close };
-    const known =
+    const vkey =
       given ??
       logOf(policy) ??
       cursor?.vkey ??
       pinned(pins, endpoints) ??
       (await trustOnFirstUse(options, pins, endpoints, context));
-    // Following a rotation stores the head under both keys. Either may be the earlier one.
-    for (const isGiven of [false, true]) {
-      const unlinked = unlinkedKeys(flags, pins, known);
-      if (unlinked[0] === undefined) break;
-      const first = isGiven ? known : unlinked[0];
-      const [log, headStore] = [parseVkey(first), pins?.headStore(first, isGiven ? unlinked : [])];
-      await createClient({ ...options, trust: { log, policy }, headStore })
-        .snapshot()
-        .catch((error: unknown) => {
-          const code = error instanceof QedError && error.code;
-          if (code !== 'note-unsigned' && code !== 'vkey-unknown') throw error;
-        });
-    }
     // Before the check, so that the store notices any key that is added after it.
-    const heads = pins?.headStore(known);
-    checkLinked(known, unlinkedKeys(flags, pins, known));
-    const trust = trustOf(flags, known, policy, pins);
-    const client = createClient({
-      ...options,
-      trust,
-      headStore: cursor?.headStore(heads) ?? heads,
-      onRotated(next) {
-        context.err(`The log key was rotated, and the old key signed the rotation. New vkey:\n  ${next}`);
-      },
-    });
-    return {
-      client,
-      get vkey() {
-        return client.trust && formatVkey(client.trust.log);
-      },
-      close,
-    };
+    const heads = pins?.headStore(vkey);
+    // Local logs reuse their origins, so on loopback other keys count only with --pins.
+    if (pins && (flags.pins !== undefined || !endpoints.every(isLoopbackUrl)))
+      rejectOtherKeys(vkey, pins.otherKeys(vkey));
+    const headStore = cursor?.headStore(heads) ?? heads;
+    return { client: createClient({ ...options, trust: trustOf(vkey, policy), headStore }), vkey, close };
   } catch (error) {
     await close();
     throw error;
@@ -269,15 +240,6 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
   } finally {
     await close();
   }
-}
-
-type PinFlags = Pick<TrustFlags, 'endpoint' | 'pins' | 'vkey'>;
-
-/** Local logs reuse their names, so by default only the keys in a key file count on loopback. */
-export function unlinkedKeys(flags: PinFlags, pins: Pins | undefined, vkey: string): readonly string[] {
-  const keys = pins?.unlinkedKeys(vkey) ?? [];
-  if (flags.pins !== undefined || !readEndpoints(flags.endpoint).every(isLoopbackUrl)) return keys;
-  return keys.filter((one) => flags.vkey !== undefined && vkeysOf(readVkey(flags.vkey)).includes(one));
 }
 
 /** Saves the signed statements so that the user can prove tampering to third parties. */
@@ -306,7 +268,7 @@ export function readTrust(
   const policy = readPolicy(flags.policy, '--policy');
   const pins = pinsFor(flags, endpoints, context);
   const vkey = givenVkey(flags) ?? logOf(policy) ?? pinned(pins, endpoints);
-  if (pins && vkey !== undefined) return { trust: trustOf(flags, vkey, policy, pins), pins };
+  if (pins && vkey !== undefined) return { trust: trustOf(vkey, policy), pins };
   throw new QedError('vkey-unknown', 'cannot verify: no vkey is known for the log', {
     hint:
       claimedVkey === undefined
@@ -315,14 +277,9 @@ export function readTrust(
   });
 }
 
-function trustOf(flags: TrustFlags, vkey: string, policy: Policy | undefined, pins: Pins | undefined): Trust {
-  // A key file also carries the rotations.
-  const given = flags.vkey === undefined ? parseVkey(vkey) : readVkey(flags.vkey);
-  const log = pins?.currentKey(given) ?? given;
-  if (policy && !coversLog(policy, log))
-    throw usage(`--policy: the policy does not cover the log ${vkey}`, {
-      hint: 'If the policy names another key of the log, pass the file from qed client vkey as --vkey.',
-    });
+function trustOf(vkey: string, policy: Policy | undefined): Trust {
+  const log = parseVkey(vkey);
+  if (policy && !coversLog(policy, log)) throw usage(`--policy: the policy does not cover the log ${vkey}`);
   return { log, policy };
 }
 
@@ -336,11 +293,7 @@ function givenVkey({ vkey }: TrustFlags): string | undefined {
   return vkey === undefined ? undefined : formatVkey(readVkey(vkey));
 }
 
-function pinsFor(
-  flags: Pick<TrustFlags, 'pins' | 'vkey'> & Partial<Pick<TrustFlags, 'policy'>>,
-  endpoints: readonly string[],
-  context: ProcessContext,
-): Pins | undefined {
+function pinsFor(flags: TrustFlags, endpoints: readonly string[], context: ProcessContext): Pins | undefined {
   if (flags.pins !== undefined) return openPins(flags.pins);
   const isNamed = (flags.vkey ?? flags.policy) !== undefined;
   if (!isNamed && endpoints.every(isLoopbackUrl)) return undefined;

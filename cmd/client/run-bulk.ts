@@ -8,7 +8,6 @@ import { appendLines, type BulkResult, type ProgressBar } from '../../src/tools/
 import { tenantName } from '../../src/client/session.ts';
 import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { formatJson } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
@@ -77,7 +76,7 @@ export async function runBulk(
     const progress = before ?? newProgress(context.random(16), { vkey: vkey ?? null, tenant, sendEvents });
     if (progress.tenant !== tenant)
       throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
-    if (client.trust) checkLog(progress, vkeysOf(client.trust.log));
+    if (vkey !== undefined) checkLog(progress, vkey);
     const done = await appendLines({ reader, progressPath: source.progressPath }, progress, {
       client,
       apiKey: flags['api-key'],
@@ -159,11 +158,9 @@ function openProgress(path: string | undefined, isResumed: boolean): Progress | 
   });
 }
 
-function checkLog(progress: Progress, vkeys: readonly string[]): void {
-  if (progress.vkey === null || vkeys.includes(progress.vkey)) return;
-  throw usage(`the interrupted run was adding to another log, ${progress.vkey}`, {
-    hint: 'If the log key has been rotated since, pass the old key with --vkey.',
-  });
+function checkLog(progress: Progress, vkey: string): void {
+  if (progress.vkey !== null && progress.vkey !== vkey)
+    throw usage(`the interrupted run was adding to another log, ${progress.vkey}`);
 }
 
 function report(

@@ -46,11 +46,9 @@ export const verifyEvidence: Command<typeof options> = {
     }
     const summary = found.conclusive
       ? 'PROVEN: this can be verified with the vkey alone.'
-      : found.retiredKey !== undefined
-        ? 'NOT PROVEN: a retired key counts only with the cosignatures of a witness quorum (--policy).'
-        : "NOT PROVEN: the log's signatures are valid, but the rest is an unverifiable claim by the reporter.";
+      : "NOT PROVEN: the log's signatures are valid, but the rest is an unverifiable claim by the reporter.";
     context.out(`\n ${found.kind}: ${found.statement}\n\n${summary}\n`);
-    if (trust.policy) context.err('Not checked: witness quorum, except on checkpoints of a retired key.');
+    if (trust.policy) context.err('Not checked: witness quorum.');
   },
 };
 

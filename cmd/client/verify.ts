@@ -9,11 +9,10 @@ import { TLOG_PROOF_MARK } from '../../src/client/tlog-proof.ts';
 import { verifyFile, type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
 import { decodeJson, decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { confirmOptions, verifyConfirmed } from '../archive/confirm-with.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes, usage } from '../cli/flags.ts';
 import { readTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
-import { compareWithHeads, recordCheckpoints } from './compare-heads.ts';
+import { compareWithHead, recordCheckpoints } from './compare-head.ts';
 import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { printVerdict } from './print.ts';
@@ -39,11 +38,10 @@ const options = {
     defaultDescription: 'as in the file',
   },
   ...tenantOptions,
-  ...confirmOptions,
   'api-key': {
     alias: 'k',
     type: 'string',
-    describe: 'API key for --confirm-with; a bound key or token also selects its tenant',
+    describe: 'Bound key or token that selects the tenant',
   },
   ...payloadOptions,
   ...trustOptions,
@@ -86,18 +84,11 @@ export const verify: Command<typeof options> = {
       file.kind === 'proof' ? declaredVkey(file.json) : undefined,
     );
     const { primitives, signed } = recordCheckpoints();
-    const {
-      content,
-      verified,
-      verdict: own,
-      log: signer,
-    } = await verifyConfirmed(
-      flags,
-      trust.log,
-      async (log) => ({ log, ...(await verifyFile(file, request, { ...trust, log }, primitives)) }),
-      context.network,
-    );
-    const notChecked = [...own.notChecked, ...(await compareWithHeads(file, content, signed, signer, pins))];
+    const { content, verified, verdict: own } = await verifyFile(file, request, trust, primitives);
+    const notChecked = [
+      ...own.notChecked,
+      ...(await compareWithHead(file, content, signed, trust.log, pins)),
+    ];
     // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
     const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
     if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)

@@ -5,8 +5,7 @@ import { createSecureContext } from 'node:tls';
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
-import { readRotations } from '../../src/archive/rotations.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
@@ -273,13 +272,6 @@ async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']>
   return urls.map((url) => ({
     name: url,
     checkpoint: (signal) => read(`${url}/checkpoint`, signal),
-    rotations: (signal) =>
-      readRotations({
-        async get(path) {
-          const text = await read(`${url}/${path}`, signal);
-          return text === undefined ? undefined : { bytes: encodeUtf8(text), tag: '' };
-        },
-      }),
     async alerts(signal) {
       const text = await read(`${url}/alert`, signal);
       return text === undefined ? undefined : (JSON.parse(text) as unknown);

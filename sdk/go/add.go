@@ -204,20 +204,16 @@ func (c *Client) acceptReceipt(ctx context.Context, response appendResponse, que
 		return nil, err
 	}
 	receipt, signed := response.receipt, response.signed
-	if err := c.accept(ctx, &signed, since, &shortcuts{prefixOf(receipt.version, receipt.history), response.incremental}); err != nil {
+	if err := c.accept(ctx, signed, since, &shortcuts{prefixOf(receipt.version, receipt.history), response.incremental}); err != nil {
 		return nil, err
 	}
 	proof := func(ctx context.Context) (json.RawMessage, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.timeout)
 		defer cancel()
-		current, err := c.resigned(ctx, signed)
-		if err != nil {
-			return nil, err
-		}
 		return c.savedProof(ctx, "receipt", signed.Snapshot, map[string]any{
 			"request":        map[string]any{"idempotencyKey": query.key, "events": query.events},
 			"receipt":        receipt.json,
-			"signedSnapshot": current,
+			"signedSnapshot": signed,
 		})
 	}
 	for i := range added {

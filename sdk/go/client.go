@@ -27,8 +27,7 @@ import (
 type Config struct {
 	// Endpoints are the node URLs, such as http://127.0.0.1:8800. List all nodes for failover.
 	Endpoints []string
-	// VKey is the log's public key, printed by `qed start`. Get it from the operator. The client
-	// follows key rotations.
+	// VKey is the log's public key, printed by `qed start`. Get it from the operator.
 	VKey string
 	// Policy is the content of a C2SP tlog-policy file. Every snapshot then requires its witness
 	// quorum. Only nil means no policy: an empty file is an error.
@@ -38,7 +37,7 @@ type Config struct {
 	// HeadFile persists the latest verified snapshot to detect rollbacks across restarts. Running
 	// clients must not share a file.
 	HeadFile string
-	// Head is a saved result of Client.Head, as an alternative to HeadFile. Save Client.VKey with it.
+	// Head is a saved result of Client.Head, as an alternative to HeadFile.
 	Head *SignedSnapshot
 	// DigestsOnly appends digests instead of payloads.
 	DigestsOnly bool
@@ -130,9 +129,6 @@ func New(config Config) (*Client, error) {
 // Head returns the latest verified snapshot, or nil. It can be stored as JSON.
 func (c *Client) Head() *SignedSnapshot { return c.head.newest.Load() }
 
-// VKey returns the log's current vkey, which differs from Config.VKey after a key rotation.
-func (c *Client) VKey() string { return c.head.log.Load().String() }
-
 const rollbackTries = 5
 
 // readLatest runs a query whose response must not predate the trusted head. A stale node may just
@@ -144,7 +140,7 @@ func (c *Client) readLatest(ctx context.Context, fetch func(since int64, fresh b
 		if since >= 0 && CodeOf(err) == "log-empty" {
 			err = rolledBack("an empty log", since)
 		}
-		isStale := CodeOf(err) == "head-rollback" || CodeOf(err) == "head-stale" || CodeOf(err) == "key-retired"
+		isStale := CodeOf(err) == "head-rollback" || CodeOf(err) == "head-stale"
 		if !isStale || try == rollbackTries || !sleep(ctx, backoffFirst<<(try-1)) {
 			return err
 		}
@@ -153,12 +149,12 @@ func (c *Client) readLatest(ctx context.Context, fetch func(since int64, fresh b
 }
 
 // accept verifies a snapshot's signature, consistency, witness quorum and, unless `since` is -1, its
-// age. A snapshot signed only by a retired key is replaced with a re-signed copy.
-func (c *Client) accept(ctx context.Context, signed *SignedSnapshot, since int64, known *shortcuts) error {
+// age.
+func (c *Client) accept(ctx context.Context, signed SignedSnapshot, since int64, known *shortcuts) error {
 	if err := c.checkAgainstHead(ctx, signed, since, known); err != nil {
 		return err
 	}
-	signedAt, err := c.awaitQuorum(ctx, *signed)
+	signedAt, err := c.awaitQuorum(ctx, signed)
 	if err != nil || since < 0 {
 		return err
 	}
@@ -172,12 +168,9 @@ type shortcuts struct {
 	incremental any
 }
 
-func (c *Client) checkAgainstHead(ctx context.Context, signed *SignedSnapshot, since int64, known *shortcuts) error {
-	if err := c.ensureCurrentKey(ctx, signed); err != nil {
-		return err
-	}
+func (c *Client) checkAgainstHead(ctx context.Context, signed SignedSnapshot, since int64, known *shortcuts) error {
 	known = cmp.Or(known, &shortcuts{})
-	return c.head.accept(ctx, *signed, since, known.prefix, func(start, end int64) (any, error) {
+	return c.head.accept(ctx, signed, since, known.prefix, func(start, end int64) (any, error) {
 		if proof, has := known.incremental.(map[string]any); has {
 			if r := (reader{}); r.number(proof["start"]) == start && r.number(proof["end"]) == end {
 				return proof, nil
@@ -208,14 +201,14 @@ func (c *Client) fetchProof(
 			return r.err
 		}
 		if pinned == nil {
-			return c.accept(ctx, &signed, since, nil)
+			return c.accept(ctx, signed, since, nil)
 		}
 		if signed.Snapshot == pinned.Snapshot {
 			signed = *pinned
 			return nil
 		}
 		// The consistency check yields evidence if the page is from a fork.
-		return cmp.Or(c.checkAgainstHead(ctx, &signed, -1, nil), notPinned(pinned.Snapshot))
+		return cmp.Or(c.checkAgainstHead(ctx, signed, -1, nil), notPinned(pinned.Snapshot))
 	})
 	if err == nil {
 		object["signedSnapshot"] = signed
@@ -426,7 +419,7 @@ func (c *Client) fetchSnapshot(ctx context.Context, query request, since int64) 
 	if r.err != nil {
 		return nil, r.err
 	}
-	if err := c.accept(ctx, &signed, since, nil); err != nil {
+	if err := c.accept(ctx, signed, since, nil); err != nil {
 		return nil, err
 	}
 	return &signed, nil

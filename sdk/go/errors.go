@@ -62,7 +62,6 @@ var verificationCodes = map[string]bool{
 	"erasure-mismatch":     true,
 	"receipt-mismatch":     true,
 	"log-invalid":          true,
-	"retired-key-misused":  true,
 }
 
 // resultCodes accompany a proven result, so a server must not be able to cause them.

@@ -216,7 +216,6 @@ type erasuresProof struct {
 	events               []*logEntry
 	history, consistency []Digest
 	signed               SignedSnapshot
-	json                 map[string]any
 }
 
 func (r *reader) erasures(value any) *erasuresProof {
@@ -229,7 +228,6 @@ func (r *reader) erasures(value any) *erasuresProof {
 		history:     listOf(r, object["history"], treeHistoryMax, r.digest),
 		consistency: listOf(r, object["consistency"], 64, r.digest),
 		signed:      signed,
-		json:        object,
 	}
 }
 

@@ -166,9 +166,7 @@ func (c *Client) acceptErasures(ctx context.Context, proof *erasuresProof) error
 	if proof == nil {
 		return nil
 	}
-	err := c.accept(ctx, &proof.signed, -1, nil)
-	proof.json["signedSnapshot"] = proof.signed
-	return err
+	return c.accept(ctx, proof.signed, -1, nil)
 }
 
 // List returns the events of all tenants and kinds in the versions from to to, inclusive, as far as

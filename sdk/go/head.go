@@ -9,23 +9,15 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"time"
 )
 
 // head tracks the latest verified snapshot. Every other snapshot must be consistent with it, and
 // the log's latest must not be older.
 type head struct {
-	// log is the current log key.
-	log atomic.Pointer[verifierKey]
-	// rotations is the chain from the configured key to the current key.
-	rotations []rotation
-	// isFixed is set if no rotation must be followed.
-	isFixed bool
+	log *verifierKey
 	// file is the optional path where the head is persisted.
 	file   string
 	newest atomic.Pointer[SignedSnapshot]
-	// fetchedAt is the time of the last rotation fetch, in Unix nanoseconds.
-	fetchedAt atomic.Int64
 	// sem guards head updates and the fields below.
 	sem chan struct{}
 	// verified caches snapshots that need no further proof.
@@ -48,17 +40,10 @@ type savedHead struct {
 	Kind           string          `json:"kind"`
 	Vkey           string          `json:"vkey"`
 	SignedSnapshot *SignedSnapshot `json:"signedSnapshot"`
-	Rotations      []rotation      `json:"rotations,omitempty"`
-}
-
-func newHead(log *verifierKey) *head {
-	h := &head{sem: make(chan struct{}, 1), verified: map[int64]SignedSnapshot{}}
-	h.log.Store(log)
-	return h
 }
 
 func openHead(log *verifierKey, config Config) (*head, error) {
-	h := newHead(log)
+	h := &head{log: log, sem: make(chan struct{}, 1), verified: map[int64]SignedSnapshot{}}
 	known := config.Head
 	if config.HeadFile != "" {
 		if known != nil {
@@ -74,16 +59,12 @@ func openHead(log *verifierKey, config Config) (*head, error) {
 			return nil, err
 		}
 		known = saved.SignedSnapshot
-		if current := keyAfter(log, saved.Rotations); current != nil {
-			h.log.Store(current)
-			h.rotations = saved.Rotations
-		}
 	}
 	if known == nil {
 		return h, nil
 	}
-	if err := checkSnapshot(*known, h.log.Load()); err != nil {
-		return nil, withHint(err, "The saved head is corrupt or belongs to another log. After a key rotation, use the VKey with which the head was saved.")
+	if err := checkSnapshot(*known, h.log); err != nil {
+		return nil, withHint(err, "The saved head is corrupt or belongs to another log.")
 	}
 	h.remember(*known)
 	h.saved = h.newest.Load()
@@ -119,9 +100,6 @@ func readHead(file string) (saved savedHead, err error) {
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
-	if err == nil {
-		err = openRotations(saved.Rotations)
-	}
 	if err == nil && saved.SignedSnapshot == nil {
 		err = errors.New("it holds no signed snapshot")
 	}
@@ -131,50 +109,6 @@ func readHead(file string) (saved savedHead, err error) {
 		return saved, failure
 	}
 	return saved, nil
-}
-
-// hasSigned reports whether a line names the current key. It verifies nothing.
-func (h *head) hasSigned(signed SignedSnapshot) bool { return isNamed(signed, h.log.Load()) }
-
-// wasSigned reports the same about the earlier keys that were retired after the snapshot.
-func (h *head) wasSigned(signed SignedSnapshot) bool {
-	return slices.ContainsFunc(h.log.Load().earlier, func(one rotation) bool {
-		return signed.Snapshot.Version < one.Version && isNamed(signed, one.old)
-	})
-}
-
-// hasUnknown reports whether a line has the log's name and none of its known keys.
-func (h *head) hasUnknown(signed SignedSnapshot) bool {
-	log := h.log.Load()
-	_, lines, _ := parseNote(signed.Checkpoint)
-	return slices.ContainsFunc(lines, func(line signatureLine) bool {
-		isEarlier := func(one rotation) bool { return one.old.id == line.id }
-		return line.name == log.name && line.id != log.id && !slices.ContainsFunc(log.earlier, isEarlier)
-	})
-}
-
-// mayFetch reports whether it is time to fetch rotations again.
-func (h *head) mayFetch() bool {
-	last, now := h.fetchedAt.Load(), time.Now().UnixNano()
-	return now-last >= int64(followEvery) && h.fetchedAt.CompareAndSwap(last, now)
-}
-
-func isNamed(signed SignedSnapshot, key *verifierKey) bool {
-	_, lines, _ := parseNote(signed.Checkpoint)
-	return slices.ContainsFunc(lines, func(line signatureLine) bool { return line.name == key.name && line.id == key.id })
-}
-
-// switchKey installs a new key and a head signed by it. The caller must hold the lock.
-func (h *head) switchKey(log *verifierKey, rotations []rotation, newest *SignedSnapshot) error {
-	h.rotations = rotations
-	h.log.Store(log)
-	clear(h.verified)
-	h.newest.Store(nil)
-	h.remember(*newest)
-	if h.file == "" {
-		return nil
-	}
-	return h.save()
 }
 
 func (h *head) lock(ctx context.Context) error {
@@ -216,7 +150,7 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 	state := signed.Snapshot
 	known, isKnown := h.verified[state.Version]
 	if !isKnown || known.Checkpoint != signed.Checkpoint || known.Snapshot != state || !slices.Equal(known.Audit, signed.Audit) {
-		if err := checkSnapshot(signed, h.log.Load()); err != nil {
+		if err := checkSnapshot(signed, h.log); err != nil {
 			return err
 		}
 	}
@@ -279,22 +213,19 @@ func (h *head) checkConsistency(known, received SignedSnapshot, prefix *versione
 func (h *head) withEvidence(err error, older, newer SignedSnapshot, hashes []Digest) error {
 	var rejection *Error
 	if errors.As(err, &rejection) {
-		rejection.Evidence = evidenceOf(h.log.Load().String(), h.rotations, older, newer, hashes)
+		rejection.Evidence = evidenceOf(h.log.String(), older, newer, hashes)
 		rejection.Hint = "Keep the evidence."
 	}
 	return err
 }
 
 // evidenceOf builds an evidence document (docs/reference/spec.md, section 9).
-func evidenceOf(vkey string, rotations []rotation, older, newer SignedSnapshot, hashes []Digest) json.RawMessage {
+func evidenceOf(vkey string, older, newer SignedSnapshot, hashes []Digest) json.RawMessage {
 	document := map[string]any{
 		"format": "qed-evidence/v2",
 		"vkey":   vkey,
 		"kind":   "split-view",
 		"notes":  []string{older.Checkpoint, newer.Checkpoint},
-	}
-	if len(rotations) > 0 {
-		document["rotations"] = rotations
 	}
 	start, end := older.Snapshot, newer.Snapshot
 	if start.Version < end.Version {
@@ -326,7 +257,7 @@ func otherStart(start Snapshot, newer SignedSnapshot, hashes []Digest) (*Digest,
 
 // save replaces the file atomically.
 func (h *head) save() error {
-	data, err := json.Marshal(savedHead{proofFormat, "snapshot", h.log.Load().String(), h.newest.Load(), h.rotations})
+	data, err := json.Marshal(savedHead{proofFormat, "snapshot", h.log.String(), h.newest.Load()})
 	if err != nil {
 		return err
 	}

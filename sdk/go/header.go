@@ -17,7 +17,6 @@ type Kind uint8
 const (
 	KindClient       Kind = 0
 	KindErasure      Kind = 1
-	KindRotation     Kind = 2
 	KindRetention    Kind = 5
 	KindRules        Kind = 6
 	KindTenantSecret Kind = 7
@@ -29,7 +28,6 @@ const (
 
 var systemChains = map[string]Kind{
 	"qed:erasure":       KindErasure,
-	"qed:rotation":      KindRotation,
 	"qed:retention":     KindRetention,
 	"qed:rules":         KindRules,
 	"qed:tenant-secret": KindTenantSecret,

@@ -25,9 +25,6 @@ import (
 //	QED_FORK       a node of another log with the same key. Both began with a single event
 //	QED_SAVE       a folder for proofs, which are then checked by others
 //	QED_EVENTS     the number of events to add
-//	QED_ROTATED    a node of a log whose key was rotated, and after a space the first vkey
-//	QED_RETIRED    a forged snapshot of version 0, signed with that first key
-//	QED_BOTH_SIGN  like QED_ROTATED, while the first key still signs
 //	QED_TENANTS    a node, its vkey and an admin key. Its label "accounting" has an erased, a present
 //	               and an unstored payload
 //	QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
@@ -394,62 +391,5 @@ func TestRejectsForgedResponses(t *testing.T) {
 		if _, err := connect(t, config).Membership(ctx, []byte("true")); !IsVerificationFailure(err) {
 			t.Errorf("accepted a forged response (%s): %v", name, err)
 		}
-	}
-}
-
-func TestFollowsRotation(t *testing.T) {
-	config := liveConfig(t)
-	endpoint, first, has := strings.Cut(os.Getenv("QED_ROTATED"), " ")
-	if !has {
-		t.Skip("QED_ROTATED is not set")
-	}
-	config.Endpoints, config.VKey = []string{endpoint}, first
-	config.HeadFile = filepath.Join(t.TempDir(), "head.json")
-	ctx := context.Background()
-	client := connect(t, config)
-	added, err := client.Add(ctx, []byte("go follows"))
-	must(t, err)
-	if client.VKey() == first || added.SignedSnapshot.Snapshot.Version < added.Version {
-		t.Fatalf("it still trusts %s", client.VKey())
-	}
-	again := connect(t, config)
-	if again.VKey() != client.VKey() {
-		t.Fatalf("after a restart it trusts %s", again.VKey())
-	}
-	found, err := again.Membership(ctx, []byte("go follows"))
-	must(t, err)
-	if !found.Exists {
-		t.Fatal("event not found")
-	}
-	save(t, "rotated", found.Proof)
-
-	// A rotation list modified in transit is rejected.
-	config.HeadFile = ""
-	config.HTTPClient = through(func(req *http.Request) (*http.Response, error) {
-		response, err := http.DefaultTransport.RoundTrip(req)
-		if err == nil && req.URL.Path == "/rotations" {
-			body, _ := io.ReadAll(response.Body)
-			body = bytes.Replace(body, []byte(`"version":1,`), []byte(`"version":0,`), 1)
-			response.Body, response.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		}
-		return response, err
-	})
-	if _, err := connect(t, config).Snapshot(ctx); CodeOf(err) != "query-mismatch" {
-		t.Errorf("another list of rotations: %v", err)
-	}
-}
-
-func TestFollowsWhileBothKeysSign(t *testing.T) {
-	config := liveConfig(t)
-	endpoint, first, has := strings.Cut(os.Getenv("QED_BOTH_SIGN"), " ")
-	if !has {
-		t.Skip("QED_BOTH_SIGN is not set")
-	}
-	config.Endpoints, config.VKey = []string{endpoint}, first
-	client := connect(t, config)
-	_, err := client.Snapshot(context.Background())
-	must(t, err)
-	if client.VKey() == first {
-		t.Fatal("it still trusts the first key")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"math/big"
 	"slices"
 	"strconv"
@@ -32,8 +33,10 @@ type verifierKey struct {
 	id        [4]byte
 	kind      byte
 	publicKey ed25519.PublicKey
-	// earlier are the rotations that led to this key, as far as they are known.
-	earlier []rotation
+}
+
+func (k *verifierKey) String() string {
+	return fmt.Sprintf("%s+%x+%s", k.name, k.id, encodeBase64(append([]byte{k.kind}, k.publicKey...)))
 }
 
 func parseVkey(text string) (*verifierKey, error) {

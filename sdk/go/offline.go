@@ -10,7 +10,6 @@ import (
 // Verifier verifies saved proofs offline. An attacker can edit the key and request in a file, so
 // both come from the caller. The fields are those of [Config]; only VKey is required.
 type Verifier struct {
-	// VKey must have signed the proof. Rotations are not followed.
 	VKey   string
 	Policy []byte
 	// Tenant needs its Key if it has a Name.

@@ -3,13 +3,10 @@ package qed
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -57,25 +54,6 @@ func TestReplayedReceipt(t *testing.T) {
 	}
 }
 
-func TestRetiredKey(t *testing.T) {
-	config := liveConfig(t)
-	endpoint, first, has := strings.Cut(os.Getenv("QED_ROTATED"), " ")
-	if !has {
-		t.Skip("QED_ROTATED is not set")
-	}
-	var response []byte
-	config.Endpoints, config.VKey = []string{endpoint}, first
-	config.HTTPClient = intercept("/snapshots/0", &response)
-	client := connect(t, config)
-	_, err := client.SnapshotAt(context.Background(), 0)
-	must(t, err)
-	response = []byte(os.Getenv("QED_RETIRED"))
-	_, err = client.SnapshotAt(context.Background(), 0)
-	if CodeOf(err) != "key-retired" || IsVerificationFailure(err) || err.(*Error).Evidence != nil {
-		t.Errorf("snapshot of a retired key: %v", err)
-	}
-}
-
 func TestAppendAfterAnotherWriter(t *testing.T) {
 	config := liveConfig(t)
 	ctx := context.Background()
@@ -100,44 +78,6 @@ func TestAppendAfterAnotherWriter(t *testing.T) {
 		_, err = client.Add(ctx, []byte("own"))
 		wantCode(t, err, code)
 	}
-}
-
-// A head that only the old key has signed must not count as signed by the new one.
-func TestHeadOfOldKey(t *testing.T) {
-	config := liveConfig(t)
-	endpoint, first, has := strings.Cut(os.Getenv("QED_BOTH_SIGN"), " ")
-	if !has {
-		t.Skip("QED_BOTH_SIGN is not set")
-	}
-	old, err := parseVkey(first)
-	must(t, err)
-	isForged := true
-	forge := func(line []byte) []byte {
-		at := bytes.LastIndexByte(line, ' ') + 1
-		signature, _ := base64.StdEncoding.DecodeString(string(line[at:]))
-		if !isForged || bytes.HasPrefix(signature, old.id[:]) {
-			return line
-		}
-		signature[10] ^= 1
-		return base64.StdEncoding.AppendEncode(bytes.Clone(line[:at]), signature)
-	}
-	lines := regexp.MustCompile(" " + regexp.QuoteMeta(old.name) + " [A-Za-z0-9+/=]+")
-	config.Endpoints, config.VKey, config.HeadFile = []string{endpoint}, first, filepath.Join(t.TempDir(), "head")
-	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
-		if request.URL.Path == "/rotations" {
-			return http.DefaultTransport.RoundTrip(request)
-		}
-		change := func(body []byte) []byte { return lines.ReplaceAllFunc(body, forge) }
-		return rewrite(request.URL.Path, change).Transport.RoundTrip(request)
-	})
-	client := connect(t, config)
-	for _, isForged = range []bool{true, true, false} {
-		client.head.fetchedAt.Store(0)
-		_, err := client.Snapshot(context.Background())
-		must(t, err)
-		equal(t, client.VKey() == first, isForged)
-	}
-	equal(t, connect(t, config).VKey(), client.VKey())
 }
 
 func TestReadsPastWitnessOutage(t *testing.T) {

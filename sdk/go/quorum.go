@@ -148,16 +148,12 @@ func (c *Client) fetchCosigned(ctx context.Context, version int64, from *int64) 
 		if signed.Snapshot.Version < version {
 			continue
 		}
-		// Re-signing replaces the note, so the cosignatures are checked afterwards.
-		if err := c.ensureCurrentKey(ctx, &signed); err != nil {
-			return err
-		}
 		signedAt, err := checkPolicy(signed, c.policy)
 		if CodeOf(err) == "cosignatures-missing" {
 			continue
 		}
 		if err == nil {
-			err = c.checkAgainstHead(ctx, &signed, -1, nil)
+			err = c.checkAgainstHead(ctx, signed, -1, nil)
 		}
 		if err == nil {
 			c.cosigned.add(cosigned{signed, signedAt}, c.clock)

@@ -14,7 +14,7 @@ func (c *Client) savedProof(ctx context.Context, kind string, state Snapshot, fi
 	if err := c.addQuorum(ctx, fields, state); err != nil {
 		return nil, err
 	}
-	fields["format"], fields["kind"], fields["vkey"] = proofFormat, kind, c.VKey()
+	fields["format"], fields["kind"], fields["vkey"] = proofFormat, kind, c.head.log.String()
 	return json.Marshal(fields)
 }
 
@@ -36,21 +36,9 @@ func (c *Client) addQuorum(ctx context.Context, fields map[string]any, state Sna
 }
 
 func (c *Client) linked(ctx context.Context, signed SignedSnapshot, state Snapshot) (map[string]any, error) {
-	signed, err := c.resigned(ctx, signed)
-	if err != nil {
-		return nil, err
-	}
 	start, end := ordered(state, signed.Snapshot)
 	proof, err := c.consistencyProof(ctx, start, end)
 	return map[string]any{"signedSnapshot": signed, "incremental": proof}, err
-}
-
-// resigned returns a previously accepted snapshot with the signature of the current key.
-func (c *Client) resigned(ctx context.Context, signed SignedSnapshot) (SignedSnapshot, error) {
-	if err := c.ensureCurrentKey(ctx, &signed); err != nil {
-		return signed, err
-	}
-	return signed, checkSnapshot(signed, c.head.log.Load())
 }
 
 func ordered(a, b Snapshot) (start, end Snapshot) {

@@ -131,14 +131,6 @@ func TestMembershipVectors(t *testing.T) {
 	})
 }
 
-func TestRotationVectors(t *testing.T) {
-	var vectors struct{ Rotations []vectorCase }
-	readVectors(t, "rotations", &vectors)
-	check(t, vectors.Rotations, []string{"rotations"}, func(r *reader, proof map[string]any, _ vectorCase) error {
-		return openRotations(listOf(r, proof["rotations"], rotationsMax, r.rotation))
-	})
-}
-
 // The example in docs/reference/spec.md: a log, a witness, and what they have signed.
 type example struct {
 	log, witness *verifierKey
@@ -283,4 +275,14 @@ func TestPolicies(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
+}
+
+func TestPolicyMustCoverTheLog(t *testing.T) {
+	const vkey = "example.org/1+69c592e2+AdYvAWoe/R5P33k+tCzYRHHhup8M8E0Sh7XMcfYWKHy4"
+	const other = "example.org/1+c4871062+AcrWusP/F2Wy0+I1kRlECGs6A2XL85WkfJ1X3Lv8lt7t"
+	policy := []byte("log " + vkey + "\nquorum none\n")
+	_, _, err := parseTrust(vkey, policy)
+	must(t, err)
+	_, _, err = parseTrust(other, policy)
+	wantCode(t, err, "vkey-unknown")
 }

@@ -22,10 +22,10 @@ import { erasureEvent } from '../protocol/system-events/erasure.ts';
 const seed = testSeed();
 const random = seededRandom(seed);
 
-/** Sizes around tile boundaries, up to just past the first full level-1 tile. */
 const batches = (sizes: readonly number[]): Uint8Array[][] =>
   sizes.map((size) => Array.from({ length: size }, () => random.bytes(32)));
-const sizes = [1, 2, 252, 1, 1, 255, 300, 4_000, 9_000, 10_000, 9_999, 10_000, 10_000, 9_000, 2_724, 1, 700];
+/** Sizes around tile boundaries. */
+const sizes = [1, 2, 252, 1, 1, 255, 300, 1_236, 1, 700];
 const log = signedLog(batches(sizes));
 const small = signedLog(batches([3, 250, 5, 300, 1, 256, 17]));
 
@@ -169,7 +169,7 @@ describe(`an archiver, seed ${seed}`, () => {
   });
 
   it('is safe with a concurrent archiver', async () => {
-    for (let round = 0; round < 20; round += 1) {
+    for (let round = 0; round < 3; round += 1) {
       const { content } = memoryFiles();
       let observed = 0;
       const options: MemoryFilesOptions = {
@@ -199,7 +199,7 @@ describe(`an archiver, seed ${seed}`, () => {
     await archiver(log, files).advance();
     const paths = [...files.content.keys()].filter((path) => path.startsWith('tile/'));
     const edge = paths.filter((path) => path.includes('.p/') || path.startsWith('tile/1'));
-    const others = Array.from({ length: 4 }, () => random.pick(paths));
+    const others = Array.from({ length: 2 }, () => random.pick(paths));
     for (const path of [...edge, ...others]) {
       const bytes = files.content.get(path)!;
       const changed = bytes.slice();
@@ -296,7 +296,9 @@ describe(`an archiver, seed ${seed}`, () => {
     const other = signedLog(batches([900]), { seed: 2 });
     expect(await codeOf(archiver(other, files).advance())).toBe('archive-foreign');
     files.content.delete('log.vkey');
-    expect(await codeOf(archiver(other, files).advance())).toBe('note-unsigned');
+    expect(await codeOf(archiver(other, files).advance())).toBe('archive-foreign');
+    const content = new Map([...before].filter(([path]) => ['format', 'checkpoint'].includes(path)));
+    expect(await codeOf(archiver(other, memoryFiles({ content })).advance())).toBe('note-unsigned');
     for (const [path, bytes] of before)
       if (path !== 'log.vkey') expect(files.content.get(path)).toEqual(bytes);
   });

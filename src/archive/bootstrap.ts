@@ -8,7 +8,6 @@ import { TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath, type TileName } from '../trees/history/tlog-tiles.ts';
 import { corruptFile, missingFile, type Files } from '../storage/archive-files.ts';
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
-import { resolveCurrentKey } from './rotations.ts';
 import { readTile, widthAt, unpackBundle } from '../replay/tile-reader.ts';
 import { type ArchivedEntries } from '../replay/log-source.ts';
 import { CHECKPOINT, readNote } from './signed-notes.ts';
@@ -27,7 +26,7 @@ export function createBootstrap(
   async function readSize(): Promise<number> {
     const note = await readNote(files, CHECKPOINT);
     if (note === undefined) return 0;
-    return openCheckpoint(note, await resolveCurrentKey(files, log), nativeVerify).size;
+    return openCheckpoint(note, log, nativeVerify).size;
   }
 
   function distrust(error: unknown): void {

@@ -32,7 +32,7 @@ export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptio
     corsOrigins: ['*'],
   });
 
-  for (const name of ['checkpoint', 'next', 'log.vkey', 'rotations', FORMAT])
+  for (const name of ['checkpoint', 'next', 'log.vkey', FORMAT])
     app.get(`/${name}`, { config }, async (_request, reply) => {
       const { bytes } = (await files.get(name)) ?? missing(name);
       return reply.header('content-type', TEXT).header('cache-control', 'no-cache').send(bytes);

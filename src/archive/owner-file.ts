@@ -1,8 +1,7 @@
 // `log.vkey`: names the log that an archive belongs to.
 import { QedError } from '../base/errors.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
-import { vkeysOf } from '../crypto/log-key.ts';
-import { type Verifier } from '../crypto/vkey.ts';
+import { type Verifier, formatVkey } from '../crypto/vkey.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
 import { FORMAT, FORMAT_CONTENT } from './format-file.ts';
 
@@ -10,11 +9,11 @@ export const OWNER = 'log.vkey';
 
 /** Binds the archive to this log and checks that the store enforces conditional writes. */
 export async function claimArchive(files: WritableFiles, log: Verifier): Promise<void> {
-  const vkeys = vkeysOf(log);
+  const vkey = formatVkey(log);
   await files.put(FORMAT, FORMAT_CONTENT, 'new');
-  await files.put(OWNER, encodeUtf8(`${vkeys.at(-1)!}\n`), 'new');
+  await files.put(OWNER, encodeUtf8(`${vkey}\n`), 'new');
   const found = await files.get(OWNER);
-  if (!found || !vkeys.includes(decodeUtf8(found.bytes)?.trimEnd() ?? ''))
+  if (!found || decodeUtf8(found.bytes)?.trimEnd() !== vkey)
     throw new QedError('archive-foreign', `${files.name} is the archive of another log`, {
       hint: 'Use another directory or prefix.',
     });

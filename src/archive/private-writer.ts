@@ -22,6 +22,7 @@ export interface PrivateWriterOptions {
   /** A node, or an archive of the log. */
   readonly source: Files;
   readonly files: WritableFiles;
+  readonly log: Verifier;
   readonly hash: Hash;
   /** The source is the log's leader, which cannot lag. Allows replacing a corrupt `next`. */
   readonly isLeader?: boolean | undefined;
@@ -66,15 +67,24 @@ const MAINTENANCE_MS = 1_000;
 /** It then pauses maintenance for this multiple of the time spent. */
 const PAUSE_FACTOR = 4;
 
-export function createPrivateWriter(options: PrivateWriterOptions, log: () => Verifier): PrivateWriter {
-  const { source, files, hash, scope = 'payloads', now = Date.now, isContinuous, isLeader = false } = options;
+export function createPrivateWriter(options: PrivateWriterOptions): PrivateWriter {
+  const {
+    source,
+    files,
+    log,
+    hash,
+    scope = 'payloads',
+    now = Date.now,
+    isContinuous,
+    isLeader = false,
+  } = options;
   if (scope === 'public') return publicOnly(files);
   const readers = { ...openPrivateReaders(source), ...(scope === 'headers' && { payloads: NO_PAYLOADS }) };
   const config = new LoggedConfig();
   let known = emptyState();
   let pausedUntil = 0;
 
-  const signedSize = async () => (await readLargest(files, log())).size;
+  const signedSize = async () => (await readLargest(files, log)).size;
 
   async function update(
     tree: Tree,
@@ -129,7 +139,7 @@ export function createPrivateWriter(options: PrivateWriterOptions, log: () => Ve
         // Another archiver is ahead, and this source may lack a hold.
         if (context.state.size !== tree.size) return;
         raiseWithheld(counts, await refetch(context, retriesOf(context.state), isOver));
-        await expire(context, options, createPolicyCheck(tree, { files: source, log: log(), hash }), isOver);
+        await expire(context, options, createPolicyCheck(tree, { files: source, log, hash }), isOver);
       });
       if (isContinuous) pausedUntil = started + (1 + PAUSE_FACTOR) * (performance.now() - started);
       return {
@@ -197,7 +207,7 @@ function createPolicyCheck(tree: Tree, source: Parameters<typeof openNewestTree>
     try {
       const declared = await declaredSizeOf(source.files, source.log);
       if (declared <= checked) return false;
-      // Falls back to `tree` after any error, including a checkpoint of a newer key.
+      // Falls back to `tree` after any error.
       const newest = await openNewestTree(source, tree, declared - 1);
       if (newest.size < declared) return true;
       while (checked < newest.size) {
@@ -215,7 +225,7 @@ function createPolicyCheck(tree: Tree, source: Parameters<typeof openNewestTree>
   };
 }
 
-/** The largest size that a source claims, under any key. Infinity if a claim is unreadable. */
+/** The largest size that a source claims. Infinity if a claim is unreadable. */
 async function declaredSizeOf(files: Files, log: Verifier): Promise<number> {
   const next = await readNext(files, log);
   const sizes = [...(await readDeclaredSizes(files, log.name, false)).values()];

@@ -42,7 +42,6 @@ const rows = {
   'key-encrypted': { kind: 'caller', status: 400 },
   'key-exists': { kind: 'caller', status: 409 },
   'key-file-failed': { kind: 'unavailable', status: 503 },
-  'log-key-missing': { kind: 'unavailable', status: 503 },
   'name-malformed': { kind: 'caller', status: 400 },
   'trace-malformed': { kind: 'caller', status: 400 },
 
@@ -51,7 +50,6 @@ const rows = {
   'query-mismatch': { kind: 'verification', status: 422 },
   'note-malformed': { kind: 'verification', status: 422 },
   'note-unsigned': { kind: 'verification', status: 422 },
-  'retired-key-misused': { kind: 'verification', status: 422 },
   'signature-invalid': { kind: 'verification', status: 422 },
   'origin-mismatch': { kind: 'verification', status: 422 },
   'snapshot-mismatch': { kind: 'verification', status: 422 },
@@ -71,7 +69,6 @@ const rows = {
   'evidence-void': { kind: 'verification', status: 422 },
 
   // --- client: the request or the verification could not run
-  'key-retired': { kind: 'caller', status: 422 },
   'header-missing': { kind: 'unavailable', status: 503 },
   'tenant-key-missing': { kind: 'caller', status: 400 },
   'tenant-unproven': { kind: 'caller', status: 409 },

@@ -272,7 +272,7 @@ async function acceptReceipt(
     included: session.trust !== undefined && incomplete.every(({ code }) => code !== 'receipt-keyless'),
     writer: receipt.writer,
     time: receipt.time,
-    signedSnapshot: accepted.signedSnapshot,
+    signedSnapshot,
     proof: () => formatReceiptBundle(session, query, receipt, accepted),
     ...conclude(session, ['append'], [...accepted.checks, appendCheck({ from, to }), ...open]),
   };

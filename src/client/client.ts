@@ -12,7 +12,6 @@ import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
 import { checkTrust, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { portableVerify } from '../crypto/ed25519.ts';
 import { portableHash } from '../crypto/hash.ts';
-import { createLogKey } from '../crypto/log-key.ts';
 import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
@@ -52,7 +51,6 @@ import { isLabelBound } from './bound-credential.ts';
 import { exportQuery } from './export-query.ts';
 import { followSelected, isSelective, listSelected, selectedEvent } from './query-stream.ts';
 import { find, type FindOptions, type Found } from './find.ts';
-import { createRotationFollower } from './key-rotation.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import {
   follow,
@@ -102,11 +100,6 @@ export interface ClientOptions {
   readonly trust: Trust | string;
   /** Persists the verified head across restarts. */
   readonly headStore?: HeadStore | undefined;
-  /**
-   * Called with the new vkey after the client has verified a key rotation. A `headStore` persists
-   * the rotation chain; without one, update `trust`.
-   */
-  readonly onRotated?: ((vkey: string) => void) | undefined;
   /**
    * Called before the error is thrown when the log has signed conflicting statements. Store the
    * evidence.
@@ -172,8 +165,8 @@ export interface Client {
   readonly checkpoint: () => Promise<CheckpointFound>;
   readonly health: () => Promise<Health>;
   /**
-   * The trust configuration, also usable for files: `verifyBundle(file, {}, client.trust)`. After a
-   * rotation it has the current and the retired keys. Undefined if verification is disabled.
+   * The trust configuration, also usable for files: `verifyBundle(file, {}, client.trust)`.
+   * Undefined if verification is disabled.
    */
   readonly trust: Trust | undefined;
   /** The latest verified snapshot. */
@@ -187,7 +180,6 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   apiKey: true,
   trust: true,
   headStore: true,
-  onRotated: true,
   onEvidence: true,
   maxAgeMs: true,
   deadlineMs: true,
@@ -266,11 +258,9 @@ export function createClient(options: ClientOptions): Client {
 export function openSession(options: ClientOptions): Session {
   const { now = Date.now, random = randomBytes, sleep = defaultSleep, maxAgeMs, onEvidence } = options;
   const primitives = options.primitives ?? { hash: portableHash, verify: portableVerify };
-  const given = readTrust(options.trust);
-  if (!given && maxAgeMs !== undefined)
+  const trust = readTrust(options.trust);
+  if (!trust && maxAgeMs !== undefined)
     throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
-  const key = given && createLogKey(given.log);
-  const trust = given && key && { ...given, log: key.verifier };
   const { secret, tenant } = readCredential(options.apiKey, copyArgument(options.tenant));
   const { transport: plain = fetchTransport(), coalesce = true, defer = queueMicrotask } = options;
   const transport = trust ? detectMissingSuffix(plain, secret, tenant) : plain;
@@ -289,11 +279,8 @@ export function openSession(options: ClientOptions): Session {
   });
   const session: Session = {
     caller,
-    head: key && createVerifiedHead({ key, primitives, store: options.headStore, onEvidence }),
+    head: trust && createVerifiedHead({ log: trust.log, primitives, store: options.headStore, onEvidence }),
     trust,
-    withCurrentKey: key
-      ? createRotationFollower({ key, policy: given.policy, onRotated: options.onRotated })
-      : (_session, _head, signed) => Promise.resolve(signed),
     quorumTracker: trust?.policy && createQuorumTracker({ trust, primitives, sleep, now }),
     maxAgeMs,
     onEvidence,

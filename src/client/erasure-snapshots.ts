@@ -22,15 +22,8 @@ interface Page {
   readonly erasures: ErasuresProof | null;
 }
 
-export async function acceptErasures<Proof extends Page>(session: Session, proof: Proof): Promise<Proof> {
-  if (!proof.erasures) return proof;
-  const { signedSnapshot } = await acceptSnapshot(
-    session,
-    proof.erasures.signedSnapshot,
-    -1,
-    deadline(session),
-  );
-  return { ...proof, erasures: { ...proof.erasures, signedSnapshot } };
+export async function acceptErasures(session: Session, { erasures }: Page): Promise<void> {
+  if (erasures) await acceptSnapshot(session, erasures.signedSnapshot, -1, deadline(session));
 }
 
 /** Proves or verifies the extensions of the pages of one file, in order. */

@@ -47,7 +47,6 @@ export {
 export { labelDigest } from '../protocol/labels.ts';
 export { canonicalJson } from '../crypto/canonical.ts';
 export { pseudonym, salted } from './guess-resistance.ts';
-export { confirmRetired, type RootAt } from '../crypto/retired-key.ts';
 export { openCheckpoint, openCosignatures, type Checkpoint, type Cosignature } from '../crypto/checkpoint.ts';
 export { decodeHex, encodeHex } from '../crypto/encoding.ts';
 export { portableHash, type Hash } from '../crypto/hash.ts';

@@ -203,8 +203,8 @@ function fetchNewest(
 ): Promise<ListPage & { readonly checks: readonly Check[] }> {
   const until = deadline(session) + (request.waitMs ?? 0);
   return notRolledBack(session, async (attempt, since) => {
-    const { proof, signedSnapshot: received } = parseList(await attempt.caller.callJson(request, until));
-    const { signedSnapshot, checks } = await acceptSnapshot(attempt, received, since, until);
+    const { proof, signedSnapshot } = parseList(await attempt.caller.callJson(request, until));
+    const { checks } = await acceptSnapshot(attempt, signedSnapshot, since, until);
     return { checks, ...(await openPage(attempt, { proof, signedSnapshot }, query)) };
   });
 }
@@ -218,10 +218,10 @@ async function fetchPinned(session: Session, query: PageQuery, pinned: SignedSna
 
 async function openPage(
   session: Session,
-  { proof: received, signedSnapshot }: SignedList,
+  { proof, signedSnapshot }: SignedList,
   query: PageQuery,
 ): Promise<ListPage> {
-  const proof = await acceptErasures(session, received);
+  await acceptErasures(session, proof);
   const { entries } = accountList(
     proof,
     { ...query, ...payloadClock(session) },

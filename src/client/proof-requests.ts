@@ -49,7 +49,7 @@ import {
 } from '../protocol/proofs/multiproof.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
-export type EventQuery =
+type EventQuery =
   | { readonly event: Content }
   | {
       readonly eventDigest: Uint8Array;
@@ -126,9 +126,8 @@ export async function fetchMembership(
   const query = { eventDigest: encodeHex(eventDigest), ...(version === undefined ? {} : { version }) };
   return notRolledBack(session, async (target, since) => {
     const json = await target.caller.callJson(postJson('/proofs/membership', query), until);
-    const { proof, signedSnapshot: received } = parseMembership(json);
-    const accepted = await acceptSnapshot(target, received, since, until);
-    const { signedSnapshot, checks } = accepted;
+    const { proof, signedSnapshot } = parseMembership(json);
+    const accepted = await acceptSnapshot(target, signedSnapshot, since, until);
     if (session.head) checkMembership(proof, eventDigest, signedSnapshot.snapshot, session.primitives.hash);
     const versionLast = signedSnapshot.snapshot.version;
     const queryVersion = version ?? versionLast;
@@ -142,7 +141,7 @@ export async function fetchMembership(
     const exists = first !== null && first <= queryVersion;
     const result = { proof, signedSnapshot, eventDigest, exists, version: first, queryVersion };
     const quorum = await fetchQuorumProof(target, accepted, until);
-    const results = [...checks, membershipCheck(result), ...unprovenTenant(exists, tenant)];
+    const results = [...accepted.checks, membershipCheck(result), ...unprovenTenant(exists, tenant)];
     return { ...result, quorum, ...conclude(session, ['event'], results) };
   });
 }
@@ -300,9 +299,9 @@ export async function fetchMemberships(
   const until = deadline(session);
   const query = postJson('/proofs/membership/bulk', { eventDigests: eventDigests.map(encodeHex) });
   return notRolledBack(session, async (fresh, since) => {
-    const { proof, signedSnapshot: received } = parseMemberships(await fresh.caller.callJson(query, until));
+    const { proof, signedSnapshot } = parseMemberships(await fresh.caller.callJson(query, until));
     const verified = session.head !== undefined;
-    const { signedSnapshot, checks } = await acceptSnapshot(fresh, received, since, until);
+    const { checks } = await acceptSnapshot(fresh, signedSnapshot, since, until);
     if (verified) checkMemberships(proof, eventDigests, signedSnapshot.snapshot, hash);
     const found = new Map(proof.events.map((event) => [encodeHex(event.eventDigest), event]));
     const events = eventDigests.map((digest) => found.get(encodeHex(digest)) ?? null);

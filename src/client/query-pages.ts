@@ -82,7 +82,8 @@ async function* runQuery(session: Session, query: Query): AsyncGenerator<QueryPa
   for (let next = run.next; next; next = run.next) {
     const { proof, accepted } = await fetchPage(session, next, pinned);
     pinned = accepted;
-    const signed = { proof: await acceptErasures(session, proof), signedSnapshot: pinned.signedSnapshot };
+    await acceptErasures(session, proof);
+    const signed = { proof, signedSnapshot: pinned.signedSnapshot };
     const verified = { snapshot: signed.signedSnapshot.snapshot, cosignatures: [], quorumTime: null };
     const page = accountChain(
       signed,

@@ -3,7 +3,7 @@ import { fieldOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
-import { type SignedSnapshot, formatSignedSnapshot, parseSignedSnapshot } from '../protocol/proofs/proof.ts';
+import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
 import { checkCovers } from '../crypto/policy.ts';
@@ -22,13 +22,6 @@ export interface Session {
   /** Undefined if verification is disabled. */
   readonly head: VerifiedHead | undefined;
   readonly trust: Trust | undefined;
-  /** Follows key rotations (key-rotation.ts) and returns the snapshot signed by the current key. */
-  readonly withCurrentKey: (
-    session: Session,
-    head: VerifiedHead,
-    signed: SignedSnapshot,
-    until: number,
-  ) => Promise<SignedSnapshot>;
   /** Undefined without a policy. */
   readonly quorumTracker: QuorumTracker | undefined;
   /** Maximum age of the latest snapshot: by quorum time with a policy, else by the log's clock. */
@@ -119,8 +112,7 @@ export async function notRolledBack<Result>(
       return await send(tries === 1 ? session : linearizableSession(session), Math.max(since, 0));
     } catch (caught) {
       const error = since >= 0 && isCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
-      const lags =
-        isCode(error, 'head-rollback') || isCode(error, 'head-stale') || isCode(error, 'key-retired');
+      const lags = isCode(error, 'head-rollback') || isCode(error, 'head-stale');
       if (!lags || tries === ROLLBACK_TRIES) throw error;
       session.caller.rotate();
       await session.sleep(backoffMs(tries - 1, ROLLBACK_BACKOFF));
@@ -133,7 +125,6 @@ function isCode(error: unknown, code: ErrorCode): boolean {
 }
 
 export interface AcceptedSnapshot {
-  /** The state, signed by the current key of the log. */
   readonly signedSnapshot: SignedSnapshot;
   /** The same state or an extension of it, with the quorum that the policy requires. */
   readonly cosigned: SignedSnapshot | undefined;
@@ -156,30 +147,19 @@ interface Shortcuts {
  */
 export async function acceptSnapshot(
   session: Session,
-  received: SignedSnapshot,
+  signed: SignedSnapshot,
   since: number,
   until: number,
   { prefix, incremental }: Shortcuts = {},
 ): Promise<AcceptedSnapshot> {
   const { head, trust, quorumTracker, caller, now } = session;
-  if (!head || !trust) return { signedSnapshot: received, cosigned: undefined, checks: [] };
-  const signed = await session.withCurrentKey(session, head, received, until);
+  if (!head || !trust) return { signedSnapshot: signed, cosigned: undefined, checks: [] };
   checkCovers(trust.policy, trust.log);
   const proofOf = (start: number, end: number): Promise<unknown> =>
     fieldOf(incremental, 'start') === start && fieldOf(incremental, 'end') === end
       ? Promise.resolve(incremental)
       : fetchIncremental(session, start, end, until);
-  const checkAgainstHead = (one: SignedSnapshot, from: number, proven?: Prefix): Promise<unknown> =>
-    head.accept(one, from, proofOf, proven);
-  const keyId = trust.log.id;
-  try {
-    await checkAgainstHead(signed, since, prefix);
-  } catch (error) {
-    if (trust.log.id === keyId) throw error;
-    // A concurrent call has followed a rotation, so the snapshot needs the new key's signature.
-    return acceptSnapshot(session, received, since, until, { prefix, incremental });
-  }
-  // Before the wait for the quorum, during which the key can change.
+  await head.accept(signed, since, proofOf, prefix);
   const checks = [signatureCheck(trust.log, signed.snapshot.version + 1)];
   const quorum = await quorumTracker?.waitForQuorum(signed, {
     async published(version) {
@@ -187,13 +167,9 @@ export async function acceptSnapshot(
       const list = readPublished(await caller.callJson(get(path), until));
       // A node without gossip lists only what it has published itself.
       if (list.length === 0) caller.rotate();
-      // Snapshots published before a rotation need the signature of the current key.
-      const current = list.map((json) =>
-        session.withCurrentKey(session, head, parseSignedSnapshot(json), until),
-      );
-      return (await Promise.all(current)).map(formatSignedSnapshot);
+      return list;
     },
-    accept: (one) => checkAgainstHead(one, -1),
+    accept: (one) => head.accept(one, -1, proofOf),
     waitMs: until - now() - QUORUM_MARGIN_MS,
   });
   if (quorum) checks.push(QUORUM_CHECK);

@@ -1,9 +1,9 @@
 // Reads of one tenant against an in-memory node.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { disksOf } from '../../testutils/fixtures/series.ts';
+import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
-import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { openTestApi, testDisks, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { sleep } from '../base/sleep.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { singleKey } from '../http/auth.ts';
@@ -219,7 +219,7 @@ it.each([' key', 'key ', 'key\n'])('rejects the key %j, whose whitespace HTTP wo
 it('passes on no tenant key that a restore has replaced', async () => {
   async function restoreEmpty(): Promise<void> {
     await api.close();
-    api = await openTestApi({ ...settings, disks: disksOf('example.org/1', 101) });
+    api = await openTestApi({ ...settings, disks: testDisks('node0', keyOfSeed(101)) });
   }
   await restoreEmpty();
   const client = clientOf({ transport: (...request) => injectTransport(api.app)(...request) });

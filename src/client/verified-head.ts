@@ -20,18 +20,15 @@ import {
 } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { isSameKey, keyAfter, type LoggedRotation, type LogKey } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { includingRetired } from '../crypto/retired-key.ts';
 import { contradiction, type Evidence } from '../protocol/evidence/evidence.ts';
 import { Recent } from '../protocol/snapshot-conflicts.ts';
-import { openRotations, rotationsJson, type RotationsJson } from '../protocol/system-events/rotation.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
   readonly load: () => Promise<unknown>;
   /** `previous` is the value that this client last loaded or saved. See `checkUnchanged`. */
-  readonly save: (head: SavedHead, previous?: unknown) => Promise<void>;
+  readonly save: (head: SignedSnapshotJson, previous?: unknown) => Promise<void>;
 }
 
 class HeadChangedError extends Error {}
@@ -45,34 +42,8 @@ export function checkUnchanged(current: unknown, previous: unknown): void {
     throw new HeadChangedError('another client has saved a head');
 }
 
-/** A head with the rotation chain from the configured key to its signing key. */
-export interface SavedHead extends SignedSnapshotJson {
-  readonly rotations?: RotationsJson['rotations'];
-}
-
-/**
- * A store that writes only after a key rotation, to limit disk I/O. It keeps a restarted process
- * from trusting a retired key. `load` and `save` access the same string.
- */
-export function rotationOnlyStore(
-  load: () => string | undefined,
-  save: (text: string) => Promise<unknown>,
-): HeadStore {
-  const countOf = (text: string | undefined): number =>
-    text === undefined ? 0 : ((JSON.parse(text) as SavedHead).rotations?.length ?? 0);
-  return {
-    load() {
-      const text = load();
-      return Promise.resolve(text === undefined ? undefined : (JSON.parse(text) as unknown));
-    },
-    async save(head) {
-      if ((head.rotations?.length ?? 0) > countOf(load())) await save(JSON.stringify(head));
-    },
-  };
-}
-
 export interface HeadOptions {
-  readonly key: LogKey;
+  readonly log: Verifier;
   readonly primitives: Primitives;
   readonly store: HeadStore | undefined;
   readonly onEvidence: ((evidence: Evidence) => void) | undefined;
@@ -102,31 +73,18 @@ export interface VerifiedHead {
     fetchProof: FetchIncremental,
     prefix?: Prefix,
   ) => Promise<VerifiedSnapshot>;
-  /**
-   * Switches to the key that results from these rotations, and advances to the snapshot that has
-   * proven them. Both must already be verified.
-   */
-  readonly follow: (
-    next: Verifier,
-    rotations: readonly LoggedRotation[],
-    proven: SignedSnapshot,
-    fetchProof: FetchIncremental,
-  ) => Promise<void>;
 }
 
 /** Cache size for verified snapshots, which need no further consistency proof. */
 const ACCEPTED_MAX = 1_024;
 
-export function createVerifiedHead(options: HeadOptions): VerifiedHead {
-  const { key, primitives } = options;
-  const log = key.verifier;
+export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
   const accepted = new Recent<SignedSnapshot>(ACCEPTED_MAX);
   let head: SignedSnapshot | undefined;
-  let rotations: readonly LoggedRotation[] = [];
   /** The last value of the store that the head is known to cover. */
   let stored: unknown;
-  /** Coalesced appends share one snapshot object. Valid only for the current key. */
-  let checked = new WeakMap<SignedSnapshot, VerifiedSnapshot>();
+  /** Coalesced appends share one snapshot object. */
+  const checked = new WeakMap<SignedSnapshot, VerifiedSnapshot>();
   let opened: Promise<void> | undefined;
   /** Serialises the actions, because each must see the head left by the previous one. */
   const mutex = new Mutex();
@@ -140,50 +98,33 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
   }
 
   async function load(): Promise<void> {
-    const saved = await options.store?.load();
+    const saved = await store?.load();
     if (saved === undefined) return;
-    const { signed, followed } = readSaved(saved, primitives);
-    rotations = followed;
-    key.update(keyAfter(log, followed));
-    checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
+    const signed = parseSignedSnapshot(saved);
+    checkSignature(signed);
     [head, stored] = [signed, saved];
     accepted.set(signed.snapshot.version, signed);
   }
 
   /** Saves a head. Returns it, or a consistent later one that another client has saved. */
-  async function save(
-    signed: SignedSnapshot,
-    chain: readonly LoggedRotation[],
-    fetchProof: FetchIncremental,
-  ): Promise<{ readonly signed: SignedSnapshot; readonly followed: readonly LoggedRotation[] }> {
-    const { store } = options;
-    for (let previous = stored; store;) {
-      const value = { ...formatSignedSnapshot(signed), ...(chain.length === 0 ? {} : rotationsJson(chain)) };
+  async function save(signed: SignedSnapshot, fetchProof: FetchIncremental): Promise<SignedSnapshot> {
+    if (!store) return signed;
+    for (let previous = stored; ;) {
+      const value = formatSignedSnapshot(signed);
       try {
         await store.save(value, previous);
         stored = value;
-        break;
+        return signed;
       } catch (error) {
         if (!(error instanceof HeadChangedError)) throw error;
       }
       previous = await store.load();
       if (previous === undefined) continue;
-      const other = readSaved(previous, primitives);
-      chain = longerChain(chain, other.followed);
-      const signer = keyAfter(log, chain);
-      checkSignedSnapshot(other.signed, { log: includingRetired(signer) }, primitives);
-      await compare(other.signed, signed, fetchProof, signer);
-      if (other.signed.snapshot.version >= signed.snapshot.version) signed = other.signed;
-      // The other client may have learned that the key of this snapshot is retired.
-      else if (chain === other.followed) checkSignedSnapshot(signed, { log: signer }, primitives);
+      const other = parseSignedSnapshot(previous);
+      checkSignature(other);
+      await compare(other, signed, fetchProof);
+      if (other.snapshot.version >= signed.snapshot.version) signed = other;
     }
-    return { signed, followed: chain };
-  }
-
-  function switchKey(next: Verifier, chain: readonly LoggedRotation[]): void {
-    rotations = chain;
-    key.update(keyAfter(next, chain));
-    checked = new WeakMap();
   }
 
   function checkSignature(signed: SignedSnapshot): VerifiedSnapshot {
@@ -197,7 +138,6 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     known: SignedSnapshot,
     signed: SignedSnapshot,
     fetchProof: FetchIncremental,
-    signer: Verifier,
   ): Promise<void> {
     let incremental: unknown = null;
     try {
@@ -207,7 +147,7 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
       });
     } catch (error) {
       if (error instanceof QedError && error.kind === 'verification')
-        options.onEvidence?.(contradiction(signer, [known, signed], incremental, primitives.hash));
+        onEvidence?.(contradiction(log, [known, signed], incremental, primitives.hash));
       throw error;
     }
   }
@@ -222,12 +162,8 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     if (version < since) throw rolledBack(`version ${version} as its latest`, since);
     const known = accepted.get(version) ?? head;
     if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix)))
-      await compare(known, signed, fetchProof, log);
-    if (head === undefined || head.snapshot.version < version) {
-      const saved = await save(signed, rotations, fetchProof);
-      head = saved.signed;
-      if (saved.followed !== rotations) switchKey(log, saved.followed);
-    }
+      await compare(known, signed, fetchProof);
+    if (head === undefined || head.snapshot.version < version) head = await save(signed, fetchProof);
     accepted.set(version, signed);
   }
 
@@ -242,46 +178,11 @@ export function createVerifiedHead(options: HeadOptions): VerifiedHead {
     },
     async accept(signed, since, fetchProof, prefix) {
       await open();
-      checkSignature(signed);
-      return mutex.run(async () => {
-        // The key may have been retired while this call waited.
-        const verified = checkSignature(signed);
-        await checkAndAdvance(signed, since, fetchProof, prefix);
-        return verified;
-      });
+      const verified = checkSignature(signed);
+      await mutex.run(() => checkAndAdvance(signed, since, fetchProof, prefix));
+      return verified;
     },
-    follow: (next, chain, proven, fetchProof) =>
-      mutex.run(async () => {
-        const longest = longerChain(rotations, chain);
-        // The key may have been retired, and the head advanced, since the rotations were proven.
-        checkSignedSnapshot(proven, { log: keyAfter(next, longest) }, primitives);
-        if (head) await compare(head, proven, fetchProof, next);
-        const newest = head && head.snapshot.version > proven.snapshot.version ? head : proven;
-        const saved = await save(newest, longest, fetchProof);
-        head = saved.signed;
-        switchKey(next, saved.followed);
-      }),
   };
-}
-
-/** Throws unless one chain extends the other. Returns `own` if they are equal. */
-function longerChain(
-  own: readonly LoggedRotation[],
-  other: readonly LoggedRotation[],
-): readonly LoggedRotation[] {
-  if (own.some(({ next }, i) => other[i] && !isSameKey(next, other[i].next)))
-    throw new QedError('consistency-mismatch', 'the log key was rotated to two different keys');
-  return other.length > own.length ? other : own;
-}
-
-export function readSaved(
-  saved: unknown,
-  { verify }: Primitives,
-): { readonly signed: SignedSnapshot; readonly followed: readonly LoggedRotation[] } {
-  const hasRotations = typeof saved === 'object' && saved !== null && 'rotations' in saved;
-  if (!hasRotations) return { signed: parseSignedSnapshot(saved), followed: [] };
-  const { rotations, ...signed } = saved;
-  return { signed: parseSignedSnapshot(signed), followed: openRotations({ rotations }, verify) };
 }
 
 /** Throws unless one snapshot extends the other. */

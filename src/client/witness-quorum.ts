@@ -51,16 +51,14 @@ const WAIT_MS = 50;
 const TIMES_MAX = 64;
 
 export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTrackerOptions): QuorumTracker {
-  /** Not reused after a key rotation, because saved proofs include it. */
-  let newest: { readonly signed: SignedSnapshot; readonly keyId: number } | undefined;
+  let newest: SignedSnapshot | undefined;
   const times = new Map<number, { readonly time: number; readonly signed: SignedSnapshot }>();
 
   function record(signed: SignedSnapshot, time: number): SignedSnapshot {
     const { version } = signed.snapshot;
-    if (newest?.keyId !== trust.log.id) times.clear();
     // A future time would hide the correct ones that follow it.
     for (const [key, known] of times) if (known.time * 1000 > now() + SKEW_MS) times.delete(key);
-    if (version >= (newest?.signed.snapshot.version ?? 0)) newest = { signed, keyId: trust.log.id };
+    if (version >= (newest?.snapshot.version ?? 0)) newest = signed;
     if (time >= (times.get(version)?.time ?? 0)) times.set(version, { time, signed });
     if (times.size > TIMES_MAX) times.delete(Math.min(...times.keys()));
     return signed;
@@ -111,8 +109,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
       const { version } = signed.snapshot;
       const time = quorumTimeOf(signed);
       if (time !== undefined) return time === null ? null : quorumFor(version, record(signed, time));
-      if (newest?.keyId === trust.log.id && version < newest.signed.snapshot.version)
-        return quorumFor(version, newest.signed);
+      if (newest && version < newest.snapshot.version) return quorumFor(version, newest);
       return pollQuorum(version, source);
     },
   };

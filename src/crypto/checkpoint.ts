@@ -14,15 +14,7 @@ import { decodeBase64, decodeDecimal, encodeBase64, encodeDecimal, isSize, readU
 import { portableVerify, type Verify } from './ed25519.ts';
 import { DIGEST_BYTES } from './hash.ts';
 import { openNote, parseNote, verifySignatures } from './note.ts';
-import {
-  checkName,
-  COSIGNER_KEY,
-  formatVkey,
-  isName,
-  LOG_KEY,
-  type RetiredCheckpoint,
-  type Verifier,
-} from './vkey.ts';
+import { checkName, COSIGNER_KEY, isName, LOG_KEY, type Verifier } from './vkey.ts';
 
 export interface Checkpoint {
   /** The name of the log, and of its key. */
@@ -44,7 +36,7 @@ const EMPTY_TREE_ROOT = '47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=';
 
 /**
  * Returns the checkpoint in a note. Throws unless the log's key has signed the note and the origin
- * is the log's name. The signature of a retired key is not enough: see retired-key.ts.
+ * is the log's name.
  */
 export function openCheckpoint(
   note: string | Uint8Array,
@@ -54,7 +46,7 @@ export function openCheckpoint(
   if (log.type !== LOG_KEY) {
     throw new QedError('key-malformed', `${log.name} is a cosigner key, not a log key`);
   }
-  const checkpoint = openRetired(note, log, verify) ?? parseCheckpoint(openNote(note, [log], verify).text);
+  const checkpoint = parseCheckpoint(openNote(note, [log], verify).text);
   if (checkpoint.origin !== log.name) {
     throw new QedError('origin-mismatch', `the checkpoint origin does not match the signing key ${log.name}`);
   }
@@ -65,32 +57,6 @@ export function openCheckpoint(
       'the checkpoint has size 0, but not the root of an empty tree',
     );
   return checkpoint;
-}
-
-export function keyRetired({ size, key }: RetiredCheckpoint): QedError {
-  return new QedError(
-    'key-retired',
-    `cannot verify the checkpoint of size ${size}: it is signed only by the retired key ${formatVkey(key)}`,
-    {
-      hint: 'A node or archive must prove it to be a prefix of the log. For a saved file: qed client verify --confirm-with URL.',
-    },
-  );
-}
-
-/** Undefined unless only a retired key has signed the note. Throws unless `log` accepts that. */
-function openRetired(note: string | Uint8Array, log: Verifier, verify: Verify): Checkpoint | undefined {
-  if (!log.earlier || log.earlier.length === 0) return undefined;
-  const { text, signatures } = parseNote(note);
-  if (signatures.some(({ name, id }) => name === log.name && id === log.id)) return undefined;
-  for (const { verifier, sizeMax } of log.earlier) {
-    if (verifySignatures(text, signatures, [verifier], verify).length === 0) continue;
-    const checkpoint = parseCheckpoint(text);
-    if (checkpoint.size > sizeMax) continue;
-    const retired = { ...checkpoint, key: verifier, note };
-    if (!log.acceptsRetired?.(retired)) throw keyRetired(retired);
-    return checkpoint;
-  }
-  return undefined;
 }
 
 /**

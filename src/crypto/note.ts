@@ -65,10 +65,7 @@ function unsigned(signatures: readonly NoteSignature[], verifiers: readonly Veri
     const names = verifiers.map(({ name }) => name).join(', ');
     return new QedError('note-unsigned', `the note is not signed by the trusted key of ${names}`);
   }
-  return new QedError(
-    'note-unsigned',
-    `the note is signed by an untrusted key for ${known.name} (see docs/guides/keys.md if it was rotated)`,
-  );
+  return new QedError('note-unsigned', `the note is signed by an untrusted key for ${known.name}`);
 }
 
 /**
@@ -129,11 +126,6 @@ export function addSignatures(note: string, lines: string): string {
   const merged = new Map(signatures.map((signature) => [lineKey(signature), signature]));
   for (const signature of parseSignatures(lines)) merged.set(lineKey(signature), signature);
   return formatNote(text, [...merged.values()]);
-}
-
-/** Adds the signature lines of `other`, which must be a note with the same text. */
-export function mergeNotes(note: string, other: string): string {
-  return addSignatures(note, other.slice(parseNote(other).text.length + 1));
 }
 
 /**

@@ -1,12 +1,10 @@
 // Signs checkpoints with a log key and cosigns them with a node key. Signers format the message
-// themselves, so they cannot sign arbitrary text. A log key also signs rotation and succession
-// notes.
+// themselves, so they cannot sign arbitrary text.
 import { type KeyObject } from 'node:crypto';
 import { formatCheckpoint, type Checkpoint } from './checkpoint.ts';
 import { publicKeyOf, sign } from './ed25519-node.ts';
 import { concat, encodeU64, encodeUtf8 } from './encoding.ts';
 import { cosignedMessage, formatNote, formatSignature } from './note.ts';
-import { formatRotation } from './rotation.ts';
 import { COSIGNER_KEY, createVerifier, formatVkey, LOG_KEY, type Verifier } from './vkey.ts';
 
 export interface LogSigner {
@@ -37,17 +35,6 @@ export function createLogSigner(origin: string, privateKey: KeyObject): LogSigne
       return formatNote(text, [{ ...verifier, signature: sign(privateKey, encodeUtf8(text)) }]);
     },
   };
-}
-
-/** Signs a key rotation note with both keys (rotation.ts). */
-export function signRotation(origin: string, oldKey: KeyObject, newKey: KeyObject, until: number): string {
-  const [old, next] = [oldKey, newKey].map((key) => createVerifier(origin, LOG_KEY, publicKeyOf(key)));
-  const text = formatRotation({ old: old!, next: next!, until });
-  const lineOf = (verifier: Verifier, key: KeyObject) => ({
-    ...verifier,
-    signature: sign(key, encodeUtf8(text)),
-  });
-  return formatNote(text, [lineOf(old!, oldKey), lineOf(next!, newKey)]);
 }
 
 /**

@@ -7,7 +7,15 @@
 // of one type is never accepted as one of another.
 import { sha256 } from '@noble/hashes/sha2.js';
 import { QedError } from '../base/errors.ts';
-import { concat, decodeBase64, encodeBase64, encodeHex, encodeUtf8, isUnicode } from './encoding.ts';
+import {
+  concat,
+  decodeBase64,
+  encodeBase64,
+  encodeHex,
+  encodeUtf8,
+  equalBytes,
+  isUnicode,
+} from './encoding.ts';
 import { checkPublicKey } from './ed25519.ts';
 
 /** A log key, which signs the note text as is. */
@@ -27,33 +35,16 @@ export interface Verifier {
   readonly id: number;
   readonly type: KeyType;
   readonly publicKey: Uint8Array;
-  /** Keys that the log had before this one, the latest first. See log-key.ts. */
-  readonly earlier?: readonly RetiredKey[] | undefined;
-  /** Whether a checkpoint of a retired key counts. Default: no. Set only by retired-key.ts. */
-  readonly acceptsRetired?: ((checkpoint: RetiredCheckpoint) => boolean) | undefined;
-}
-
-/** A checkpoint that a retired key has signed, and the current key has not. */
-export interface RetiredCheckpoint {
-  readonly origin: string;
-  readonly size: number;
-  readonly root: Uint8Array;
-  readonly key: Verifier;
-  readonly note: string | Uint8Array;
-}
-
-export interface RetiredKey {
-  readonly verifier: Verifier;
-  /** The log's size at the rotation. No signature covers it, so it only ever rejects. */
-  readonly sizeMax: number;
-  /** The rotation note that retired this key (rotation.ts). */
-  readonly event: Uint8Array;
 }
 
 export function createVerifier(name: string, type: KeyType, publicKey: Uint8Array): Verifier {
   checkName(name);
   checkPublicKey(publicKey);
   return { name, id: keyId(name, type, publicKey), type, publicKey };
+}
+
+export function isSameKey(a: Verifier, b: Verifier): boolean {
+  return a.name === b.name && a.type === b.type && equalBytes(a.publicKey, b.publicKey);
 }
 
 export function formatVkey({ name, id, type, publicKey }: Verifier): string {

@@ -7,8 +7,6 @@ import { type Feature } from './feature.ts';
 import { gatewayRoutes } from './gateway-ranges/routes.ts';
 import { rulesRoute } from './label-rules/routes.ts';
 import { purgeService } from './retention/purge.ts';
-import { rotateRoute, rotationsRoute } from './rotation/routes.ts';
-import { rotationService } from './rotation/service.ts';
 import { retentionRoute } from './retention/routes.ts';
 import { tokenRoute } from './viewer-tokens/routes.ts';
 import { tokenResolver } from './viewer-tokens/token.ts';
@@ -18,7 +16,6 @@ export const FEATURES: readonly Feature[] = [
   { adminRoutes: eraseRoute },
   { adminRoutes: rulesRoute },
   { service: purgeService, adminRoutes: retentionRoute },
-  { service: rotationService, adminRoutes: rotateRoute, routes: rotationsRoute },
   { routes: gatewayRoutes },
   { routes: tokenRoute, tokenResolver },
   { routes: directoryRoutes },

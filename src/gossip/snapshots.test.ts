@@ -123,12 +123,12 @@ it.each<[string, string]>([
   expect(middle.gossip.stats()).toMatchObject({ rejected: 1, accepted: 1 });
 });
 
-it('ignores an unknown key, which may be a rotated one', async () => {
+it('rejects another key with the same origin', async () => {
   const { middle, end, send } = await chain();
   await send(formatLine(snapshotOf(impostor, 7)));
   await send(line);
   expect(kinds(end)).toEqual(['new 7']);
-  expect(middle.gossip.stats()).toMatchObject({ rejected: 0, ignored: 1, accepted: 1 });
+  expect(middle.gossip.stats()).toMatchObject({ rejected: 1, accepted: 1 });
   expect(snapshotTopic(impostor.trust.log)).toBe(snapshotTopic(log.trust.log));
 });
 
@@ -139,16 +139,22 @@ it('ignores a snapshot that is padded with signature lines', async () => {
   expect(end.received.map((one) => one.line)).toEqual([line]);
 });
 
-it('sends a joining node the snapshots that did not arrive over gossip', async () => {
+it('sends a joining node the snapshots that did not arrive over gossip, but accepts no forged one', async () => {
   const network = memoryNetwork();
   const [agent, node] = [network.open(), network.open()];
   const verifying = { trust: log.trust, primitives: NATIVE };
-  joinSnapshots(agent, { ...verifying, now: () => 0, receive: () => undefined, heads: () => [honest] });
+  joinSnapshots(agent, {
+    ...verifying,
+    now: () => 0,
+    receive: () => undefined,
+    heads: () => [snapshotOf(impostor, 7), honest],
+  });
   const shown: SignedSnapshot[] = [];
   subscribeHeads(node, { ...verifying, receive: (one) => void shown.push(one) });
   await node.dial(agent.addresses()[0]!);
   await until('the snapshot is delivered', () => shown.length > 0);
   expect(shown[0]).toEqual(honest);
+  expect(node.stats().rejected).toBeGreaterThan(0);
 });
 
 it('parses only the canonical encoding', () => {

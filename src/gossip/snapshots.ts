@@ -1,8 +1,8 @@
 // Distributes signed snapshots over gossip, one topic per log. Each message is one line of
 // canonical JSON.
 //
-// The topic is `qed/snapshots/v1/<origin>` and is unaffected by key rotation. A message is
-// forwarded if it is signed by the log's key and is one of:
+// The topic is `qed/snapshots/v1/<origin>`. A message is forwarded if it is signed by the log's key
+// and is one of:
 // - a new snapshot;
 // - a conflicting snapshot for a known version, which is evidence of a fork;
 // - a periodic repeat of the latest snapshot, which serves as a heartbeat;
@@ -12,17 +12,13 @@
 //
 // A starting node must discover what the log has already signed, so each member sends its latest
 // snapshot to new peers on a separate topic, `qed/heads/v1/…`. It is separate so that agents
-// cannot mistake an old snapshot for a heartbeat. A second line lists the key rotations, because
-// a rolled-back node, or an agent that is shown a fork, may not know the current key.
+// cannot mistake an old snapshot for a heartbeat.
 import { formatSignedSnapshot, parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { contradict, Recent } from '../protocol/snapshot-conflicts.ts';
-import { isCurrent, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
-import { openRotations, rotationsJson } from '../protocol/system-events/rotation.ts';
+import { checkSignedSnapshot, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
-import { keyAfter, rotationsOf, type LoggedRotation } from '../crypto/log-key.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
 import { type Gossip, type Message, type Verdict } from './gossip.ts';
 
 /** A received snapshot with a valid log signature. */
@@ -62,10 +58,7 @@ export interface Snapshots {
 const REPEAT_MS = 1_000;
 /** Delay before sending to a new peer, which cannot receive messages immediately. */
 const SEND_HEAD_DELAY_MS = 250;
-/**
- * Peers that were connected before a rotation ignore the new key until they receive a head. Agents
- * always resend their heads, which reveals a split view even if the log does not gossip.
- */
+/** Agents resend their heads, which reveals a split view even if the log does not gossip. */
 const RESEND_HEAD_MS = 10_000;
 /**
  * Anyone can append signature lines, and stores keep the first copy. A page of 256 snapshots must
@@ -78,8 +71,6 @@ const KNOWN_MAX = 4_096;
 const STATES_MAX = 4;
 /** Maximum authors that may add cosignatures to one snapshot. */
 const AUTHORS_MAX = 16;
-/** Number of the latest rotations that accompany a head. Bounds its size and verification cost. */
-const HEAD_ROTATIONS_MAX = 16;
 
 interface CachedSnapshot {
   signedSnapshot: SignedSnapshot;
@@ -97,73 +88,23 @@ function headTopic(log: Verifier): string {
   return `qed/heads/v1/${log.name}`;
 }
 
+interface HeadOptions extends Pick<SnapshotsOptions, 'trust' | 'primitives'> {
+  readonly receive: (head: SignedSnapshot, author: string) => void;
+}
+
 /** Subscribes to each peer's latest snapshot. Returns an unsubscribe function. */
 export function subscribeHeads(
   gossip: Gossip,
-  { trust, primitives, receive, onRotations }: Pick<SnapshotsOptions, 'trust' | 'primitives'> & HeadReceiver,
+  { trust: { log }, primitives, receive }: HeadOptions,
 ): () => void {
-  const linesOf = ({ data }: Message): readonly string[] => (decodeUtf8(data) ?? '').split('\n');
-
-  function readRotations(chain = '{}'): readonly LoggedRotation[] {
-    const json: unknown = JSON.parse(chain);
-    const list = fieldOf(json, 'rotations');
-    if (!Array.isArray(list) || list.length > HEAD_ROTATIONS_MAX) return [];
-    return openRotations(json, primitives.verify);
-  }
-
-  /** Undefined unless signed by the node's key, or by a key that has replaced it. */
-  function read(message: Message): readonly [SignedSnapshot, readonly LoggedRotation[]] | undefined {
-    const [line = '', chain] = linesOf(message);
-    const head = parseLine(line);
-    if (isByLog(head, trust.log, primitives)) return [head, []];
-    const rotations = readRotations(chain);
-    return isByLog(head, keyAfter(trust.log, rotations), primitives) ? [head, rotations] : undefined;
-  }
-
-  /**
-   * The rotations whose new key has signed the head or the next rotation. Never throws, since nodes
-   * forward unread lists.
-   */
-  function rotationsInUse(message: Message): readonly LoggedRotation[] {
-    const [line = '', chain] = linesOf(message);
-    try {
-      const rotations = readRotations(chain);
-      const last = rotations.at(-1);
-      return last && isByLog(parseLine(line), last.next, primitives) ? rotations : rotations.slice(0, -1);
-    } catch {
-      return [];
-    }
-  }
-
-  return gossip.subscribe(headTopic(trust.log), {
+  const headOf = ({ data }: Message) => parseLine(decodeUtf8(data) ?? '');
+  return gossip.subscribe(headTopic(log), {
     validate(message) {
-      onRotations?.(rotationsInUse(message));
-      return read(message) ? 'accept' : 'ignore';
+      checkSignedSnapshot(headOf(message), { log }, primitives);
+      return 'accept';
     },
-    receive(message) {
-      const found = read(message);
-      if (found) receive?.(found[0], message.author, found[1]);
-    },
+    receive: (message) => receive(headOf(message), message.author),
   });
-}
-
-/**
- * False unless signed by the current key, since either side may have missed a rotation. Throws if
- * the snapshot is invalid.
- */
-function isByLog(signedSnapshot: SignedSnapshot, log: Verifier, primitives: Primitives): boolean {
-  try {
-    return isCurrent(signedSnapshot, log, primitives);
-  } catch (error) {
-    if (error instanceof QedError && error.code === 'note-unsigned') return false;
-    throw error;
-  }
-}
-
-interface HeadReceiver {
-  readonly receive?: (head: SignedSnapshot, author: string, rotations: readonly LoggedRotation[]) => void;
-  /** Receives each peer's rotations, even if they do not include the trusted key. */
-  readonly onRotations?: (rotations: readonly LoggedRotation[]) => void;
 }
 
 export function formatLine(signedSnapshot: SignedSnapshot): string {
@@ -191,7 +132,6 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   const known = new Recent<readonly CachedSnapshot[]>(KNOWN_MAX);
   let newest: SignedSnapshot | undefined;
   let isClosed = false;
-  let partFrom = 0;
   /** The result of `validate` for each message, which `receive` needs afterwards. */
   const validated = new WeakMap<Message, Received>();
 
@@ -207,20 +147,7 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   async function sendHeads(): Promise<void> {
     if (isClosed) return;
     const lines = new Set([newest, ...heads()].flatMap((one) => (one ? [formatLine(one)] : [])));
-    const chains = nextChains().map((rotations) => JSON.stringify(rotationsJson(rotations)));
-    const messages = [...lines].flatMap((line) => chains.map((chain) => encodeUtf8(`${line}\n${chain}`)));
-    await Promise.all(messages.map((message) => gossip.publish(headTopic(trust.log), message)));
-  }
-
-  /** The latest rotations, and each part of the earlier ones in turn: a fork may begin at any. */
-  function nextChains(): readonly ReturnType<typeof rotationsOf>[] {
-    const all = rotationsOf(trust.log);
-    const earlier = all.length - HEAD_ROTATIONS_MAX;
-    if (earlier <= 0) return [all];
-    const from = partFrom < earlier ? partFrom : 0;
-    // Parts overlap, because the last rotation of a part does not count.
-    partFrom = from + HEAD_ROTATIONS_MAX - 1;
-    return [all.slice(earlier), all.slice(from, from + HEAD_ROTATIONS_MAX)];
+    await Promise.all([...lines].map((line) => gossip.publish(headTopic(trust.log), encodeUtf8(line))));
   }
 
   gossip.onListener(() => {
@@ -228,9 +155,8 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
     setTimeout(() => void sendHeads().catch(() => undefined), SEND_HEAD_DELAY_MS).unref();
   });
 
-  const resend = setInterval(() => {
-    if (options.heads || trust.log.earlier?.length) void sendHeads().catch(() => undefined);
-  }, RESEND_HEAD_MS).unref();
+  const resend =
+    options.heads && setInterval(() => void sendHeads().catch(() => undefined), RESEND_HEAD_MS).unref();
 
   /** Whether a copy of a known snapshot should be forwarded. */
   function shouldForward(
@@ -262,7 +188,7 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
     const signedSnapshot = parseLine(line);
     const states = known.get(signedSnapshot.snapshot.version) ?? [];
     const found = states.find((one) => !contradict(one.signedSnapshot, signedSnapshot));
-    if (found?.line !== line && !isByLog(signedSnapshot, trust.log, primitives)) return 'ignore';
+    if (found?.line !== line) checkSignedSnapshot(signedSnapshot, { log: trust.log }, primitives);
     if (found) {
       if (!shouldForward(found, signedSnapshot, author)) return 'ignore';
       Object.assign(found, { signedSnapshot, line, receivedAt: now() });

@@ -45,8 +45,7 @@ describe('authorization', () => {
     ],
     verify: [
       { method: 'POST', url: '/proofs/incremental' },
-      { method: 'POST', url: '/proofs/label', body: { kind: 2 } },
-      ...['/snapshots/latest', '/snapshots/0', '/checkpoint', '/rotations'].map((url) => ({
+      ...['/snapshots/latest', '/snapshots/0', '/checkpoint'].map((url) => ({
         url,
       })),
     ],
@@ -55,7 +54,7 @@ describe('authorization', () => {
       { url: '/events?detail=headers' },
       { method: 'POST', url: '/proofs/label', body: { label: 'a', limit: 0 } },
     ],
-    admin: ['/erasures', '/retention', '/rotate'].map((url) => ({ method: 'POST', url })),
+    admin: ['/erasures', '/retention'].map((url) => ({ method: 'POST', url })),
     anyone: ['/info', '/info/shards', '/healthcheck', '/openapi.json', '/nothing'].map((url) => ({
       url,
     })),

@@ -33,13 +33,12 @@ export interface HealthWatch {
 }
 
 /**
- * `lagError` reports an unfinished catch-up, `keyError` a missing signing key, and `unavailable` a
- * transient condition that would fail an append (readiness.ts).
+ * `lagError` reports an unfinished catch-up, and `unavailable` a transient condition that would
+ * fail an append (readiness.ts).
  */
 export function watchHealth(
   onFailure: (error: QedError) => void,
   lagError: () => QedError | undefined = () => undefined,
-  keyError: () => QedError | undefined = () => undefined,
   unavailable: () => QedError | undefined = () => undefined,
 ): HealthWatch {
   let failedWrite: QedError | undefined;
@@ -55,19 +54,19 @@ export function watchHealth(
 
   return {
     status() {
-      const stateError = corruption ?? failedWrite ?? held ?? lagError() ?? keyError();
+      const stateError = corruption ?? failedWrite ?? held ?? lagError();
       const error = stateError ?? unavailable();
       return { isReady: error === undefined, error, isStateUsable: stateError === undefined, warning };
     },
     checkWritable() {
-      const error = corruption ?? failedWrite ?? held ?? keyError();
+      const error = corruption ?? failedWrite ?? held;
       if (error) throw error;
     },
     checkReadable() {
       if (corruption) throw corruption;
     },
     checkSigning() {
-      const error = corruption ?? held ?? keyError();
+      const error = corruption ?? held;
       if (error) throw error;
     },
     reportReadError(error) {

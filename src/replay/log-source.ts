@@ -69,8 +69,6 @@ export interface LogSource {
   readonly headers?: HeaderReader | undefined;
   /** Needs `headers`. Without it, payloads are neither checked nor counted. */
   readonly payloads?: PayloadReader | undefined;
-  /** The published rotation notes by version. If given, it must list every logged rotation. */
-  readonly rotations?: () => Promise<ReadonlyMap<number, Uint8Array>>;
   /** Random access to the head's tree, for evidence. */
   readonly tree?: Tree;
   /**
@@ -86,10 +84,4 @@ export interface ArchivedEntries {
   readonly read: (from: number, to: number) => Promise<Uint8Array | undefined>;
   /** Disables this copy after a verification failure. */
   readonly distrust: (error: unknown) => void;
-}
-
-export function payloadsByVersion(
-  rows: readonly { readonly version: number; readonly event: Uint8Array }[],
-): ReadonlyMap<number, Uint8Array> {
-  return new Map(rows.map(({ version, event }) => [version, event]));
 }

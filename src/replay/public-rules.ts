@@ -1,18 +1,9 @@
 // The rules that need only public data. header-rules.ts and payload-rules.ts have the others.
 import { QedError, type ErrorCode } from '../base/errors.ts';
 import { equalBytes, readU64 } from '../crypto/encoding.ts';
-import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { shapeViolation } from '../protocol/batch-rules.ts';
 import { type Evidence } from '../protocol/evidence/evidence.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import {
-  decodeEntry,
-  ENTRY_BYTES,
-  ENTRY_KIND_AT,
-  ENTRY_TIME_AT,
-  type Entry,
-} from '../trees/history/entry.ts';
-import { type LogSource } from './log-source.ts';
+import { decodeEntry, ENTRY_BYTES, ENTRY_TIME_AT, type Entry } from '../trees/history/entry.ts';
 import { type ReplayBatch } from './segments.ts';
 
 /** Rules that only data under the log's signature can violate. */
@@ -32,7 +23,6 @@ const SIGNED_RULES = [
 export type Rule =
   | (typeof SIGNED_RULES)[number]
   | 'history-root'
-  | 'unlisted-rotation'
   | 'unlogged-erasure'
   | 'withheld'
   | 'erasure-time'
@@ -88,28 +78,6 @@ export function checkBatches(
     if (shape !== undefined)
       return violation('batch-shape', version, 'log-invalid', `the batch from version ${version} ${shape}`);
     previous = entry;
-  }
-  return undefined;
-}
-
-/** Readers without a key learn the current log key from the published list. */
-export async function checkRotations(
-  { rotations }: Pick<LogSource, 'rotations'>,
-  hash: Hash,
-  batches: readonly Pick<ReplayBatch, 'versionFirst' | 'entries'>[],
-): Promise<Violation | undefined> {
-  const logged = batches.filter(({ entries }) => entries[ENTRY_KIND_AT] === KIND.rotation);
-  if (!rotations || logged.length === 0) return undefined;
-  const listed = await rotations();
-  for (const { versionFirst: version, entries } of logged) {
-    const note = listed.get(version);
-    if (note && equalBytes(hash.digest(note), entries.subarray(0, DIGEST_BYTES))) continue;
-    return violation(
-      'unlisted-rotation',
-      version,
-      'proof-malformed',
-      `the rotation event at version ${version} is missing from the list of rotations`,
-    );
   }
   return undefined;
 }

@@ -19,7 +19,7 @@ import {
   type PayloadCheck,
 } from './payload-rules.ts';
 import { earlierEntry, type Mismatch, type Replica } from './replica.ts';
-import { checkBatches, checkRotations, timeOf, violation, type Violation } from './public-rules.ts';
+import { checkBatches, timeOf, violation, type Violation } from './public-rules.ts';
 import {
   endOf,
   entriesOf,
@@ -109,18 +109,18 @@ interface SegmentContext extends ReplayOptions {
 /** Each stage covers only the versions before the violation of the previous one. */
 async function replaySegment(context: SegmentContext): Promise<Progress | Violation> {
   const { source, into, segment, appended, signal } = context;
-  const before = (invalid: Violation | undefined) =>
-    segment.batches.filter((batch) => endOf(batch) <= (invalid?.version ?? segment.to));
   let invalid = checkBatches(segment.batches, into.last);
-  invalid = (await checkRotations(source, into.view.hash, before(invalid))) ?? invalid;
   const checked = await checkEvents(context, invalid?.version ?? segment.to);
   invalid = checked.invalid ?? invalid;
 
   const itemsOf = (from: number, to: number) => checked.items.slice(from - segment.from, to - segment.from);
-  const batches = before(invalid).map((batch) => ({
-    ...batch,
-    headers: itemsOf(batch.versionFirst, endOf(batch)).map(({ header }) => header),
-  }));
+  const end = invalid?.version ?? segment.to;
+  const batches = segment.batches
+    .filter((batch) => endOf(batch) <= end)
+    .map((batch) => ({
+      ...batch,
+      headers: itemsOf(batch.versionFirst, endOf(batch)).map(({ header }) => header),
+    }));
   const { systemEvents } = checked;
   await context.beforeApply?.();
   signal?.throwIfAborted();

@@ -6,7 +6,7 @@ import { TILE_WIDTH } from '../trees/history/position.ts';
 import { type LogSource } from './log-source.ts';
 import { type Tree } from './tile-reader.ts';
 
-export interface TileSourceOptions extends Pick<LogSource, 'headers' | 'payloads' | 'rotations'> {
+export interface TileSourceOptions extends Pick<LogSource, 'headers' | 'payloads'> {
   /** A tree that extends the replayed one, if possible to this version. */
   readonly newestTree?: ((version: number) => Promise<Tree>) | undefined;
 }

@@ -32,7 +32,7 @@ const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: st
   {
     allowed: VALID,
     isPublic: true,
-    get: `/checkpoint /snapshots /snapshots/latest /snapshots/:version /rotations
+    get: `/checkpoint /snapshots /snapshots/latest /snapshots/:version
       /gateways /gateways/:range`,
     post: '/proofs/incremental /proofs/label',
   },
@@ -54,7 +54,7 @@ const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: st
   {
     allowed: ADMINS,
     get: '/keys /members /alerts /trace',
-    post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules /rotate
+    post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules
       /join /leave /transfer-leadership /drills/delay /drills/cut`,
   },
 ];
@@ -173,8 +173,6 @@ describe.each([true, false])('with readsNeedKey = %s', (isRequired) => {
     }
     await expectQuery([...acme, 'label-token'], { tenant: 'acme', label: 'a' });
     await expectQuery(acme, { tenant: 'acme', chains: [{ label: 'a' }, { label: 'b' }] });
-    await expectQuery(isRequired ? VALID : EVERYONE, { kind: KIND.rotation });
-    await expectQuery(acme, { tenant: 'acme', kind: KIND.rotation });
     await expectQuery([...AUDITORS, 'append', 'erase'], { kind: KIND['tenant-secret'] });
     for (const kind of Object.values(KIND).filter((one) => one >= KIND['tenant-secret']))
       await expectQuery(AUDITORS, { chains: [{ label: 'a' }, { kind }] });

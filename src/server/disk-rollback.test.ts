@@ -12,18 +12,12 @@ import {
   withTestCluster,
   type TestCluster,
 } from '../../testutils/fixtures/servers.ts';
-import { keyOfSeed, NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
+import { NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { openChain } from '../protocol/system-events/rotation.ts';
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { parsePolicy } from '../crypto/policy.ts';
-import { sign } from '../crypto/ed25519-node.ts';
-import { readPrivateKey } from '../crypto/keys.ts';
-import { keyAfter } from '../crypto/log-key.ts';
-import { formatNote, parseNote } from '../crypto/note.ts';
-import { signRotation } from '../crypto/signer.ts';
 import { parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { type Gossip } from '../gossip/gossip.ts';
 import { openGossip, portOf } from '../gossip/open.ts';
@@ -163,23 +157,13 @@ async function keyOf(cluster: TestCluster): Promise<Verifier> {
   return parseVkey((JSON.parse(text) as { vkey: string }).vkey);
 }
 
-it.each(['the same key', 'a later key', 'a key that was retired since'])(
-  'does not fork if a gossip member has a snapshot of %s',
-  (signer) =>
-    withTestCluster(async (cluster) => {
-      const seen = await rollBackSingleNode(cluster);
-      const first = await keyOf(cluster);
-      const old = readPrivateKey(join(cluster.path, 'log_key.pem'), undefined);
-      const event = encodeUtf8(signRotation(first.name, old, keyOfSeed(2), 0));
-      const log = signer === 'the same key' ? first : keyAfter(first, openChain([{ version: 5, event }]));
-      const { text } = parseNote(seen.checkpoint);
-      const resigned = formatNote(text, [{ ...log, signature: sign(keyOfSeed(2), encodeUtf8(text)) }]);
-      const head = signer === 'a later key' ? { ...seen, checkpoint: resigned } : seen;
-      await withMember(log, head, async (address) =>
-        expectRejection(await cluster.start('a', { gossip: { ...anyPort, join: [address] } })),
-      );
-    }),
-);
+it('does not fork if a gossip member has a newer snapshot', () =>
+  withTestCluster(async (cluster) => {
+    const seen = await rollBackSingleNode(cluster);
+    await withMember(await keyOf(cluster), seen, async (address) =>
+      expectRejection(await cluster.start('a', { gossip: { ...anyPort, join: [address] } })),
+    );
+  }));
 
 it('does not count a gossip peer that it was not told to join as a response', () =>
   withTestCluster(async (cluster) => {

@@ -1,5 +1,5 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { cpSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   add,
@@ -12,17 +12,13 @@ import {
 } from '../../testutils/fixtures/servers.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
-import { found, until } from '../../testutils/fixtures/wait-until.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { restore } from '../node/recovery/restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { findOpenEpoch } from '../consensus/etcd/registration.ts';
-import { createByteMac } from '../node/startup/join-mac.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
-import { QedError } from '../base/errors.ts';
-import { rotateKey } from '../features/rotation/service.ts';
 import { TABLES } from '../features/tables.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 
@@ -40,15 +36,6 @@ function withEtcd(work: (cluster: TestCluster, etcd: TestEtcd, on: Partial<Serve
 async function untilAdded(server: Server, event: string): Promise<void> {
   await until(`${event} is added`, async () => (await add(server, event)).status === 201);
 }
-
-/** Retries, because a read times out if etcd needs a second on a busy machine. */
-const rotate = ({ node }: Server) =>
-  found('a rotation step', () =>
-    rotateKey(node, { until: 0 }).catch((error: unknown) => {
-      if (error instanceof QedError && error.code === 'no-leader') return undefined;
-      throw error;
-    }),
-  );
 
 const itHere = itUnless(etcdMissing);
 
@@ -313,79 +300,5 @@ itHere('rejects a recovered node once the recovery of another has replaced its c
     expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
     await untilAdded(await cluster.start('a', lost), 'two');
     expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
-  }),
-);
-
-itHere('rotates the key on etcd, and needs the old key until the log is migrated', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
-    await untilAdded(a, 'one');
-    expect(await rotate(b)).toMatchObject({ kind: 'made' });
-    // Rejected until the two nodes are connected.
-    await until('it is rotated', () =>
-      rotateKey(b.node, { until: Date.now() }).then(
-        ({ kind }) => kind === 'rotated',
-        () => false,
-      ),
-    );
-    await untilAdded(a, 'two');
-    const { vkey } = b.node.identity.signer;
-    await until('both have it', () => [a, b].every((one) => has(one, 'two')));
-    for (const { node } of [a, b]) expect(node.identity.signer.vkey).toBe(vkey);
-
-    // Later nodes discover the cluster by the old key and sign with the new one.
-    await cluster.stop(a);
-    const others = [await cluster.start('a', on), await cluster.start('c', on)];
-    await untilAdded(others[1]!, 'three');
-    await until('both have it', () => others.every((one) => isReady(one) && has(one, 'three')));
-    for (const { node } of others) expect(node.identity.signer.vkey).toBe(vkey);
-    await cluster.stop(b, ...others);
-
-    const oldKey = join(cluster.path, 'log_key.pem');
-    renameSync(oldKey, `${oldKey}.away`);
-    await expect(cluster.start('a', on)).rejects.toMatchObject({ code: 'node-mismatch' });
-    renameSync(`${oldKey}.away`, oldKey);
-
-    const away = await cluster.start('a', { ...on, engine: 'embedded', isMoved: true });
-    await untilAdded(away, 'four');
-    await cluster.stop(away);
-    // The old prefix is sealed with the retired key, which must not authenticate new records.
-    await expect(cluster.start('a', { ...on, isMoved: true })).rejects.toThrow('retired key');
-    rmSync(oldKey);
-    const etcd = { ...on.etcd!, prefix: 'elsewhere' };
-    const back = await cluster.start('a', { ...on, etcd, isMoved: true });
-    await untilAdded(back, 'five');
-    expect(back.node.identity.signer.vkey).toBe(vkey);
-
-    // A rebuild discards the rotations that lead from the deleted key to the current one.
-    const source = await cluster.start('d', { ...on, etcd, ...joining(back) });
-    await until('d catches up', () => isReady(source) && has(source, 'five'));
-    await cluster.stop(back);
-    const rebuilt = await cluster.start('a', { ...on, etcd, ...joining(source), isRebuilt: true });
-    await until('a catches up', () => isReady(rebuilt) && has(rebuilt, 'five'));
-  }),
-);
-
-itHere('authenticates a recovered log with the current key, although the etcd snapshot has the old one', () =>
-  withEtcd(async (cluster, etcd, on) => {
-    const a = await cluster.start('a', on);
-    await untilAdded(a, 'one');
-    const restoreSnapshot = etcd.snapshot();
-    const { origin, signer } = a.node.identity;
-    const retired = { etcd: on.etcd!, origin, mac: createByteMac(signer.currentKey()) };
-    await rotate(a);
-    expect(await rotate(a)).toMatchObject({ kind: 'rotated' });
-    await cluster.stop(a);
-    await restoreSnapshot();
-
-    const logKeyPath = join(cluster.path, 'log_key.pem');
-    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath });
-    expect(await codeOfPromise(findOpenEpoch(retired))).toBe('node-mismatch');
-    const [again, b] = [await cluster.start('a', on), await cluster.start('b', on)];
-    await untilAdded(b, 'two');
-    await cluster.stop(again, b);
-    rmSync(logKeyPath);
-    const [last] = [await cluster.start('a', on), await cluster.start('b', on)];
-    await untilAdded(last, 'three');
   }),
 );

@@ -2,18 +2,9 @@
 import { z } from 'zod';
 import { itWith } from '../../testutils/e2e/harness/find-program.ts';
 import { openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
-import {
-  add,
-  codeOf,
-  has,
-  isReady,
-  joining,
-  probes,
-  withTestCluster,
-} from '../../testutils/fixtures/servers.ts';
+import { add, codeOf, isReady, probes, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type ServerOptions } from './server.ts';
-import { rotateKey } from '../features/rotation/service.ts';
 
 const itWithEtcd = itWith('etcd', 'apt-get install etcd-server');
 let shared: TestEtcd | undefined;
@@ -23,23 +14,6 @@ async function onEtcd(prefix: string): Promise<[TestEtcd, Partial<ServerOptions>
   shared ??= await openEtcd();
   return [shared, { engine: 'etcd', etcd: { endpoints: [shared.url], prefix } }];
 }
-
-itWithEtcd('a node joins and restarts after key rotations', () =>
-  withTestCluster(async (cluster) => {
-    const [, options] = await onEtcd('rotated');
-    const a = await cluster.start('a', options);
-    expect(await add(a, 'first')).toEqual({ status: 201 });
-    await rotateKey(a.node, { until: 0 });
-    await rotateKey(a.node, { until: 0 });
-    for (const event of ['after the join', 'after a restart']) {
-      const b = await cluster.start('b', { ...options, ...joining(a) });
-      await until('b is ready', () => isReady(b) && has(b, 'first'));
-      expect(await add(b, event)).toEqual({ status: 201 });
-      expect(b.node.identity.signer.vkey).toBe(a.node.identity.signer.vkey);
-      await cluster.stop(b);
-    }
-  }),
-);
 
 itWithEtcd('an idle node is not ready while etcd is full, and recovers without a restart', () =>
   withTestCluster(async (cluster) => {

@@ -39,9 +39,9 @@ it('validates the query', async () => {
   });
   const rejected = [
     { chains: [] },
-    { label: 'a', chains: [{ kind: 2 }] },
+    { label: 'a', chains: [{ kind: 1 }] },
     { label: '' },
-    { label: 'a', kind: 2 },
+    { label: 'a', kind: 1 },
     { label: 'a', position: 0 },
     { label: 'a', limit: -1 },
     { label: 'a', limit: 1001 },

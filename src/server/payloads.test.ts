@@ -120,7 +120,4 @@ it('accepts named tenants only with a key, and then needs one for private reads 
     expect(await status('/events?detail=headers')).toBe(401);
     expect(await status('/proofs/label', { kind: 7 })).toBe(401);
     expect(await status('/events/1?detail=entries')).toBe(200);
-    expect(await status('/proofs/label', { kind: 2 })).toBe(200);
-    // A public selector must not reveal the header of another chain's event.
-    expect(await status('/proofs/label', { kind: 2, at: 2, head: 1 })).toBeGreaterThanOrEqual(400);
   }));

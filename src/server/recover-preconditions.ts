@@ -5,13 +5,10 @@ import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { readNext } from '../archive/largest-checkpoint.ts';
 import { type Files } from '../storage/archive-files.ts';
-import { resolveCurrentKey } from '../archive/rotations.ts';
 import { openCheckpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { keyAfter } from '../crypto/log-key.ts';
 import { type PolicyKey } from '../crypto/policy.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { includingRetired } from '../crypto/retired-key.ts';
 import { QedError } from '../base/errors.ts';
 import { parseAddress } from '../http/listen.ts';
 import { type TreeHead } from '../node/safety/fork-guard.ts';
@@ -71,8 +68,7 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
     name: 'archive',
     success: NOTHING_NEWER,
     async run() {
-      const key = await resolveCurrentKey(files, log);
-      const archived = openNote(await readNote(files, CHECKPOINT), key);
+      const archived = openNote(await readNote(files, CHECKPOINT), log);
       const { checkpoint, isCorrupt } = await readNext(files, log);
       if (isCorrupt)
         throw new QedError('busy', `its file ${NEXT} is corrupt, so the log may have signed more`);
@@ -81,20 +77,18 @@ export function archiveCheck(files: Files, log: Verifier): RecoveryCheck {
   };
 }
 
-export function mirrorCheck({ name, checkpoint, rotations }: Mirror, log: Verifier): RecoveryCheck {
+export function mirrorCheck({ name, checkpoint }: Mirror, log: Verifier): RecoveryCheck {
   return {
     name,
     success: NOTHING_NEWER,
-    run: async (signal) => [
-      openNote(await checkpoint(signal), keyAfter(log, (await rotations?.(signal)) ?? [])),
-    ],
+    run: async (signal) => [openNote(await checkpoint(signal), log)],
   };
 }
 
 /** An empty source proves nothing: it may be a wrong path or a volume that is not mounted. */
-function openNote(note: string | undefined, key: Verifier): TreeHead {
+function openNote(note: string | undefined, log: Verifier): TreeHead {
   if (note === undefined) throw new QedError('not-found', 'has no checkpoint');
-  return openCheckpoint(note, includingRetired(key), nativeVerify);
+  return openCheckpoint(note, log, nativeVerify);
 }
 
 /**

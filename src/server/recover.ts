@@ -32,7 +32,7 @@ import { SKEW_MS } from '../protocol/limits.ts';
 import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
 import { openIdentity, type Identity } from '../node/startup/identity.ts';
 import { clearMarkers, setMarker } from '../node/safety/marker-files.ts';
-import { idOf, resolveEtcdTarget } from '../node/startup/open-etcd.ts';
+import { idOf, etcdTarget } from '../node/startup/open-etcd.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -348,7 +348,7 @@ async function withoutWal(
   const entered = await readRegistration(path);
   if (!entered) return { ...local, peers: [], forceNewCluster: () => Promise.resolve() };
   if (!etcd) throw new QedError('option-malformed', `cannot recover ${path}: --etcd-endpoints is required`);
-  const place = await resolveEtcdTarget(etcd, identity, AbortSignal.timeout(TIMEOUT_MS));
+  const place = etcdTarget(etcd, identity);
   const found = await inspectEtcd(place);
   function objection(): string | undefined {
     if (!found?.life) return undefined;

@@ -126,7 +126,7 @@ function probesUpTo(last: number): Probe[] {
     ]),
     ...Object.values(KIND).flatMap((kind): Probe[] => [
       ['/proofs/label', kind === KIND.client ? {} : { kind }],
-      ['/proofs/label', { chains: [{ kind: KIND.rotation }, { kind }], read: 1 }],
+      ['/proofs/label', { chains: [{ kind: KIND.retention }, { kind }], read: 1 }],
     ]),
     ['/proofs/label', { chains: Array.from({ length: 256 }, (_, i) => ({ label: `neighbour${i}` })) }],
     ['/proofs/label', { label: 'gateway:1' }],

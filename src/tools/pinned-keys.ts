@@ -7,20 +7,13 @@
 //     "heads": { "<vkey>": <signed snapshot> }
 //   }
 //
-// After a key rotation, the head includes the rotations and is stored under each of the log's keys,
-// so any of them resolves to the current key.
-//
 // An unreadable file is an error: silently recreating it would trust whichever log responds next.
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { makeDirectorySync } from '../base/make-directory.ts';
 import { fieldOf, isObject } from '../base/json.ts';
-import { openRotations } from '../protocol/system-events/rotation.ts';
 import { editFileAtomicSync } from '../base/atomic-file.ts';
 import { checkUnchanged, type HeadStore } from '../client/verified-head.ts';
-import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { keyAfter, type LoggedRotation } from '../crypto/log-key.ts';
-import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 
 export interface Pins {
@@ -30,12 +23,9 @@ export interface Pins {
   readonly pin: (endpoints: readonly string[], vkey: string) => void;
   /** Removes the pins for these endpoints and the heads of their logs. */
   readonly forget: (endpoints: readonly string[], vkey: string | undefined) => void;
-  /** With `unlinked`, it accepts only a head whose rotations include one of those keys. */
-  readonly headStore: (vkey: string, unlinked?: readonly string[]) => HeadStore;
+  readonly headStore: (vkey: string) => HeadStore;
   /** The other keys of this origin that have a head. Empty if the vkey has one itself. */
-  readonly unlinkedKeys: (vkey: string) => readonly string[];
-  /** The last known current key of this log, with its earlier keys. */
-  readonly currentKey: (known: Verifier) => Verifier;
+  readonly otherKeys: (vkey: string) => readonly string[];
 }
 
 const FORMAT = 'qed-pins/v1';
@@ -69,58 +59,41 @@ export function openPins(path: string): Pins {
         };
       });
     },
-    headStore(vkey, unlinked = []) {
-      // A head replaces those of all keys of the log, so the client must first compare each one.
-      let conflict: unknown;
-      let compared: readonly string[] = [];
-      // The caller has checked these. Another command can add a key of this log at any time.
+    headStore(vkey) {
+      // The caller has checked these. Another command can add a key of this origin at any time.
       const seen = new Set(readPins(path).heads.keys());
       return {
-        load: () => Promise.resolve(conflict ?? readPins(path).heads.get(vkey)),
+        load: () => Promise.resolve(readPins(path).heads.get(vkey)),
         save(head, previous) {
-          const isRetry = conflict !== undefined && previous === conflict;
-          compared = [JSON.stringify(previous), ...(isRetry ? compared : [])];
-          const all = [vkey, ...rotationsOf(head).flatMap(({ old, next }) => [old, next].map(formatVkey))];
-          if (!unlinked.some((one) => all.includes(one))) checkLinked(vkey, unlinked);
           change(({ vkeys, heads }) => {
-            conflict = all
-              .map((one) => heads.get(one))
-              .find((one) => one !== undefined && !compared.includes(JSON.stringify(one)));
-            checkUnchanged(conflict, previous);
-            const added = [...heads.keys()].filter((one) => !seen.has(one) && !all.includes(one));
-            checkLinked(
-              vkey,
-              added.filter((one) => originOf(one) === originOf(vkey)),
-            );
-            return { vkeys, heads: new Map([...heads, ...all.map((one) => [one, head] as const)]) };
+            checkUnchanged(heads.get(vkey), previous);
+            const added = otherKeysIn(heads, vkey).filter((one) => !seen.has(one));
+            rejectOtherKeys(vkey, added);
+            return { vkeys, heads: new Map(heads).set(vkey, head) };
           });
           return Promise.resolve();
         },
       };
     },
-    unlinkedKeys(vkey) {
+    otherKeys(vkey) {
       const { heads } = readPins(path);
-      return heads.has(vkey) ? [] : [...heads.keys()].filter((one) => originOf(one) === originOf(vkey));
+      return heads.has(vkey) ? [] : otherKeysIn(heads, vkey);
     },
-    currentKey: (known) => keyAfter(known, rotationsOf(readPins(path).heads.get(formatVkey(known)))),
   };
 }
 
 /** Heads are stored by vkey, so an operator could otherwise rewrite history by publishing a key. */
-export function checkLinked(vkey: string, [other]: readonly string[]): void {
+export function rejectOtherKeys(vkey: string, [other]: readonly string[]): void {
   if (other === undefined) return;
-  throw new QedError('vkey-unknown', `the stored head is for ${other}, with no proven rotation to ${vkey}`, {
+  throw new QedError('vkey-unknown', `the stored head is for the key ${other}, not ${vkey}`, {
     hint: 'Use that vkey. If the log was replaced or its key stolen, run qed client get with --forget.',
   });
 }
 
 const originOf = (vkey: string | undefined): string | undefined => vkey?.split('+', 1)[0];
 
-function rotationsOf(head: unknown): readonly LoggedRotation[] {
-  const fields = object(head);
-  return fields?.['rotations'] === undefined
-    ? []
-    : openRotations({ rotations: fields['rotations'] }, nativeVerify);
+function otherKeysIn(heads: Content['heads'], vkey: string): readonly string[] {
+  return [...heads.keys()].filter((one) => one !== vkey && originOf(one) === originOf(vkey));
 }
 
 function readPins(path: string): Content {

@@ -4,11 +4,10 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { openDirectory } from '../../src/archive/directory.ts';
-import { resolveCurrentKey } from '../../src/archive/rotations.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { decodeJson, concatAll } from '../../src/crypto/encoding.ts';
-import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
+import { parseVkey } from '../../src/crypto/vkey.ts';
 import { decodeEntry, type Entry, encodeEntry } from '../../src/trees/history/entry.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
@@ -38,8 +37,7 @@ const unreadable = (error: unknown) => ({ unreadable: String(error) });
 
 async function readArchive({ directory, log }: Context) {
   const files = openDirectory(directory);
-  const log = await resolveCurrentKey(files, parseVkey(log.vkey));
-  const checkpoint = openCheckpoint((await files.get('checkpoint'))!.bytes, log, verify);
+  const checkpoint = openCheckpoint((await files.get('checkpoint'))!.bytes, parseVkey(log.vkey), verify);
   const entries: Entry[] = [];
   for await (const bundle of (await openTree({ files, hash, checkpoint })).bundles(0))
     entries.push(...bundle.entries.map((bytes) => decodeEntry(bytes)!));
@@ -52,10 +50,7 @@ async function readArchive({ directory, log }: Context) {
   const payloads = (await archivedPayloads(files, checkpoint.size)).map((item, version) =>
     item && 'payload' in item ? item.payload : events[version]!.payload,
   );
-  return {
-    vkey: formatVkey(log),
-    events: storedEvents(entries, payloads),
-  };
+  return { events: storedEvents(entries, payloads) };
 }
 
 async function readDataDirectory({ directory }: Context) {
@@ -68,11 +63,11 @@ async function readDataDirectory({ directory }: Context) {
     files: diskFiles(nodeDisk, join(directory, 'segments')),
   });
   try {
-    const { balloon, payloads: kept, view } = state;
+    const { balloon, payloads: kept } = state;
     const entries = Array.from({ length: balloon.size }, (_, version) => balloon.entry(version));
     const rows = await kept.read([...entries.keys()]);
     const payloads = rows.map((row, version) => row?.payload ?? state.systemPayload(version));
-    return { isRotated: view.rotations.length > 0, events: storedEvents(entries, payloads) };
+    return { events: storedEvents(entries, payloads) };
   } finally {
     await state.close();
   }
@@ -81,7 +76,6 @@ async function readDataDirectory({ directory }: Context) {
 export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
   {
     operation: 'qed audit',
-    log: 'rotated',
     profiles: ['key'],
     async run(c) {
       mkdirSync(join(c.directory, 'qed'), { recursive: true });
@@ -99,11 +93,10 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
         .object({ size: z.int(), vkey: z.string(), lastTime: z.int().default(0) })
         .parse(decodeJson(out));
     },
-    truth: ({ size, vkey, events }) => ({ size, vkey, lastTime: events.at(-1)?.time ?? 0 }),
+    truth: ({ size, events }, { log }) => ({ size, vkey: log.vkey, lastTime: events.at(-1)?.time ?? 0 }),
   },
   {
     operation: 'qed archive sync',
-    log: 'rotated',
     profiles: ['key'],
     async run(c) {
       const size = sizeOf(await qed(c, ['archive', 'sync', '--from', urlOf(c), '--to', c.directory]));
@@ -113,16 +106,11 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
   },
   {
     operation: 'qed archive restore',
-    log: 'rotated',
     profiles: ['key'],
     async run(c) {
       const size = sizeOf(await qed(c, ['archive', 'restore', '--from', urlOf(c), '--path', c.directory]));
       return { size, ...(await readDataDirectory(c).catch(unreadable)) };
     },
-    truth: (state, { log }) => ({
-      size: state.size,
-      isRotated: state.vkey !== log.vkey,
-      events: eventsOf(state),
-    }),
+    truth: (state) => ({ size: state.size, events: eventsOf(state) }),
   },
 ];

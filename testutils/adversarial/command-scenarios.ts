@@ -130,7 +130,6 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
   },
   client('list', z.object({ events }), (state) => ({ events: eventsOf(state) })),
   client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
-  { ...client('vkey', z.object({ vkey: z.string() }), ({ vkey }) => ({ vkey })), log: 'rotated' },
   {
     operation: 'qed client incremental',
     profiles: ['key'],

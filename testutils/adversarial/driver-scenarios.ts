@@ -45,7 +45,6 @@ export function driverScenarios(call: Call): Scenario[] {
     { ...membership('theft'), variant: 'present', profiles: ['fresh'] },
     { ...membership('never logged'), variant: 'absent', profiles: ['key'] },
     { ...membership('theft', 4), variant: 'at a version', profiles: ['key'] },
-    { ...membership('theft'), variant: 'rotated key', log: 'rotated', profiles: ['pinned'] },
     { ...find({}, labelledOf), profiles: ['fresh'] },
     {
       ...find({ since: SINCE }, (state) => labelledOf(state, SINCE)),

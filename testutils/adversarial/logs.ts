@@ -9,16 +9,15 @@ import {
 } from '../../src/protocol/proofs/proof.ts';
 import { decodeUtf8, encodeHex, encodeUtf8, equalBytes, decodeJson } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { createCosigner } from '../../src/crypto/signer.ts';
+import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { createClient } from '../../src/client/client.ts';
 import { readAll } from '../../src/server/append-bodies.ts';
 import { injectTransport } from '../fakes/inject-transport.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
-import { memoryKeys, openTestApi, testDisks } from '../fixtures/test-node.ts';
+import { openTestApi, testDisks } from '../fixtures/test-node.ts';
 import { type Sources } from './mutations.ts';
 import { keyOf, type Response, type Upstream, type Request } from './proxy.ts';
-import { rotateKey } from '../../src/features/rotation/service.ts';
 import { isObject } from '../../src/base/json.ts';
 import { decodeHeader } from '../../src/protocol/header.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
@@ -47,7 +46,6 @@ export interface TrueEvent {
 }
 
 export interface State {
-  readonly vkey: string;
   readonly size: number;
   readonly root: string;
   readonly events: readonly TrueEvent[];
@@ -55,7 +53,6 @@ export interface State {
 
 export interface Log {
   readonly url: string;
-  /** The key that the log started with. */
   readonly vkey: string;
   /** The empty state, then the state after each batch. */
   readonly states: readonly State[];
@@ -67,7 +64,7 @@ export interface Logs extends Sources {
   readonly close: () => Promise<void>;
 }
 
-export const firstKeyOf = (name: LogName) => keyOfSeed(10 + NAMES.indexOf(name));
+export const logKeyOf = (name: LogName) => keyOfSeed(10 + NAMES.indexOf(name));
 
 /** An honest node may shorten any page, so small results can span several. */
 function withShortPages(request: Request): Request {
@@ -85,7 +82,7 @@ function withShortPages(request: Request): Request {
 async function openLog(name: LogName, now: () => number) {
   const number = NAMES.indexOf(name) + 1;
   const origin = `example.org/${name}`;
-  const signer = memoryKeys([firstKeyOf(name), keyOfSeed(20 + number)], origin);
+  const signer = createLogSigner(origin, logKeyOf(name));
   const disks = testDisks();
   const published: SignedSnapshot[] = [];
   const { node, app, close } = await openTestApi({
@@ -104,7 +101,7 @@ async function openLog(name: LogName, now: () => number) {
     },
   });
   const { vkey } = signer;
-  const states: State[] = [{ vkey, size: 0, root: '', events: [] }];
+  const states: State[] = [{ size: 0, root: '', events: [] }];
   const label = labelDigest(nativeHash, LABEL, undefined);
 
   async function readEvents(from: number, size: number): Promise<TrueEvent[]> {
@@ -139,7 +136,7 @@ async function openLog(name: LogName, now: () => number) {
     node.checkpoints.attachCosignatures(size - 1, witness.cosign({ origin, size, root }, now() / 1000));
     if (size - 1 === node.reader.version) published.push(node.reader.latest().signedSnapshot);
     const events = [...last.events, ...(await readEvents(last.size, size))];
-    states.push({ vkey: signer.vkey, size, root: encodeHex(root), events });
+    states.push({ size, root: encodeHex(root), events });
   }
 
   /** Appends one batch. Its first event has the label. */

@@ -132,7 +132,6 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
   { ...membership('theft'), variant: 'present', profiles: ALL },
   { ...membership('never logged'), variant: 'absent', profiles: ['key'] },
   { ...membership('theft', 4), variant: 'at a version', profiles: ['key'] },
-  { ...membership('theft'), variant: 'rotated key', log: 'rotated', profiles: ['pinned', 'fresh'] },
   {
     operation: 'client.memberships',
     profiles: ['fresh'],

@@ -49,15 +49,13 @@ export function createRun(
   return { context, exchanges };
 }
 
-export function convicts(evidence: unknown, { states }: Log): boolean {
-  return [...new Set(states.map(({ vkey }) => vkey))].some((vkey) => {
-    try {
-      return verifyEvidence(evidence, { log: parseVkey(vkey) }, primitives).conclusive;
-    } catch (error) {
-      if (isRejection(error)) return false;
-      throw error;
-    }
-  });
+export function convicts(evidence: unknown, { vkey }: Log): boolean {
+  try {
+    return verifyEvidence(evidence, { log: parseVkey(vkey) }, primitives).conclusive;
+  } catch (error) {
+    if (isRejection(error)) return false;
+    throw error;
+  }
 }
 
 async function attempt(environment: Environment, scenario: Scenario, profile: Profile, attack: Attack) {

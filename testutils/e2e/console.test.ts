@@ -64,15 +64,6 @@ async function open(
   );
 }
 
-/** Rotates the log key without dual signing. Returns the new vkey. */
-async function rotate(url: string): Promise<string> {
-  const headers = { 'content-type': 'application/json', 'api-key': API_KEY };
-  const query = () => fetch(`${url}/rotate`, { method: 'POST', headers, body: '{"until":0}' });
-  // The first call only generates the key, so that it can be copied to the other nodes.
-  expect((await query()).status).toBe(200);
-  return ((await (await query()).json()) as { vkey: string }).vkey;
-}
-
 async function lookUp(page: Page, kind: string, text: string): Promise<void> {
   await page.getByRole('link', { name: 'Exact lookup' }).click();
   await page.getByRole('button', { name: kind, exact: true }).click();
@@ -361,23 +352,6 @@ function inBrowser(browserPath: string): void {
         await page.reload();
         await waitForVerdict(page, 'failed', /no events/);
       });
-    }));
-
-  it('follows a key rotation, live and after a reload', () =>
-    withLog(async ({ page, url, vkey, client, errors }) => {
-      await client.add('one');
-      await page.goto(url);
-      await waitForVerdict(page, 'verified', /^1 event/);
-      const next = await rotate(url);
-      await lookUp(page, 'Event', 'one');
-      await waitForText(page, /^Logged at version 0 /);
-      await page.goto(url);
-      await waitForVerdict(page, 'verified', /^1 event/);
-      await page.getByRole('link', { name: 'Trust', exact: true }).click();
-      await waitForText(page, next);
-      await waitForText(page, `its earlier key ${vkey}`);
-      expect(await page.getByText('The log key has changed').count()).toBe(0);
-      expect(errors).toEqual([]);
     }));
 
   it('blocks script injection and cross-origin requests', () =>

@@ -9,12 +9,10 @@ import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
 import { parsePolicy } from '../../src/crypto/policy.ts';
-import { retiredKeyLogs } from '../fixtures/rotated-log.ts';
 import { qedProcesses } from './harness/processes.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
 import { killSdkCommands, runSdkCommand, sdks, type Sdk } from './harness/sdks.ts';
-import { rotateKey } from '../../src/features/rotation/service.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { administrators, clientOf } from '../fixtures/api-client.ts';
 import { fieldQueries } from '../fixtures/field-queries.ts';
@@ -61,13 +59,10 @@ describe('the Go and Python SDKs', () => {
       QED_FORK: fork.url,
       QED_POLICY: policy,
       QED_SAVE: folder,
-      QED_ROTATED: await rotatedLog(0),
-      QED_BOTH_SIGN: await rotatedLog(Date.now() + 1e9),
-      QED_RETIRED: JSON.stringify(retiredKeyLogs().forged.signedSnapshot(0)),
       QED_TENANTS: await tenantsLog(),
       QED_FIELDS: await fieldsLog(),
       QED_BOUND: await boundLog(),
-      QED_DIGEST_ONLY: await serve(await openLog([keyOfSeed(1)], { storeEvents: false })),
+      QED_DIGEST_ONLY: await serve(await openLog({ storeEvents: false })),
     };
     for (const sdk of sdks) {
       if (sdk.missing !== undefined) continue;
@@ -113,8 +108,6 @@ describe('the Go and Python SDKs', () => {
         expect(verifyBundle(saved('late-erasure'), { tenant: `${name}-late` }, tenants)).toMatchObject({
           payloads: { erased: 1 },
         });
-        const next = { log: opened[0]!.node.identity.signer.verifier };
-        expect(verifyBundle(saved('rotated'), {}, next)).toMatchObject({ exists: true });
       },
       SUITE_TIMEOUT_MS,
     );
@@ -133,20 +126,9 @@ describe('the Go and Python SDKs', () => {
     });
   }
 
-  /** Serves a log with a rotated key. Both keys sign until `until`. */
-  async function rotatedLog(until: number): Promise<string> {
-    const keys = [keyOfSeed(1), keyOfSeed(2)];
-    const { app, node } = await openLog(keys);
-    const first = node.identity.signer.vkey;
-    const url = await app.listen({ port: 0, host: '127.0.0.1' });
-    await add(url, 'before');
-    await rotateKey(node, { until });
-    return `${url} ${first}`;
-  }
-
   /** Named tenants require an API key. Also saves queries for the SDKs to verify and replay. */
   async function tenantsLog(): Promise<string> {
-    const api = await openLog([keyOfSeed(1)], { api: { access: administrators('admin') } });
+    const api = await openLog({ api: { access: administrators('admin') } });
     const served = await serve(api);
     for (const event of ['erased', 'present', 'not stored'])
       await clientOf(api, { apiKey: 'admin', sendEvents: event !== 'not stored' }).add(event, {
@@ -169,20 +151,17 @@ describe('the Go and Python SDKs', () => {
     // Every batch has its own time, so that a time range can select it.
     let time = 0;
     const now = (): number => (time = Math.max(time + 1, Date.now()));
-    const api = await openLog([keyOfSeed(1)], { now, api: { access: administrators('admin') } });
+    const api = await openLog({ now, api: { access: administrators('admin') } });
     return `${await serve(api)} ${JSON.stringify(await fieldQueries(api))}`;
   }
 
   async function boundLog(): Promise<string> {
-    const api = await openLog([keyOfSeed(1)], { api: { access: administrators('admin') } });
+    const api = await openLog({ api: { access: administrators('admin') } });
     return `${await serve(api)} ${await createBoundKey(api, 'acme', ['append', 'read'])}`;
   }
 
-  async function openLog(
-    keys: ReturnType<typeof keyOfSeed>[],
-    options: Parameters<typeof openTestApi>[0] = {},
-  ): Promise<TestApi> {
-    const api = await openTestApi({ disks: testDisks('node0', keys), storeEvents: true, ...options });
+  async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {
+    const api = await openTestApi({ disks: testDisks('node0', keyOfSeed(1)), storeEvents: true, ...options });
     opened.push(api);
     return api;
   }

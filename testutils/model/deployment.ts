@@ -34,7 +34,6 @@ export class Deployment {
   readonly #clients = new Map<string, Client>();
   /** A restore creates a new cluster, with its own directories and etcd prefix. */
   #generation = 0;
-  /** The first key of the log, so that every verifier has to follow the rotations. */
   vkey = '';
 
   constructor(cluster: TestCluster, etcdUrl: string | undefined) {
@@ -85,7 +84,7 @@ export class Deployment {
     await prepare?.(this.path(`a${this.#generation}`));
     await this.start('a');
     const { identity, cluster } = this.server('a').node;
-    this.vkey ||= identity.signer.vkey;
+    this.vkey = identity.signer.vkey;
     await this.start('b', 'c');
     await until(
       'all nodes vote',

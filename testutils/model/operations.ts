@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { addErase } from '../../cmd/erase.ts';
 import { addArchive } from '../../cmd/archive.ts';
 import { addRetention } from '../../cmd/retention.ts';
-import { fieldOf } from '../../src/base/json.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { digestOf } from '../../src/server/append-bodies.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
-import { NODES, post, TIMEOUT_MS } from './deployment.ts';
+import { NODES, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 
@@ -29,7 +28,6 @@ export const OPERATIONS: readonly Operation[] = [
   { run: setRetention, count: 2, whileDegraded: true },
   { run: advanceClock, count: 1 },
   { run: deliver, count: 1 },
-  { run: rotate, count: 1 },
   { run: catchUp, count: 1 },
   { run: restart, count: 1 },
   { run: restore, count: 1 },
@@ -150,15 +148,6 @@ async function deliver(context: Context): Promise<void> {
   const writer = `${WRITER}@${label}`;
   if (!model.events.some((event) => event.writer === writer)) model.appendSystem('gateway-claim', WRITER);
   model.append(events.map((event) => ({ ...event, labels: [...event.labels, label], writer })));
-}
-
-/** The first request generates the key, in a directory that all nodes share. */
-async function rotate(context: Context): Promise<void> {
-  const url = `${context.deployment.url(anyNode(context), 'mgmtAddr')}/rotate`;
-  await post(url, { until: Date.now() });
-  const rotated = await post(url, { until: Date.now() });
-  assert.equal(fieldOf(rotated, 'version'), context.model.appendSystem('rotation', WRITER));
-  context.model.keys.endTokens();
 }
 
 /** An erasure purges the replicated log, which forces the returning node to replay from a peer. */

@@ -131,7 +131,7 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
 
 function findSystem(context: Context, client: Client): Promise<void> {
   const { random, model } = context;
-  const kind = random.pick(['erasure', 'retention', 'rotation', 'gateway-claim', 'credential'] as const);
+  const kind = random.pick(['erasure', 'retention', 'gateway-claim', 'credential'] as const);
   const tenant = isTenantKind(KIND[kind]) ? random.pick(TENANTS) : undefined;
   const expected = model.events.filter((one) => one.kind === kind && one.tenant === tenant);
   return compareEvents(context, client.find(`qed:${kind}`, { tenant, order: 'asc' }), expected);

@@ -5,14 +5,12 @@ import { makeHeaderVectors } from './headers.ts';
 import { makeMembershipVectors } from './memberships.ts';
 import { makePayloadVectors } from './payloads.ts';
 import { makeReceiptVectors } from './receipts.ts';
-import { makeRotationVectors } from './rotations.ts';
 
 export const GENERATORS = {
   headers: makeHeaderVectors,
   receipts: makeReceiptVectors,
   payloads: makePayloadVectors,
   chains: makeChainVectors,
-  rotations: makeRotationVectors,
   memberships: makeMembershipVectors,
 };
 

@@ -3,7 +3,6 @@
 python3 verify.py trees.json [spec.md]   checks the vectors, and the example at the end of the page.
 python3 verify.py headers.json           checks headers, and tenant and label hashes.
 python3 verify.py memberships.json       checks bulk membership proofs.
-python3 verify.py rotations.json         checks the vectors of rotations.
 """
 
 import base64, functools, hashlib, hmac, io, json, re, sys
@@ -347,54 +346,17 @@ def signatures_by(note, keys):
     return text, found
 
 
-def open_checkpoint(note, log, earlier=()):
-    """`earlier`: the retired keys, each with the size of the log at its rotation."""
+def open_checkpoint(note, log):
     assert log[2] == 1
     text, found = signatures_by(note, [log])
-    limits = [LIMIT] if found else [limit for key, limit in earlier if signatures_by(note, [key])[1]]
-    require(limits, "note-unsigned")
+    require(found, "note-unsigned")
     lines = text.split("\n")
     require(len(lines) == 4 and lines[3] == "" and NAME.fullmatch(lines[0]), "note-malformed")
     root = strict_base64(lines[2])
     require(re.fullmatch("0|[1-9][0-9]{0,15}", lines[1]) and int(lines[1]) < LIMIT, "note-malformed")
     require(root is not None and len(root) == 32, "note-malformed")
-    require(int(lines[1]) <= max(limits), "note-unsigned")
-    require(found, "key-retired")
     require(lines[0] == log[0], "origin-mismatch")
     return int(lines[1]), root
-
-
-def open_rotation(value):
-    item = fields(version=number, note=text)(value)
-    body, lines = parse_note(item["note"])
-    title, *vkeys, until, end = (body.split("\n") + [""] * 5)[:5]
-    require(title == "qed rotation v1" and body.count("\n") == 4 and end == "", "proof-malformed")
-    require(re.fullmatch("0|[1-9][0-9]{0,15}", until) and int(until) < LIMIT, "proof-malformed")
-    try:
-        old, new = map(parse_vkey, vkeys)
-    except AssertionError:
-        raise Refused("proof-malformed")
-    require(old[2] == new[2] == 1 and old[0] == new[0] and old[1] != new[1], "proof-malformed")
-    signatures_by(item["note"], [old, new])
-    require([key_id for _, key_id, _ in lines] == [old[1], new[1]], "proof-malformed")
-    require({name for name, _, _ in lines} == {old[0]}, "proof-malformed")
-    return item["version"], old, new
-
-
-def open_rotations(value):
-    rotations = fields(rotations=array(open_rotation, 1000))(value)["rotations"]
-    for (version, _, new), (later, old, _) in zip(rotations, rotations[1:]):
-        require(new == old and version < later, "proof-malformed")
-    keys = [old[1] for _, old, _ in rotations] + [new[1] for _, _, new in rotations[-1:]]
-    require(len(set(keys)) == len(keys), "proof-malformed")
-    return rotations
-
-
-def key_after(log, rotations):
-    """The current key of the log, and the earlier ones with the sizes at their rotations."""
-    if not any(log in (old, new) for _, old, new in rotations):
-        return log, []
-    return rotations[-1][2], [(old, version) for version, old, _ in rotations]
 
 
 # --- section 7: JSON. A shape is a function that parses or rejects a value.
@@ -670,15 +632,6 @@ def check_membership_vectors(vectors):
     return sum(len(cases) for cases in vectors.values() if isinstance(cases, list))
 
 
-def check_rotation_vectors(vectors):
-    for case in vectors["rotations"]:
-        assert (code_of(lambda: open_rotations(case["proof"])) is None) == case["holds"], case["why"]
-    for case in vectors["checkpoints"]:
-        present = key_after(parse_vkey(case["vkey"]), open_rotations(case["proof"]))
-        assert (code_of(open_checkpoint, case["checkpoint"], *present) is None) == case["holds"], case["why"]
-    return sum(len(cases) for cases in vectors.values() if isinstance(cases, list))
-
-
 def check_example(page):
     blocks = re.findall("^```(vkey|json [a-zA-Z]+)\n(.*?)^```$", page, re.M | re.S)
     log, witness = (parse_vkey(body.strip()) for kind, body in blocks if kind == "vkey")
@@ -715,7 +668,7 @@ def check_example(page):
 
 if __name__ == "__main__":
     vectors = json.load(open(sys.argv[1]))
-    check = {"headers": check_header_vectors, "memberships": check_membership_vectors, "rotations": check_rotation_vectors}
+    check = {"headers": check_header_vectors, "memberships": check_membership_vectors}
     done = [next((check[name] for name in check if name in vectors), check_vectors)(vectors)]
     done += [check_example(open(path, encoding="utf-8").read()) for path in sys.argv[2:]]
     print(f"all {' + '.join(map(str, done))} cases match the specification")

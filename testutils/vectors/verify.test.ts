@@ -14,7 +14,6 @@ import { thresholdPolicy } from '../../src/crypto/policy.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { digestOf } from '../reference/balloon.ts';
 import { readVectorFile, vectorPath } from './files.ts';
-import { makeRotationVectors, OWN_ROTATION_VECTORS } from './rotations.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { OWN_VECTORS, readVectors } from './trees.ts';
 
@@ -80,12 +79,6 @@ describe('the verifier written from it', () => {
   it.each(['headers', 'memberships'] as const)('agrees with every vector of %s', (name) => {
     const count = Object.values(readVectorFile(name)).filter(Array.isArray).flat().length;
     expect(python(script, vectorPath(name))).toBe(`all ${count} cases match the specification\n`);
-  });
-
-  it('agrees with every vector of rotations', () => {
-    const { rotations, checkpoints } = makeRotationVectors();
-    const count = rotations.length + checkpoints.length;
-    expect(python(script, OWN_ROTATION_VECTORS)).toBe(`all ${count} cases match the specification\n`);
   });
 
   it('would notice a wrong one', async () => {

@@ -2,7 +2,6 @@ import { join } from 'node:path';
 import { ForgedHyperTree, forgeries } from '../../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { withTime, forgedLog } from '../../../testutils/adversarial/forgeries/forged-log.ts';
 import { filesOfLog, memoryFiles } from '../../../testutils/fakes/memory-files.ts';
-import { rotatedLog, retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
   keyOfSeed,
@@ -200,34 +199,6 @@ describe('an audit', () => {
     }
   });
 
-  it('follows and checks every key rotation, also when resuming', () =>
-    withTempDir(async (directory) => {
-      const statePath = join(directory, 'state');
-      const { before, after, files } = rotatedLog(content.slice(0, 3), content.slice(3, 5));
-      expect((await auditLog(before, { statePath })).status).toBe('verified');
-      const audited = await auditFiles(files, { statePath });
-      expect(complaints(audited)).toEqual([]);
-      expect(audited).toMatchObject({ status: 'verified', vkey: after.signer.vkey, since: { size: 258 } });
-      expect(audited.checks.map(({ message }) => message).join(' ')).toContain('changed its key');
-
-      const hidden = { ...files, get: (path: string) => files.get(path === 'rotations' ? 'none' : path) };
-      // The replica that a failed audit leaves must not make the next one pass.
-      for (let run = 0; run < 2; run++) {
-        const blind = await auditFiles(hidden, { log: after.trust.log, statePath: join(directory, 'blind') });
-        expect(complaints(blind)[0]).toContain('the rotation event at version 258 is missing');
-      }
-    }));
-
-  it('does not fail a log whose key is rotated during the audit', async () => {
-    const { files } = rotatedLog(content.slice(0, 1), content.slice(2, 3));
-    const hiddenFor = (reads: number): Files => ({
-      ...files,
-      get: (path) => files.get(path === 'rotations' && reads-- > 0 ? 'none' : path),
-    });
-    expect((await auditFiles(hiddenFor(1))).status).toBe('verified');
-    expect(complaints(await auditFiles(hiddenFor(Infinity)))[0]).toContain('note-unsigned');
-  });
-
   it('resumes from the last audit and detects changes since', () =>
     withTempDir(async (directory) => {
       const statePath = join(directory, 'state');
@@ -398,23 +369,11 @@ function signText(text: string): string {
   return formatNote(text, [{ ...trust.log, signature: sign(keyOfSeed(1), encodeUtf8(text)) }]);
 }
 
-it('neither verifies nor convicts a log on the signature of a retired key', async () => {
-  const { before, after, files, forgedFiles } = retiredKeyLogs();
-  const forged = await auditFiles(forgedFiles, { log: after.trust.log });
-  expect(forged.status).toBe('incomplete');
-  expect(forged.checks).toContainEqual(expect.objectContaining({ code: 'key-retired' }));
-
-  const compare = (other: Files) =>
-    auditFiles(files, { others: [{ files: other, paths: ['checkpoint'], publishes: false }] });
-  expect((await compare(filesOfLog(before))).status).toBe('verified');
-  const compared = await compare(forgedFiles);
-  expect(compared.status).toBe('incomplete');
-  expect(compared.checks).toContainEqual(expect.objectContaining({ code: 'retired-key-misused' }));
-});
-
-it('is incomplete if the archiver stopped before it listed the key of its pending checkpoint', async () => {
-  const { before, after } = retiredKeyLogs();
-  const next = memoryFiles({ content: new Map([['next', encodeUtf8(after.signedSnapshot(6).checkpoint)]]) });
-  const others = [{ files: next, paths: ['next'], publishes: false }];
-  expect((await auditFiles(filesOfLog(before), { others })).status).toBe('incomplete');
+it('fails on a checkpoint of another key, unless it is only compared', async () => {
+  const [own, other] = [1, 2].map((seed) => filesOfLog(signedLog(content.slice(0, 1), { seed })));
+  expect(complaints(await auditFiles(other!))[0]).toContain('note-unsigned');
+  const files: Files = { ...other!, get: () => other!.get('checkpoint') };
+  const compare = async (path: string) =>
+    (await auditFiles(own!, { others: [{ files, paths: [path], publishes: false }] })).status;
+  expect([await compare('checkpoint'), await compare('next')]).toEqual(['incomplete', 'failed']);
 });

@@ -10,9 +10,7 @@ import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { keyAfter, vkeysOf } from '../../../src/crypto/log-key.ts';
-import { formatVkey, type Verifier } from '../../../src/crypto/vkey.ts';
-import { resolveCurrentKey, readRotations } from '../../../src/archive/rotations.ts';
+import { formatVkey } from '../../../src/crypto/vkey.ts';
 import { openReplica } from '../../../src/replay/audit-replica.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
@@ -30,7 +28,7 @@ import { readRejection, writeRejection } from '../rejection.ts';
 import {
   checkOwner,
   checkQuorum,
-  openCompared,
+  openTarget,
   readTarget,
   signed,
   type LogIdentity,
@@ -90,7 +88,6 @@ export interface AuditOptions extends LogIdentity, AuditScope {
 
 /** What an audit has established so far. An error ends the audit but does not discard this. */
 interface Findings {
-  log: Verifier;
   target?: Target;
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
@@ -110,20 +107,6 @@ const NO_PROGRESS = {
   timeline: { from: 0, widthMs: 1_000, counts: [] },
 };
 
-export async function audit(options: AuditOptions): Promise<Audit> {
-  const result = await auditOnce(options);
-  const failures = result.checks.filter(
-    ({ status, code }) => status === 'failed' || code === 'note-unsigned',
-  );
-  if (options.foreign || failures.length === 0 || failures.some(({ code }) => code !== 'note-unsigned'))
-    return result;
-  // An unknown signature is expected if the key was rotated after the audit read the rotations.
-  const log = await resolveCurrentKey(options.files, options.log).catch(() => undefined);
-  return log && vkeysOf(log).includes(result.vkey) && formatVkey(log) !== result.vkey
-    ? auditOnce({ ...options, log })
-    : result;
-}
-
 function rememberRejection(statePath: string, { walked, checks }: Findings): void {
   if (walked?.falseLabels !== undefined) {
     writeRejection(statePath, walked.falseLabels);
@@ -139,9 +122,9 @@ function rememberRejection(statePath: string, { walked, checks }: Findings): voi
     });
 }
 
-async function auditOnce(options: AuditOptions): Promise<Audit> {
+export async function audit(options: AuditOptions): Promise<Audit> {
   const [time, started] = [options.now(), performance.now()];
-  const found: Findings = { log: options.log, first: 0, timeline: growTimeline(), heads: [], checks: [] };
+  const found: Findings = { first: 0, timeline: growTimeline(), heads: [], checks: [] };
   try {
     await runChecks(options, found);
   } catch (error) {
@@ -153,7 +136,8 @@ async function auditOnce(options: AuditOptions): Promise<Audit> {
     found.checks.push(errorCheck('since', error));
   }
   const decide = () => decideVerdict(requiredChecks(options), found.checks);
-  const { log, target, before, walked, heads } = found;
+  const { log } = options;
+  const { target, before, walked, heads } = found;
   const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];
   // A source of comparison that is down does not invalidate the work on the log itself.
   const isResumable = decide().checks.every(
@@ -222,12 +206,10 @@ function requiredChecks({
 }
 
 async function runChecks(options: AuditOptions, found: Findings): Promise<void> {
-  const { files, hash, statePath, foreign, policy } = options;
+  const { files, log, hash, statePath, foreign, policy } = options;
   const { checks } = found;
   const required = requiredChecks(options);
   if (options.isArchive && !foreign) await checkArchiveFormat(files);
-  const rotations = foreign ? [] : await readRotations(files);
-  const log = (found.log = keyAfter(options.log, rotations));
   const observations = await observe(options.others, { log, foreign });
   const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
 
@@ -248,7 +230,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
     if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
     const tree = await openTree({ files, hash, checkpoint: target });
-    const adopted = { log, foreign, policy, hash, target, tree };
+    const adopted = { log, foreign, hash, target, tree };
     const compared = await compareCheckpoints(observations, { ...adopted, files });
     found.heads = compared.heads;
     checks.push(...compared.checks, ...kept);
@@ -264,7 +246,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
 
   async function extend(trees: readonly Tree[]): Promise<CompareOptions | undefined> {
     const target = await awaitTarget(
-      { ...options, log },
+      options,
       trees.map(({ size }) => size),
     );
     if (trees.some(({ size }) => size > target.size)) return undefined;
@@ -276,20 +258,14 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     return adopted;
   }
 
-  const context = await adopt(await awaitTarget({ ...options, log }, sizes));
+  const context = await adopt(await awaitTarget(options, sizes));
   if (statePath !== undefined) {
-    found.before = readSavedAudit(statePath, vkeysOf(log));
+    found.before = readSavedAudit(statePath, formatVkey(log));
     found.timeline = growTimeline(found.before?.timeline);
     checks.push(await checkSince(found.before, context));
   }
   if (isBlocked()) return;
-  const replayed: ReplayContext = {
-    ...options,
-    ...context,
-    rotations,
-    extend,
-    checksMap: required.includes('map'),
-  };
+  const replayed: ReplayContext = { ...options, ...context, extend, checksMap: required.includes('map') };
   const isReplayed = required.includes('headers') && (await replayPrivate(replayed, found));
   if (!isReplayed) await replayWith({}, replayed, found);
 }
@@ -297,7 +273,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
 /** `extend` replaces its `target` and `tree`. */
 type ReplayContext = AuditOptions &
   CompareOptions &
-  Pick<ReplayLogOptions, 'rotations' | 'checksMap' | 'target' | 'extend'>;
+  Pick<ReplayLogOptions, 'checksMap' | 'target' | 'extend'>;
 
 /** False if the private data is unavailable. The public checks can still find a failure then. */
 async function replayPrivate(context: ReplayContext, found: Findings): Promise<boolean> {
@@ -365,7 +341,7 @@ async function checkSince(before: SavedAudit | undefined, context: CompareOption
       status: 'verified',
       message: 'No earlier audit is recorded, so this one starts at version 0.',
     };
-  const known = openCompared(before.note, context);
+  const known = openTarget(before.note, context);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
   if (known.origin !== context.target.origin) return otherOrigin(name, `the audit of ${date}`, known);
   if (known.size > context.tree.size) {
@@ -384,8 +360,7 @@ function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly 
   const limits: string[] = [];
   if (options.foreign) limits.push('the meaning of the entries, because of --foreign');
   else {
-    if (options.historyOnly)
-      limits.push('the map, key rotations and published snapshots, because of --history-only');
+    if (options.historyOnly) limits.push('the map and published snapshots, because of --history-only');
     if (!required.includes('headers'))
       limits.push(`${PRIVATE_CHECKS}, because of --${options.historyOnly ? 'history' : 'public'}-only`);
     else if (options.skipsPayloads)

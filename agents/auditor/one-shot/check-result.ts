@@ -12,7 +12,6 @@ export type CheckName =
   | 'map'
   | 'headers'
   | 'payloads'
-  | 'rotations'
   | 'compare'
   | 'snapshots';
 

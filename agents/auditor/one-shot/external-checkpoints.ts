@@ -1,7 +1,6 @@
 // Verifies checkpoints and published snapshots from nodes, stores and archives against the
 // replayed tree. One signature over a different history proves a fork.
 import { fieldOf } from '../../../src/base/json.ts';
-import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
 import { inconsistent, splitView } from '../../../src/protocol/evidence/evidence.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
@@ -10,12 +9,10 @@ import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { includingRetired } from '../../../src/crypto/retired-key.ts';
-import { type Policy } from '../../../src/crypto/policy.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
-import { openCompared, type LogIdentity, type Target } from './target.ts';
+import { openTarget, type LogIdentity, type Target } from './target.ts';
 import { CHECKPOINT, NEXT, readNote } from '../../../src/archive/signed-notes.ts';
 
 export interface ExternalSource {
@@ -43,7 +40,6 @@ export interface CompareOptions extends LogIdentity {
   readonly tree: Tree;
   readonly target: Target;
   readonly hash: Hash;
-  readonly policy?: Policy | undefined;
 }
 
 const SNAPSHOTS = 256;
@@ -59,14 +55,12 @@ export async function observe(
       const from = path === CHECKPOINT ? files.name : `${files.name}/${path}`;
       try {
         const note = await readNote(files, path);
-        if (note !== undefined) observations.push({ files, from, checkpoint: openCompared(note, identity) });
+        if (note !== undefined) observations.push({ files, from, checkpoint: openTarget(note, identity) });
         else if (path !== NEXT) throw new QedError('unreachable', 'not found');
       } catch (error) {
         const check = errorCheck('compare', error, `${path} of ${files.name}`);
         // The caller may have named the wrong log. `next` always belongs to this one.
-        // The archiver writes `next` before the rotation that names its key.
-        const isPending = path === NEXT && check.code === 'note-unsigned';
-        const status = path === CHECKPOINT || isPending ? 'incomplete' : check.status;
+        const status = path === CHECKPOINT ? 'incomplete' : check.status;
         observations.push({ files, from, problem: { ...check, status } });
       }
     }
@@ -133,7 +127,7 @@ export async function findFork(
   name: CheckName,
   from: string,
   older: Omit<Target, 'origin'>,
-  { tree, target, log, foreign, policy, hash }: CompareOptions,
+  { tree, target, log, foreign }: CompareOptions,
 ): Promise<Check | undefined> {
   if (older.size === 0) return undefined;
   const startRoot = await tree.rootAt(older.size);
@@ -146,17 +140,7 @@ export async function findFork(
     older.size === tree.size
       ? splitView(log, older.note, target.note)
       : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
-  const { retiredKey, statement } = verifyEvidence(evidence, { log, policy }, { hash, verify: nativeVerify });
-  if (retiredKey === undefined) return { ...check, evidence };
-  // Another source may be forged. The record of an earlier audit is the caller's own.
-  const status = name === 'since' ? 'failed' : 'incomplete';
-  return {
-    name,
-    status,
-    code: 'retired-key-misused',
-    message: `The audited history differs from that of ${from}: ${statement}.`,
-    evidence,
-  };
+  return { ...check, evidence };
 }
 
 /** `rootAt` returns the replayed root at a size, without fetching tiles. */
@@ -174,7 +158,7 @@ export async function comparePublished(
       for (const signed of page) {
         const [size, root] = [signed.snapshot.version + 1, signed.snapshot.historyDigest];
         if (size > tree.size) continue;
-        checkSignedSnapshot(signed, { log: includingRetired(log) }, primitives);
+        checkSignedSnapshot(signed, { log }, primitives);
         compared += 1;
         if (equalBytes(rootAt(size), root)) continue;
         const fork = await findFork(

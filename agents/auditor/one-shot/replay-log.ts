@@ -3,24 +3,17 @@ import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
 import { type Tree } from '../../../src/replay/tile-reader.ts';
 import { concatAll, equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { endsWithKey, type LoggedRotation } from '../../../src/crypto/log-key.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { decodeEntry, ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
+import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
 import { TILE_WIDTH } from '../../../src/trees/history/position.ts';
 import { AUDIT_ENTRIES, type AuditReplica } from '../../../src/replay/audit-replica.ts';
 import { type CheckName, errorCheck, type Check } from './check-result.ts';
 import { type Target } from './target.ts';
 import { type GrowingTimeline } from './histogram.ts';
 import { count } from './format.ts';
-import { type LogSource, payloadsByVersion } from '../../../src/replay/log-source.ts';
+import { type LogSource } from '../../../src/replay/log-source.ts';
 import { replay } from '../../../src/replay/replay.ts';
-import {
-  checkRotations,
-  implicatesLog,
-  type Rule,
-  timeOf,
-  type Violation,
-} from '../../../src/replay/public-rules.ts';
+import { implicatesLog, type Rule, timeOf, type Violation } from '../../../src/replay/public-rules.ts';
 import { readEntries, tileSource } from '../../../src/replay/tile-source.ts';
 import { openNewestTree } from '../../../src/archive/newest-tree.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
@@ -58,8 +51,6 @@ export interface ReplayLogOptions {
   readonly log: Verifier;
   readonly hash: Hash;
   readonly checksMap: boolean;
-  /** The key rotations that the log lists. */
-  readonly rotations: readonly LoggedRotation[];
   readonly onProgress: (events: number, of: number) => void;
   readonly tree: Tree;
   readonly target: Target;
@@ -130,7 +121,6 @@ export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult
   if (source.headers) checks.push({ name: 'headers', status: 'verified', message: HEADERS_VERIFIED });
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
   if (payloads) checks.push((await findUnerased(options, erasures, payloads)) ?? payloadsCheck(payloads));
-  if (options.rotations.length > 0) checks.push(await rotationsCheck(options));
   return { checks, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
 }
 
@@ -143,11 +133,7 @@ type Run = Pick<ReplayBatch, 'versionFirst' | 'entries'>;
 
 function sourceOf(options: ReplayLogOptions, newestTree: (version: number) => Promise<Tree>): LogSource {
   const { tree, target, privateSource } = options;
-  const source = tileSource(tree, target.note, {
-    ...privateSource,
-    rotations: () => Promise.resolve(payloadsByVersion(options.rotations)),
-    newestTree,
-  });
+  const source = tileSource(tree, target.note, { ...privateSource, newestTree });
   // An audit also verifies the hash tiles, which a replay does not need.
   const allTiles: Tree = { ...tree, bundles: (from, to) => verifyTiles(tree, from, to) };
   return { ...source, entries: (from, to) => readEntries(allTiles, from, to) };
@@ -169,13 +155,10 @@ async function rereadFiles(
     const own = bundle.entries.slice(from - start, end - start);
     onProgress(from + own.length, tree.size);
     if (!checksMap) continue;
-    const runs = own.map((entries, at) => ({ versionFirst: from + at, entries }));
     const events = source.headers ? await readEvents(source.headers, hash, from, concatAll(own)) : [];
-    const invalid =
-      (await checkRotations(source, hash, runs)) ??
-      (await checkPayloads(events, { tenantSecret: replica.config.tenantSecret, configAt }));
+    const invalid = await checkPayloads(events, { tenantSecret: replica.config.tenantSecret, configAt });
     if (invalid) return invalid;
-    for (const run of runs) onEntry(run);
+    own.forEach((entries, at) => onEntry({ versionFirst: from + at, entries }));
   }
   return undefined;
 }
@@ -201,31 +184,6 @@ async function findUnerased(
   }
 }
 
-async function rotationsCheck({ rotations: reported, log, tree, hash }: ReplayLogOptions): Promise<Check> {
-  let unknown: LoggedRotation | undefined;
-  for (const rotation of reported) {
-    const { version, event } = rotation;
-    const entry =
-      version < tree.size ? decodeEntry(await readEntries(tree, version, version + 1)) : undefined;
-    if (entry?.kind !== KIND.rotation || !equalBytes(entry.eventDigest, hash.digest(event)))
-      unknown ??= rotation;
-  }
-  if (unknown)
-    return {
-      name: 'rotations',
-      // An archiver writes a rotation before the checkpoint that covers it.
-      status: unknown.version < tree.size ? 'failed' : 'incomplete',
-      message: `The key rotation listed for version ${unknown.version} is not among the audited entries.`,
-    };
-  if (!endsWithKey(reported, log)) {
-    const message = 'The logged key rotations do not lead to the key that signed the checkpoint.';
-    return { name: 'rotations', status: 'incomplete', message };
-  }
-  const versions = reported.map(({ version }) => version).join(', ');
-  const message = `The log changed its key at version ${versions}, signed by the previous key.`;
-  return { name: 'rotations', status: 'verified', message };
-}
-
 /** An interrupted audit may have replayed further than the last completed one. */
 async function continues(replica: AuditReplica, tree: Tree): Promise<boolean> {
   const { size } = replica;
@@ -245,7 +203,6 @@ function entriesCheck(first: number, size: number): Check {
 
 const CHECK_OF_RULE: Readonly<Record<Rule, CheckName>> = {
   'history-root': 'entries',
-  'unlisted-rotation': 'entries',
   time: 'map',
   order: 'map',
   'batch-shape': 'map',
@@ -261,7 +218,7 @@ const CHECK_OF_RULE: Readonly<Record<Rule, CheckName>> = {
   withheld: 'payloads',
 };
 
-export function violationCheck(violation: Violation): Check {
+function violationCheck(violation: Violation): Check {
   const { rule, error, evidence } = violation;
   const name = CHECK_OF_RULE[rule];
   if (!implicatesLog(violation)) return errorCheck(name, error);

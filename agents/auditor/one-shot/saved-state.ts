@@ -24,8 +24,8 @@ export type SavedAudit = Omit<z.output<typeof auditedSchema>, 'format'>;
 
 const FILE = 'audited.json';
 
-/** Undefined before the first audit. `vkeys` lists the current and retired keys. */
-export function readSavedAudit(directory: string, vkeys: readonly string[]): SavedAudit | undefined {
+/** Undefined before the first audit. */
+export function readSavedAudit(directory: string, vkey: string): SavedAudit | undefined {
   const path = join(directory, FILE);
   let text: string;
   try {
@@ -36,14 +36,10 @@ export function readSavedAudit(directory: string, vkeys: readonly string[]): Sav
     throw new QedError('store-failed', `cannot read ${path}: ${reasonOf(cause)}`, { cause });
   }
   const { format: _, ...audited } = parse(path, text);
-  if (vkeys.includes(audited.vkey)) return audited;
-  throw new QedError(
-    'node-mismatch',
-    `${directory} belongs to the log ${audited.vkey}, not ${vkeys[0] ?? ''}`,
-    {
-      hint: 'Use a separate --state-dir directory for each log.',
-    },
-  );
+  if (audited.vkey === vkey) return audited;
+  throw new QedError('node-mismatch', `${directory} belongs to the log ${audited.vkey}, not ${vkey}`, {
+    hint: 'Use a separate --state-dir directory for each log.',
+  });
 }
 
 function parse(path: string, text: string): z.output<typeof auditedSchema> {

@@ -7,13 +7,11 @@ import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeBase64, decodeDecimal } from '../../../src/crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../../src/crypto/hash.ts';
 import { openNote } from '../../../src/crypto/note.ts';
-import { vkeysOf } from '../../../src/crypto/log-key.ts';
 import { formatVkey, type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check } from './check-result.ts';
 import { count, dateOf } from './format.ts';
 import { checkCovers, checkPolicy, type Policy } from '../../../src/crypto/policy.ts';
-import { includingRetired } from '../../../src/crypto/retired-key.ts';
 import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
 
 export interface Target {
@@ -47,7 +45,7 @@ export async function readTarget(files: Files, identity: LogIdentity): Promise<T
 }
 
 /** A foreign log's checkpoint may have extension lines, and an origin other than its key's name. */
-function openTarget(note: string, { log, foreign }: LogIdentity): Target {
+export function openTarget(note: string, { log, foreign }: LogIdentity): Target {
   if (!foreign) return { ...openCheckpoint(note, log, nativeVerify), note };
   const [origin = '', decimal = '', base64 = ''] = openNote(note, [log], nativeVerify).text.split('\n');
   const [size, root] = [decodeDecimal(decimal), decodeBase64(base64)];
@@ -55,15 +53,10 @@ function openTarget(note: string, { log, foreign }: LogIdentity): Target {
   throw new QedError('note-malformed', 'expected a size on line 2 and a root on line 3');
 }
 
-/** Opens a checkpoint that is only compared with the audited tree, so its key may be retired. */
-export function openCompared(note: string, identity: LogIdentity): Target {
-  return openTarget(note, { ...identity, log: includingRetired(identity.log) });
-}
-
 /** Checks the key file, which no checkpoint covers. */
 export async function checkOwner(files: Files, log: Verifier): Promise<readonly Check[]> {
   const text = await readNote(files, OWNER);
-  if (text === undefined || vkeysOf(log).some((vkey) => text === `${vkey}\n`)) return [];
+  if (text === undefined || text === `${formatVkey(log)}\n`) return [];
   return [errorCheck('metadata', corruptFile(files, OWNER, 'it names another log'))];
 }
 

@@ -3,9 +3,6 @@
 import { type ErrorCode } from '../../../src/base/errors.ts';
 import { type AlertInput, type AlertKind } from './alerts.ts';
 
-/** How long an agent may need to learn of a new key of the log. */
-export const ROTATION_MS = 15_000;
-
 /** How long the log must serve outdated snapshots before a rollback is reported. */
 export const ROLLBACK_MS = 10_000;
 
@@ -31,8 +28,6 @@ export interface Conditions {
   readonly set: (kind: AlertKind, subject: string, failure?: Failure, afterMs?: number) => void;
   /** The messages of all firing conditions. */
   readonly open: () => readonly string[];
-  /** True from the first failure until the condition is cleared, even within its grace period. */
-  readonly isActive: (kind: AlertKind, subject: string) => boolean;
 }
 
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
@@ -70,15 +65,12 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions): Condi
       }
       active.set(key, condition);
       const lastedMs = now() - condition.since;
-      // Allow time to discover a key rotation.
-      const graceMs = failure.code === 'note-unsigned' ? Math.max(afterMs, ROTATION_MS) : afterMs;
-      if (lastedMs < graceMs) return;
+      if (lastedMs < afterMs) return;
       const message =
-        graceMs > 0 ? `for ${Math.round(lastedMs / 1000)} s: ${failure.message}` : failure.message;
+        afterMs > 0 ? `for ${Math.round(lastedMs / 1000)} s: ${failure.message}` : failure.message;
       condition.lastMessage = message;
       raise({ kind, subject, ...failure, message });
     },
-    isActive: (kind, subject) => active.has(`${kind} ${subject}`),
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
   };
 }

@@ -22,8 +22,6 @@ export interface LogClient {
   readonly membership: (eventDigest: Uint8Array) => Promise<unknown>;
   /** A list proof of one entry. Needs no permission to read payloads. */
   readonly entry: (version: number) => Promise<unknown>;
-  /** The key rotations, as JSON. */
-  readonly rotations: () => Promise<unknown>;
   readonly tile: (name: TileName) => Promise<Uint8Array>;
   /** Fails over to another node for the next request. */
   readonly failover: () => void;
@@ -89,7 +87,6 @@ export function createLogClient(
     incremental: (start, end) => json(post('/proofs/incremental', { start, end })),
     membership: (eventDigest) => json(post('/proofs/membership', { eventDigest: encodeHex(eventDigest) })),
     entry: (version) => json(get(entryPath(version))),
-    rotations: () => json(get('/rotations')),
     tile: async (name) => (await bytes(get(`/${formatTilePath(name)}`))).bytes,
     files: {
       name: 'the log',

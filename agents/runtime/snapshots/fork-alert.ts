@@ -39,17 +39,3 @@ export function provesTampering(evidence: unknown, trust: Trust, primitives: Pri
     throw error;
   }
 }
-
-/** Tampering is reported only if `verifyEvidence` does not attribute it to a retired key. */
-export function attributed(alert: AlertInput, trust: Trust, primitives: Primitives): AlertInput {
-  if (alert.kind !== 'tampering' || alert.evidence === undefined || !trust.log.earlier?.length) return alert;
-  try {
-    const { retiredKey, statement: message } = verifyEvidence(alert.evidence, trust, primitives);
-    if (retiredKey === undefined) return alert;
-    return { ...alert, kind: 'inconsistent', subject: 'retired key', code: 'retired-key-misused', message };
-  } catch (error) {
-    // An alert is never lost because its evidence is deficient.
-    if (error instanceof QedError) return alert;
-    throw error;
-  }
-}

@@ -8,10 +8,7 @@ import { openJournal, type Journal } from './journal.ts';
 import { NATIVE, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { retiredKeyLogs } from '../../../testutils/fixtures/rotated-log.ts';
-import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { formatSignature } from '../../../src/crypto/note.ts';
-import { parseLine } from '../../../src/gossip/snapshots.ts';
 
 const log = logOf(600);
 const other = logOf(600, 2);
@@ -68,7 +65,6 @@ function start(
     onContradiction: (found) => at.conflicts.push(found),
     onFailure: (error) => at.failures.push(error),
     recheckMs,
-    covering: (version) => Promise.resolve(snapshotOf(version)),
     ...options,
   });
   open.push(ingester);
@@ -258,20 +254,6 @@ it('accepts a backfill that is older than everything it retains, also after a re
   const journal = await openJournal(store, 2);
   for (let version = 100; version < 110; version++) await journal.add([snapshotOf(version)]);
   expect((await (await openJournal(store, 2)).add([snapshotOf(0)], 0)).added).toHaveLength(1);
-});
-
-it('accepts a listed snapshot of a retired key only once the current key has signed it', async () => {
-  const { before, after, forged, trust } = retiredKeyLogs();
-  const at = { ...world([0, 1]), listed: forged };
-  const journal = await openJournal(openMemoryStore(), 10_000);
-  const covering = (version: number) => Promise.resolve(snapshotOf(version, after));
-  start(at, journal, 10, { trust, covering });
-  await until('the rejection', () => at.failures.length > 0);
-  expect(at.failures).toMatchObject([{ code: 'signature-invalid' }]);
-  expect(await inJournal(journal)).toEqual([]);
-  at.listed = before;
-  await has(journal, 2);
-  for await (const { line } of journal.from(0)) checkSignedSnapshot(parseLine(line), trust, NATIVE);
 });
 
 describe('during a backfill', () => {

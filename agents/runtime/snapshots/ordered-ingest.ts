@@ -6,25 +6,17 @@
 import { QedError } from '../../../src/base/errors.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import {
-  checkSignedSnapshot,
-  isCurrent,
-  type Primitives,
-  type Trust,
-} from '../../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot, type Primitives, type Trust } from '../../../src/protocol/proofs/verify.ts';
 import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
-import { mergeNotes } from '../../../src/crypto/note.ts';
-import { type LogClient } from '../log/log-client.ts';
 import { type Contradiction } from './snapshot-index.ts';
-import { signatureOf, withoutPadding } from './saved-signatures.ts';
+import { isSignedBy, withoutPadding } from './signatures.ts';
 import { type Journal } from './journal.ts';
 import { type SnapshotSource } from '../log/snapshot-source.ts';
 
 export interface IngesterOptions {
   readonly journal: Journal;
   readonly source: Pick<SnapshotSource, 'published' | 'urls'>;
-  readonly covering: LogClient['covering'];
   readonly trust: Trust;
   readonly primitives: Primitives;
   readonly onAdded?: ((added: readonly SignedSnapshot[], from: 'gossip' | 'log') => void) | undefined;
@@ -84,25 +76,15 @@ export function startIngester(options: IngesterOptions): Ingester {
     contradictions.forEach(options.onContradiction);
   }
 
-  /** Adds the current key's signature to a snapshot that was published before a rotation. */
-  async function withCurrentSignature(signed: SignedSnapshot): Promise<SignedSnapshot> {
-    const { checkpoint } = await options.covering(signed.snapshot.version);
-    const confirmed = { ...signed, checkpoint: mergeNotes(signed.checkpoint, checkpoint) };
-    checkSignedSnapshot(confirmed, { log: trust.log }, primitives);
-    return confirmed;
-  }
-
   /** Fetches all published snapshots after `complete`. */
   async function fillFromLog(): Promise<void> {
     for (;;) {
-      const page: SignedSnapshot[] = [];
-      const listed = await source.published(journal.complete + 1, PAGE, FETCH_TIMEOUT_MS);
+      const page = await source.published(journal.complete + 1, PAGE, FETCH_TIMEOUT_MS);
       try {
-        for (const one of listed)
-          page.push(isCurrent(one, trust.log, primitives) ? one : await withCurrentSignature(one));
+        for (const one of page) checkSignedSnapshot(one, trust, primitives);
       } catch (error) {
         // An invalid snapshot must not hide a fork beside it.
-        const valid = listed.filter((one) => signatureOf(one, trust.log, primitives) === 'current');
+        const valid = page.filter((one) => isSignedBy(one, trust.log, primitives));
         await ingest(valid, 'log', undefined);
         throw error;
       }

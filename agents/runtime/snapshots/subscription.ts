@@ -11,7 +11,6 @@ import { type Contradiction } from './snapshot-index.ts';
 import { startIngester, type Ingester } from './ordered-ingest.ts';
 import { type Journal } from './journal.ts';
 import { type TrustedLog } from '../log/resolve-trust.ts';
-import { createLogClient } from '../log/log-client.ts';
 
 export interface SubscriptionOptions {
   readonly agent: Agent;
@@ -56,7 +55,6 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
   const ingester = startIngester({
     journal,
     source,
-    covering: createLogClient(source, Date.now).covering,
     trust: { log: log.verifier },
     primitives,
     onAdded(added, from) {

@@ -5,18 +5,12 @@ import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../../src/crypto/en
 import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { type WatchContext } from '../log/watch-context.ts';
-import { signatureOf, voidedAlert } from './saved-signatures.ts';
+import { isSignedBy } from './signatures.ts';
 import { textOf } from './snapshot-index.ts';
-
-export interface SavedSnapshot {
-  readonly signed: SignedSnapshot;
-  /** Its key was retired meanwhile. It must still be compared, but must not become the head. */
-  readonly isRetired: boolean;
-}
 
 export interface Unsettled {
   /** Reads what an earlier run has left. */
-  readonly load: () => Promise<readonly SavedSnapshot[]>;
+  readonly load: () => Promise<readonly SignedSnapshot[]>;
   readonly add: (signed: SignedSnapshot) => Promise<void>;
   readonly remove: (signed: SignedSnapshot) => Promise<void>;
 }
@@ -45,24 +39,19 @@ export function openUnsettled(
 ): Unsettled {
   const saved = new Set<string>();
 
-  /** Undefined if a rotation has voided the signature. */
-  function check(signed: SignedSnapshot): SavedSnapshot | undefined {
-    const signature = signatureOf(signed, log, primitives);
-    if (signature !== 'invalid') return { signed, isRetired: signature === 'retired' };
-    raise(voidedAlert(log, signed.snapshot.version));
-    return undefined;
-  }
-
   return {
     async load() {
-      const found: SavedSnapshot[] = [];
+      const found: SignedSnapshot[] = [];
       const range = { from: Uint8Array.of(PREFIX), to: Uint8Array.of(PREFIX + 1) };
       for await (const [key, value] of state.range(range)) {
-        const one = check(parseLine(textOf(value)));
-        if (one === undefined) await state.write([{ type: 'del', key }]);
-        else {
+        const signed = parseLine(textOf(value));
+        if (isSignedBy(signed, log, primitives)) {
           saved.add(encodeHex(key));
-          found.push(one);
+          found.push(signed);
+        } else {
+          const message = `the saved snapshot of version ${signed.snapshot.version} is not signed by ${log.name}`;
+          raise({ kind: 'inconsistent', subject: 'state', code: 'store-corrupt', message });
+          await state.write([{ type: 'del', key }]);
         }
       }
       return found;

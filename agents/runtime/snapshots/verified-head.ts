@@ -6,7 +6,6 @@ import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Store } from '../../../src/storage/store.ts';
-import { openOwnState } from './saved-signatures.ts';
 
 const HEAD = Uint8Array.of(0x78, 0x68); // x h
 
@@ -19,7 +18,7 @@ export function readVerifiedHead(
   if (bytes === undefined) return undefined;
   try {
     const signed = parseLine(decodeUtf8(bytes) ?? '');
-    openOwnState(log, (key) => checkSignedSnapshot(signed, { log: key }, primitives));
+    checkSignedSnapshot(signed, { log }, primitives);
     return signed;
   } catch (cause) {
     throw new QedError('store-corrupt', "the verified head in the agent's state is corrupt", { cause });

@@ -46,7 +46,7 @@ from .session import Accepted, Session
 from .times import now_ms, to_ms
 from .transport import NodePool, Request, get, post
 from .trees import digest_of
-from .verify import check_membership, check_memberships
+from .verify import check_membership, check_memberships, check_snapshot
 from .viewer import ViewerToken, read_viewer_token
 
 
@@ -54,7 +54,7 @@ class Client:
     """A thread-safe client that verifies every response.
 
     - `endpoints`: the URLs of the nodes, such as `http://127.0.0.1:8800`, tried in turn.
-    - `vkey`: the public key of the log, from its operator. The client follows rotations.
+    - `vkey`: the public key of the log, from its operator.
     - `policy`: the text of a C2SP tlog-policy, whose quorum must cosign every result.
     - `api_key`: an API key or viewer token. A bound credential also sets `tenant`.
     - `tenant`: the default for events and queries. For a name, the key is derived from the log's
@@ -62,7 +62,7 @@ class Client:
     - `max_age`: rejects query results older than this many seconds.
     - `head_file`: stores the latest verified snapshot, to detect rollbacks across restarts. Each
       running client needs its own file.
-    - `head`: a saved `client.head`, as an alternative. Store `client.vkey` with it.
+    - `head`: a saved `client.head`, as an alternative.
     - `send_payloads`: if False, only digests and labels are sent.
     - `writer`, `min_lifetime`: the credential name, and the minimum retention in seconds, that
       receipts must prove.
@@ -96,7 +96,7 @@ class Client:
         self._console_url = endpoints[0]
         self._pool = NodePool(endpoints, api_key, ssl_context, expects_unbound(api_key, tenant))
         self._head = Head(parse_log_key(vkey), head_file, head)
-        parsed = policy_for(parse_log_key(vkey), policy)
+        parsed = policy_for(self._head.log, policy)
         self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None
@@ -109,11 +109,6 @@ class Client:
     def head(self) -> SignedSnapshot | None:
         """The latest verified snapshot."""
         return self._head.newest
-
-    @property
-    def vkey(self) -> str:
-        """The current vkey."""
-        return self._head.log.vkey
 
     def _deadline(self) -> float:
         return time.monotonic() + self._timeout
@@ -142,7 +137,7 @@ class Client:
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
         url = console_url or self._console_url
-        return read_viewer_token(response, resolved, label, self.vkey, url)
+        return read_viewer_token(response, resolved, label, self._head.log.vkey, url)
 
     def _resolve(
         self, tenant: str | Tenant | None, deadline: float, refetch: bool = False
@@ -271,8 +266,8 @@ class Client:
         keep_proof: bool,
         incremental: object,
     ) -> list[Added]:
-        response, received = read_append(value)
-        signed = self._session.with_current_key(received, deadline)
+        response, signed = read_append(value)
+        check_snapshot(signed, self._head.log)
         receipt = open_append(response, request, signed.snapshot)
         accepted = self._session.accept(
             signed, deadline, since, receipt.prefix, incremental=incremental

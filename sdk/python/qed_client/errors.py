@@ -53,7 +53,6 @@ INCOMPLETE_CODES = frozenset(
         "erasure-time",
         "receipt-keyless",
         "cosignatures-missing",
-        "key-retired",
         "receipt-time",
         "payload-not-stored",
     }
@@ -70,7 +69,6 @@ VERIFICATION_CODES = INCOMPLETE_CODES | frozenset(
         "history-mismatch",
         "hyper-mismatch",
         "consistency-mismatch",
-        "retired-key-misused",
         "index-mismatch",
         "header-mismatch",
         "payload-mismatch",

@@ -25,7 +25,6 @@ _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
 class Kind(IntEnum):
     CLIENT = 0
     ERASURE = 1
-    ROTATION = 2
     RETENTION = 5
     RULES = 6
     TENANT_SECRET = 7

@@ -1,4 +1,4 @@
-"""Fetches responses and verifies their snapshots: key, consistency, witness quorum and age."""
+"""Fetches responses and verifies their snapshots: signature, consistency, witness quorum and age."""
 
 from __future__ import annotations
 
@@ -8,23 +8,21 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
-from .errors import IncompleteError, QedError, require
+from .errors import QedError, require
 from .head import Head, Prefix, rolled_back, saved_proof
 from .notes import Policy
 from .payloads import Context
 from .proofs import CHAIN, SignedSnapshot, Snapshot, read_list, read_object, read_response
 from .query import Query, run_query
 from .results import Found
-from .rotations import has_other_key, is_signed_by, key_after, open_rotations
 from .times import now_ms
 from .transport import NodePool, Request, get, post
-from .verify import check_age, check_incremental, check_snapshot
+from .verify import check_age, check_incremental
 
 Result = TypeVar("Result")
 STALE_TRIES = 5
 POLL_WAIT = 0.05
 QUORUM_MARGIN = 0.25
-FOLLOW_EVERY = 10.0
 PUBLISHED_MAX = 8
 
 
@@ -57,8 +55,6 @@ class Session:
         self.pool, self.head, self.policy = pool, head, policy
         self.max_age, self._as_of = max_age, as_of
         self._cosigned: Cosigned | None = None
-        self._follows_rotations = True
-        self._follow_from = 0.0
 
     def context(self, deadline: float) -> Context:
         return Context(now_ms(), lambda signed: self.accept(signed, deadline), self._as_of)
@@ -67,10 +63,7 @@ class Session:
         self, request: Request, names: tuple[str, ...], deadline: float
     ) -> tuple[dict[str, Any], Accepted]:
         """Fetches a response with these fields in the latest snapshot."""
-        response, accepted = self.read_latest(
-            request, partial(read_response, names=names), deadline
-        )
-        return response | {"signedSnapshot": accepted.signed.to_json()}, accepted
+        return self.read_latest(request, partial(read_response, names=names), deadline)
 
     def read_latest(
         self,
@@ -108,7 +101,7 @@ class Session:
 
     def accept(
         self,
-        received: SignedSnapshot,
+        signed: SignedSnapshot,
         deadline: float,
         since: int = -1,
         prefix: Prefix | None = None,
@@ -119,7 +112,7 @@ class Session:
 
         `incremental` is an unverified proof, used only if it has the versions that are needed.
         """
-        signed = self._extend_head(received, deadline, since, prefix, incremental)
+        self._extend_head(signed, deadline, since, prefix, incremental)
         version = signed.snapshot.version
         later = self._quorum_of(signed) or (None if refresh else self._cosigned)
         if later is None or later.version < version:
@@ -132,21 +125,19 @@ class Session:
 
     def _extend_head(
         self,
-        received: SignedSnapshot,
+        signed: SignedSnapshot,
         deadline: float,
         since: int = -1,
         prefix: Prefix | None = None,
         incremental: object = None,
-    ) -> SignedSnapshot:
+    ) -> None:
         def proof_of(start: int, end: int) -> object:
             known = incremental if isinstance(incremental, dict) else {}
             if (known.get("start"), known.get("end")) == (start, end):
                 return known
             return self.get_incremental(start, end, deadline)
 
-        signed = self.with_current_key(received, deadline)
         self.head.accept(signed, since, proof_of, prefix)
-        return signed
 
     def get_incremental(self, start: int, end: int, deadline: float) -> object:
         return self.pool.call(post("/proofs/incremental", {"start": start, "end": end}), deadline)
@@ -166,7 +157,8 @@ class Session:
             published = read_list(listed, PUBLISHED_MAX, SignedSnapshot.from_json)
             for signed in published:
                 if signed.snapshot.version >= version and (found := self._quorum_of(signed)):
-                    return Cosigned(self._extend_head(signed, deadline), found.time)
+                    self._extend_head(signed, deadline)
+                    return found
             if len(published) == PUBLISHED_MAX:
                 first = published[-1].snapshot.version
             elif not published:
@@ -219,7 +211,6 @@ class Session:
                 accepted = self.accept(
                     SignedSnapshot.from_json(erasures["signedSnapshot"]), deadline
                 )
-                erasures["signedSnapshot"] = accepted.signed.to_json()
                 later = accepted.signed.snapshot
                 if later.version > state.version:
                     smaller, largest = sorted((largest, later), key=lambda one: one.version)
@@ -249,70 +240,10 @@ class Session:
         signed, earlier, later = accepted
 
         def linked(cosigned: Cosigned) -> dict[str, object]:
-            other = self.with_current_key(cosigned.signed, deadline)
+            other = cosigned.signed
             start, end = sorted((other.snapshot, signed.snapshot), key=lambda one: one.version)
             proof = self.consistency_proof(start, end, deadline)
             return {"signedSnapshot": other.to_json(), "incremental": proof}
 
         dated = linked(earlier) if earlier and earlier != later else None
         return {"quorum": {**linked(later), "earlier": dated}}
-
-    # --- key rotation
-
-    def with_current_key(self, signed: SignedSnapshot, deadline: float) -> SignedSnapshot:
-        """Returns the same state with a verified signature of the current key."""
-        head, note = self.head, signed.checkpoint
-        is_current = is_signed_by(note, [head.log])
-        known = [head.log, *(one.old for one in head.rotations)]
-        # Rate-limited while the trusted key still signs, because an attacker can add lines.
-        is_due = not is_current or time.monotonic() >= self._follow_from
-        if self._follows_rotations and is_due and has_other_key(note, known):
-            self._follow_from = time.monotonic() + FOLLOW_EVERY
-            try:
-                with head.lock:
-                    self._follow(deadline)
-            except QedError:
-                if not is_current:
-                    raise
-        if not is_signed_by(note, [head.log]):
-            for rotation in head.rotations:
-                if signed.snapshot.version < rotation.version and is_signed_by(
-                    note, [rotation.old]
-                ):
-                    check_snapshot(signed, rotation.old)
-                    return self._refetch(signed, deadline)
-        check_snapshot(signed, head.log)
-        return signed
-
-    def _refetch(self, retired: SignedSnapshot, deadline: float) -> SignedSnapshot:
-        """A lagging node signs with a retired key. The current key must sign the same state."""
-        version = retired.snapshot.version
-        request = replace(get(f"/snapshots/{version}"), fresh=True)
-        again = SignedSnapshot.from_json(self.pool.call(request, deadline))
-        if again.snapshot.version != version or not is_signed_by(again.checkpoint, [self.head.log]):
-            raise IncompleteError("key-retired", f"only a retired key signed version {version}")
-        check_snapshot(again, self.head.log)
-        message = f"a retired key signed another history for version {version}"
-        require(again.snapshot == retired.snapshot, "retired-key-misused", message)
-        # Keep the cosignatures, which only the published note has.
-        return replace(again, checkpoint=again.checkpoint + retired.checkpoint.partition("\n\n")[2])
-
-    def _follow(self, deadline: float) -> None:
-        """Discovers the current key.
-
-        The rotations must match those logged in a snapshot that is signed by the new key, extends
-        the trusted head and satisfies the policy.
-        """
-        response = self.pool.call(replace(get("/rotations"), fresh=True), deadline)
-        rotations = open_rotations(read_object(response, "rotations")["rotations"])
-        current = key_after(self.head.log, rotations)
-        if current is None or current == self.head.log:
-            return
-        candidate = Session(self.pool, Head(current, rotations=rotations), self.policy)
-        candidate._follows_rotations = False
-        candidate.head.trust(self.head.newest)
-        found = candidate.find(Query([["qed:rotation"]], order="asc"), deadline)
-        logged = [(event.version, event.payload) for event in found.events]
-        is_same = logged == [(one.version, one.note.encode()) for one in rotations]
-        require(is_same, "query-mismatch", "the rotation list does not match the logged rotations")
-        self.head.switch_key(candidate.head)

@@ -6,9 +6,6 @@ QED_POLICY     the file of a policy whose witnesses are its nodes
 QED_FORK       a node of another log with the same key. Both began with a single event
 QED_SAVE       a folder for proofs, which are then checked by others
 QED_EVENTS     the number of events to add
-QED_ROTATED    a node of a log whose key was rotated, and after a space the first vkey
-QED_BOTH_SIGN  the same while the first key still signs
-QED_RETIRED    a forged snapshot of version 0, signed with that first key
 QED_TENANTS    a node, its vkey and an API key. Its label `accounting` has an erased payload, a
                present one and one that is not stored
 QED_DIGEST_ONLY  a node that stores no payloads, and its vkey
@@ -48,8 +45,6 @@ VKEY = os.environ.get("QED_VKEY", "")
 API_KEY = os.environ.get("QED_API_KEY")
 POLICY = os.environ.get("QED_POLICY")
 FORK = os.environ.get("QED_FORK")
-ROTATED = os.environ.get("QED_ROTATED")
-BOTH_SIGN = os.environ.get("QED_BOTH_SIGN")
 TENANTS = os.environ.get("QED_TENANTS")
 DIGEST_ONLY = os.environ.get("QED_DIGEST_ONLY")
 
@@ -476,40 +471,6 @@ class LiveTest(unittest.TestCase):
             self.assert_code("bad-request", lambda: client.find("a", keep_proof=value))
             self.assert_code("bad-request", lambda: client.add("a", keep_proof=value))
 
-    @unittest.skipUnless(ROTATED, "QED_ROTATED is not set")
-    def test_follows_rotation(self) -> None:
-        endpoint, first = (ROTATED or "").split(" ")
-        with TemporaryDirectory() as folder:
-            options: dict[str, Any] = {"vkey": first, "head_file": Path(folder) / "head.json"}
-            client = Client(endpoint, **options)
-            client.add("python follows")
-            self.assertNotEqual(client.vkey, first)
-            again = Client(endpoint, **options)
-            self.assertEqual(again.vkey, client.vkey)
-            found = again.membership("python follows")
-            self.assertTrue(found.exists)
-            save("rotated", found.proof)
-
-        def other_list(send: Send) -> Send:
-            def changed(*params: Any, **more: Any) -> Response:
-                status, headers, body = send(*params, **more)
-                return status, headers, body.replace(b'"version":1,"note"', b'"version":0,"note"')
-
-            return changed
-
-        # A rotation list modified in transit is rejected.
-        victim = Client(endpoint, vkey=first)
-        for node in victim._pool.nodes:
-            setattr(node, "send", other_list(node.send))  # noqa: B010
-        self.assert_code("query-mismatch", victim.snapshot)
-
-    @unittest.skipUnless(BOTH_SIGN, "QED_BOTH_SIGN is not set")
-    def test_follows_while_both_keys_sign(self) -> None:
-        endpoint, first = (BOTH_SIGN or "").split(" ")
-        client = Client(endpoint, vkey=first)
-        client.snapshot()
-        self.assertNotEqual(client.vkey, first)
-
     def test_rejects_two_heads(self) -> None:
         with self.assertRaises(QedError) as caught:
             connect(head=connect().snapshot(0), head_file="unused.json")
@@ -559,23 +520,6 @@ class LiveTest(unittest.TestCase):
         self.assert_code("receipt-mismatch", lambda: client.add_all(["first", "last"]))
         other = intercept(connect(), "/events/bulk", body)
         self.assert_code("receipt-mismatch", lambda: other.add_all(["dropped", "last"]))
-
-    @unittest.skipUnless(ROTATED, "QED_ROTATED is not set")
-    def test_rejects_a_retired_key(self) -> None:
-        endpoint, first = (ROTATED or "").split(" ")
-        client = Client(endpoint, vkey=first)
-        client.snapshot(0)
-        intercept(client, "/snapshots/0", os.environ["QED_RETIRED"])
-        error = self.assert_code("key-retired", lambda: client.snapshot(0))
-        self.assertIsInstance(error, IncompleteError)
-        # If the current key signs another state of that size, the retired key was misused.
-        forged = [json.loads(os.environ["QED_RETIRED"])]
-        client = Client(endpoint, vkey=first)
-        client.snapshot(0)
-        editing(client, "/snapshots/0", lambda response: forged and response.update(forged.pop()))
-        error = self.assert_code("retired-key-misused", lambda: client.snapshot(0))
-        assert isinstance(error, VerificationError)
-        self.assertIsNone(error.evidence)
 
     def test_rejects_forged_responses(self) -> None:
         connect().add("true", labels=["python:true"])

@@ -37,7 +37,6 @@ from qed_client.notes import (
     LOG_KEY,
     Key,
     Policy,
-    open_checkpoint,
     parse_policy,
     parse_vkey,
 )
@@ -62,7 +61,6 @@ from qed_client.receipts import (
     read_append,
 )
 from qed_client.results import require_payloads
-from qed_client.rotations import key_after, open_rotations
 from qed_client.trees import are_included, consistency_roots, digest_of, is_included
 from qed_client.verify import check_membership, check_memberships, check_snapshot
 
@@ -259,25 +257,12 @@ class VectorsTest(unittest.TestCase):
         self.check(vectors["chains"], check)
 
     def test_a_policy_must_cover_the_log(self) -> None:
-        [rotation, *_] = open_rotations(load("rotations")["checkpoints"][0]["proof"]["rotations"])
-        policy = f"log {rotation.next.vkey}\nquorum none\n"
-        Client("http://a.example", vkey=rotation.next.vkey, policy=policy)
+        vkey = "example.org/1+69c592e2+AdYvAWoe/R5P33k+tCzYRHHhup8M8E0Sh7XMcfYWKHy4"
+        other = "example.org/1+c4871062+AcrWusP/F2Wy0+I1kRlECGs6A2XL85WkfJ1X3Lv8lt7t"
+        policy = f"log {vkey}\nquorum none\n"
+        Client("http://a.example", vkey=vkey, policy=policy)
         with self.assertRaisesRegex(QedError, "does not cover"):
-            Client("http://a.example", vkey=rotation.old.vkey, policy=policy)
-
-    def test_rotations(self) -> None:
-        vectors = load("rotations")
-        self.check(
-            vectors["rotations"],
-            lambda case: open_rotations(read_object(case["proof"], "rotations")["rotations"]),
-        )
-
-        def check(case: Vectors) -> None:
-            key = key_after(parse_vkey(case["vkey"]), open_rotations(case["proof"]["rotations"]))
-            assert key is not None
-            open_checkpoint(case["checkpoint"], key)
-
-        self.check(vectors["checkpoints"], check)
+            Client("http://a.example", vkey=other, policy=policy)
 
 
 class ExampleTest(unittest.TestCase):

@@ -201,7 +201,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     if (next.lifeRevision === 0) return dataLossError('the metadata key is missing');
     if (!next.life)
       return new QedError('node-mismatch', `cannot authenticate etcd key ${logKeys.log} with the log key`, {
-        hint: 'After a rotation, nodes on etcd still need the old key: see docs/guides/keys.md.',
+        hint: 'Check --private-key and --etcd-prefix, and review write access to this prefix.',
       });
     if (next.life.id !== epoch.id)
       return new QedError('engine-mismatch', 'the log was recovered without this node', {

@@ -14,7 +14,7 @@ import { macKey } from './token.ts';
 
 const access = administrators('root', 'other');
 const withLog = (work: (api: TestApi) => Promise<void>) =>
-  withApi({ api: { access }, disks: testDisks('node0', [keyOfSeed(1)]) }, async (api) => {
+  withApi({ api: { access }, disks: testDisks('node0', keyOfSeed(1)) }, async (api) => {
     await clientOf(api, { apiKey: 'root' }).addBulk(['a1', 'a2', 'g', 'd'], {
       tenants: ['acme', 'acme', 'globex', undefined],
       labels: [['alice'], ['bob'], ['alice'], ['alice']],
@@ -135,7 +135,7 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
     const token = await tokenOf(api, 'root');
     const [header, payload, mac] = token.split('.');
     const claims = decodeJwt(token);
-    const { signer } = api.node.identity;
+    const { signer, logKey } = api.node.identity;
     const typ = 'qed-viewer+jwt';
     const now = Math.floor(Date.now() / 1000);
     const encode = (json: object) => Buffer.from(JSON.stringify(json)).toString('base64url');
@@ -146,7 +146,9 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
     ) =>
       new SignJWT({ ...claims, ...changes }).setProtectedHeader({ alg: 'HS256', typ, ...fields }).sign(key);
     expect(await statusOf(api, await sign({}))).toBe(200);
+    const otherLog = { ...api.node, identity: { ...api.node.identity, logKey: keyOfSeed(2) } };
     const forged = {
+      otherLogKey: await sign({}, {}, macKey(otherLog, nativeDigest('root'))),
       unsigned: [encode({ alg: 'none', typ }), payload, ''].join('.'),
       none: [encode({ alg: 'none', typ }), payload, mac].join('.'),
       edited: [header, encode({ ...claims, tenant: 'acme' }), mac].join('.'),
@@ -154,7 +156,7 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
       badHeader: ['a', payload, mac].join('.'),
       critical: [encode({ alg: 'HS256', typ, crit: ['x'], x: 1 }), payload, mac].join('.'),
       hs512: await sign({}, { alg: 'HS512' }),
-      logSignature: await sign({}, { alg: 'EdDSA' }, signer.currentKey()),
+      logSignature: await sign({}, { alg: 'EdDSA' }, logKey),
       publicKey: await sign({}, {}, signer.verifier.publicKey),
       keyHash: await sign({}, {}, nativeDigest('root')),
       type: await sign({}, { typ: 'JWT' }),
@@ -168,7 +170,7 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
       expect([name, await statusOf(api, one)]).toEqual([name, 401]);
   }));
 
-it('qed token create prints a token or a link, which ends with the log key', () =>
+it('qed token create prints a token or a link', () =>
   withTestServer(
     async ({ url, vkey }) => {
       await createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY }).add('a', { tenant: 'acme' });
@@ -183,11 +185,6 @@ it('qed token create prints a token or a link, which ends with the log key', () 
       expect(rest).toEqual({ vkey, label });
       const whoami = () => fetch(`${url}/whoami`, { headers: { authorization: `Bearer ${token}` } });
       expect(await (await whoami()).json()).toMatchObject({ scopes: ['read'], tenant: 'acme', label });
-      // The first request only generates the key.
-      const headers = { 'content-type': 'application/json', 'api-key': API_KEY };
-      for (let i = 0; i < 2; i++)
-        await (await fetch(`${url}/rotate`, { method: 'POST', headers, body: '{"until":0}' })).text();
-      expect((await whoami()).status).toBe(401);
     },
     { now: Date.now },
   ));

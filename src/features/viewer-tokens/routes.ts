@@ -44,8 +44,8 @@ export function tokenRoute(app: App, node: Node): void {
         tags: ['keys'],
         summary: 'Create a viewer token',
         description:
-          'Needs a key with the scope `read`. The token reads one tenant until it expires, ' +
-          'that key is rotated or revoked, or the log key is rotated.',
+          'Needs a key with the scope `read`. The token reads one tenant until it expires ' +
+          'or that key is rotated or revoked.',
         body: tokenBody,
         response: { 201: tokenResponse, ...errorResponses },
       },

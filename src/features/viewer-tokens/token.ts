@@ -1,5 +1,5 @@
 // Viewer tokens are stateless JWTs. Their MAC key depends on the log key, the origin and the hash
-// of the parent key, so every node accepts them, and rotating either key invalidates them. For a
+// of the parent key, so every node accepts them, and rotating that key invalidates them. For a
 // named tenant it also depends on the tenant secret, which a restore can lose.
 import { createHmac, type KeyObject } from 'node:crypto';
 import { JOSEError } from 'jose/errors';
@@ -32,7 +32,7 @@ const claimsSchema = z.strictObject({
 const exportedKeys = new WeakMap<KeyObject, Uint8Array>();
 
 export function macKey({ identity, reader }: Node, parentHash: Uint8Array, tenant?: string): Uint8Array {
-  const logKey = identity.signer.currentKey();
+  const { logKey } = identity;
   const secret = exportedKeys.get(logKey) ?? logKey.export({ format: 'der', type: 'pkcs8' });
   exportedKeys.set(logKey, secret);
   const mac = createHmac('sha256', secret)

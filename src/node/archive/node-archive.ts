@@ -5,7 +5,6 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
-import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Node } from '../node.ts';
 import { confirmCurrent } from '../safety/confirm-current.ts';
@@ -13,7 +12,6 @@ import { createArchiver, type Archiver } from '../../archive/archiver.ts';
 import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
 import { openTileSource } from './tile-source.ts';
-import { readRotations } from '../../archive/rotations.ts';
 import { readLargest } from '../../archive/largest-checkpoint.ts';
 import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
 
@@ -35,7 +33,6 @@ export interface NodeArchive {
   readonly mirror: {
     readonly name: string;
     readonly checkpoint: () => Promise<string | undefined>;
-    readonly rotations: () => Promise<readonly LoggedRotation[]>;
   };
   /** Starts syncing. `published` returns the last published checkpoint. */
   readonly start: (published: () => string | undefined) => void;
@@ -102,7 +99,6 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     mirror: {
       name: `the archive ${files.name}`,
       checkpoint: async () => (await readLargest(files, log)).note || undefined,
-      rotations: () => readRotations(files),
     },
     start(published) {
       // At shutdown, the last acknowledged events may not be published yet.

@@ -11,7 +11,6 @@ import { sleep } from '../../base/sleep.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../gossip/metrics.ts';
 import { startMembership } from '../../gossip/members.ts';
 import { openGossip, portOf } from '../../gossip/open.ts';
@@ -116,13 +115,12 @@ function createHeadChecks({ checkpoints: { forkGuard } }: Node) {
   setMaxListeners(RETRIED_MAX, stop.signal);
   const pending = new Set<string>();
 
-  async function check(head: SignedSnapshot, author: string, rotations: readonly LoggedRotation[]) {
-    const { checkpoint } = head;
+  async function check({ checkpoint }: SignedSnapshot, author: string): Promise<void> {
     const isRetried = pending.size < RETRIED_MAX && !pending.has(checkpoint);
     if (isRetried) pending.add(checkpoint);
     while (!stop.signal.aborted) {
       try {
-        await forkGuard.checkCheckpoint(checkpoint, memberName(author), rotations);
+        await forkGuard.checkCheckpoint(checkpoint, memberName(author));
         break;
       } catch (error) {
         if (!isRetried || (error instanceof QedError && error.kind === 'verification')) break;

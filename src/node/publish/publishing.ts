@@ -7,7 +7,6 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { formatNote, parseNote } from '../../crypto/note.ts';
 import { type Policy } from '../../crypto/policy.ts';
-import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
@@ -60,8 +59,6 @@ export interface Mirror {
   readonly name: string;
   /** The newest checkpoint, or undefined if there is none. */
   readonly checkpoint: (signal: AbortSignal) => Promise<string | undefined>;
-  /** The key rotations that the mirror has stored. */
-  readonly rotations?: ((signal: AbortSignal) => Promise<readonly LoggedRotation[]>) | undefined;
   /** Alerts stored by agents, oldest first. Undefined if unsupported. */
   readonly alerts?: ((signal: AbortSignal) => Promise<unknown>) | undefined;
 }
@@ -182,7 +179,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
   registerOutboxMetrics(metrics.registry, outbox);
   node.checkpoints.startHandshakes(publishedBy(node, outbox));
 
-  /** A new leader must catch up with its predecessor before publishing. */
+  /** A new leader must catch up with the previous one before publishing. */
   async function verifyLog(): Promise<void> {
     await sourcesChecked;
     await withTimeout(LEADER_READ_MS, stop.signal, node.reader.linearize);
@@ -232,11 +229,11 @@ function mirrorSources(
   { checkpoints: { forkGuard } }: Node,
   mirrors: readonly Mirror[] = [],
 ): CheckpointSource[] {
-  return mirrors.map(({ name, checkpoint, rotations }) => ({
+  return mirrors.map(({ name, checkpoint }) => ({
     name,
     async query(signal) {
       const note = await checkpoint(signal);
-      if (note !== undefined) await forkGuard.checkCheckpoint(note, name, await rotations?.(signal));
+      if (note !== undefined) await forkGuard.checkCheckpoint(note, name);
     },
   }));
 }
@@ -251,7 +248,7 @@ async function waitForGossipHeads(
 }
 
 /**
- * Returns the latest published checkpoint with only the log's signatures. Cached in case signing
+ * Returns the latest published checkpoint with only the log's signature. Cached in case signing
  * becomes unavailable.
  */
 function publishedBy(node: Node, { stats }: Outbox): () => string | undefined {
@@ -272,7 +269,6 @@ function logNoteOf(note: string, { name }: Verifier): string {
   const { text, signatures } = parseNote(note);
   return formatNote(
     text,
-    // The previous key also signs during the rotation overlap.
     signatures.filter((one) => one.name === name),
   );
 }

@@ -1,13 +1,11 @@
 // The C2SP tlog-witness client against conforming and faulty witnesses.
 import { codeOf, codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
-import { keyOfSeed, NATIVE, witness as cosignerOf } from '../../../testutils/fixtures/signed-log.ts';
+import { NATIVE, witness as cosignerOf } from '../../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { parseIncremental, parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { openCheckpoint, openCosignatures } from '../../crypto/checkpoint.ts';
 import { decodeBase64, decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { formatNote, parseNote } from '../../crypto/note.ts';
 import { parsePolicy, thresholdPolicy } from '../../crypto/policy.ts';
-import { createLogSigner } from '../../crypto/signer.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
 import { withLines } from './cosigning.ts';
 import { checkWitnessPolicy, createWitnessClient, type WitnessClientOptions } from './witness-client.ts';
@@ -270,36 +268,6 @@ it('rejects an unsatisfiable policy', () => {
   expect(check(policyText.replace('http://two.example', 'ftp://two.example'))).toBe('option-malformed');
   expect(check(policyText.replace('http://two.example', 'two.example'))).toBe('option-malformed');
   expect(codeOf(() => checkWitnessPolicy(thresholdPolicy([one.verifier], 1), verifier))).toBe('accepted');
-});
-
-it('ignores conflicts from witnesses that trust only a retired key', async () => {
-  const foreign: unknown[] = [];
-  const next = createLogSigner(verifier.name, keyOfSeed(7));
-  const { snapshot, checkpoint, audit } = signed(3);
-  const head = { size: 4, root: snapshot.historyDigest };
-  // For some time, both keys sign.
-  const { text, signatures } = parseNote(checkpoint);
-  const both = formatNote(text, [...parseNote(next.signCheckpoint(head)).signatures, ...signatures]);
-  const deceived =
-    (knows: number): FakeWitness['respond'] =>
-    (body) =>
-      Promise.resolve(
-        parseNote(body.slice(body.indexOf('\n\n') + 2)).signatures.some(({ id }) => id === knows)
-          ? { status: 422, text: 'no' }
-          : { status: 403, text: 'no' },
-      );
-  const onConflict = (what: number | 'other'): Promise<void> => Promise.resolve(void foreign.push(what));
-  const queryAll = (response: FakeWitness['respond']) =>
-    codeOfPromise(
-      open(fixtureOf(response, response, response), { onConflict }).cosign(
-        { snapshot, audit, checkpoint: both },
-        '',
-      ),
-    );
-  expect(await queryAll(deceived(verifier.id))).toBe('cosignatures-missing');
-  expect(foreign).toEqual([]);
-  expect(await queryAll(deceived(next.verifier.id))).toBe('cosignatures-missing');
-  expect(foreign).toContain('other');
 });
 
 describe('a startup query', () => {

@@ -16,7 +16,7 @@ import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { type IncrementalProof, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeDecimal, decodeUtf8, encodeBase64, encodeUtf8 } from '../../crypto/encoding.ts';
-import { addSignatures, formatNote, parseNote } from '../../crypto/note.ts';
+import { addSignatures } from '../../crypto/note.ts';
 import { coversLog, checkPolicy, quorumTime, type Policy } from '../../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
@@ -163,9 +163,6 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
           (response.status === 409 &&
             oldSize === submission.size &&
             (size ?? submission.size) === submission.size);
-        const isForeign = isOther || (size !== undefined && size > submission.size);
-        if (isForeign && !(await acceptsCurrentKey(url, submission)))
-          throw responseError(verifier, response.status, text);
         if (isOther) await recordConflict(witness, 'other', submission.size);
         else if (size !== undefined && size > submission.size)
           await recordConflict(witness, size, submission.size);
@@ -174,21 +171,6 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
       witness.size = size;
       oldSize = size;
     }
-  }
-
-  /**
-   * After a rotation, a witness may still trust the old key and may have cosigned a forgery made
-   * with it. Its conflict reports count only if it accepts a checkpoint signed by the current key
-   * alone.
-   */
-  async function acceptsCurrentKey(url: string, { size, checkpoint }: SizedCheckpoint): Promise<boolean> {
-    const { text, signatures } = parseNote(checkpoint);
-    const [present, ...others] = signatures.filter(({ name }) => name === signatures[0]?.name);
-    if (!present || others.length === 0) return true;
-    const submission = { size, checkpoint: formatNote(text, [present]) };
-    const body = encodeUtf8(formatRequest(0, submission, options.incremental));
-    const { status } = await options.post(url, body, AbortSignal.timeout(waitMs));
-    return status !== 403 && status !== 404;
   }
 
   async function requestCosignature(witness: Witness, signedSnapshot: SignedSnapshot): Promise<string> {

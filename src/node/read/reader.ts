@@ -110,7 +110,6 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
     payloads: (versions, bytesMax) => guardedAsync(() => payloads(versions, bytesMax)),
     systemPayload: (version) => guardedRead(() => state.systemPayload(version)),
     erasedBy: (version) => guardedRead(() => state.payloads.erasedBy(version)),
-    rotations: () => guardedRead(() => state.view.rotations),
     tile: (name) => guardedRead(() => tileBytes(balloon.view, name)),
   };
 }

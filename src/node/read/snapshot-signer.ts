@@ -46,35 +46,31 @@ export function createSnapshotSigner(
   { signer }: Pick<Identity, 'signer'>,
   check: () => void,
 ): SnapshotSigner {
-  /** Includes the signing key ids, because any record can rotate the key. */
-  let latest: (Signed & { readonly keys: string }) | undefined;
-  let ahead: typeof latest;
+  let latest: Signed | undefined;
+  let ahead: Signed | undefined;
 
-  const sign = (source: Pick<Balloon, 'snapshotAt'>, version: number) => {
-    const keys = signer.signing();
-    return { ...signedOf(signSnapshot(source, version, signer)), keys };
-  };
+  const sign = (source: Pick<Balloon, 'snapshotAt'>, version: number): Signed =>
+    signedOf(signSnapshot(source, version, signer));
 
   function at(version: number): Signed {
     check();
-    const keys = signer.signing();
-    if (latest?.signedSnapshot.snapshot.version === version && latest.keys === keys) return latest;
+    if (latest?.signedSnapshot.snapshot.version === version) return latest;
     if (version !== balloon.size - 1) return sign(balloon, version);
     // Object identity guarantees that the speculatively signed snapshot is the committed one.
-    const isAhead = ahead?.signedSnapshot.snapshot === balloon.snapshot && ahead?.keys === keys;
+    const isAhead = ahead?.signedSnapshot.snapshot === balloon.snapshot;
     latest = ahead && isAhead ? ahead : sign(balloon, version);
     return latest;
   }
 
   return {
     prepare(planned) {
-      if (!signer.keyError()) ahead = sign({ snapshotAt: () => planned }, planned.snapshot.version);
+      ahead = sign({ snapshotAt: () => planned }, planned.snapshot.version);
     },
     at,
     cosigned(version, lines) {
       if (version !== balloon.size - 1) return;
       const { signedSnapshot } = at(version);
-      latest = { ...signedOf(withLines(signedSnapshot, lines)), keys: signer.signing() };
+      latest = signedOf(withLines(signedSnapshot, lines));
     },
   };
 }

@@ -6,8 +6,6 @@
 //                         ‖ u64 first row and u64 end of the idempotency table
 //                         ‖ sized JSON of the signed snapshot, empty if the log is
 //                         ‖ the table of records, 64 bytes each
-//   rotations/<from>      key rotations from that version on:
-//                         u64 version ‖ sized event, for each
 //   requests/<from>/<to>  one page of the idempotency table, starting at row <from>:
 //                         sized row, for each
 //   ends/<from>/<to>      some of the batches that end in versions from … to - 1:
@@ -23,14 +21,11 @@
 //   state/<number>        the state digest after <number> records, for state-comparison.ts
 import { RECORD_ROW_BYTES } from '../../state/applied-records.ts';
 import { REQUEST_ROW_BYTES_MAX } from '../../state/idempotency.ts';
-import { ROTATIONS_MAX } from '../../protocol/system-events/rotation.ts';
 import { decodeUtf8, encodeUtf8, U64_BYTES } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
-import { ROTATION_BYTES_MAX } from '../../crypto/rotation.ts';
 import { type BatchEnd } from '../../state/state-machine.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { tryDecode, type ByteReader, ByteWriter } from '../../base/bytes.ts';
-import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 
@@ -44,7 +39,6 @@ export const ROWS_BYTES_MAX = ROWS_BYTES + LENGTH_BYTES + REQUEST_ROW_BYTES_MAX;
 export const PAGE_BYTES = 2 * 1024 * 1024;
 /** Allows for length prefixes, and for label rules that each repeat a whole payload. */
 export const PAGE_BYTES_MAX = 4 * PAGE_BYTES + 16 * EVENT_BYTES_MAX;
-export const ROTATIONS_BYTES_MAX = ROTATIONS_MAX * (U64_BYTES + LENGTH_BYTES + ROTATION_BYTES_MAX);
 export const PROOF_BYTES_MAX = 128 * DIGEST_BYTES;
 export const END_BYTES = 2 * U64_BYTES;
 
@@ -78,18 +72,6 @@ export function decodeHead(bytes: Uint8Array): HeadResponse | undefined {
     records: reader.rest(),
   }));
   return head && head.rowsFrom <= head.rowsTo ? head : undefined;
-}
-
-type RotationRow = Pick<LoggedRotation, 'version' | 'event'>;
-
-export function encodeRotations(rows: readonly RotationRow[]): Uint8Array {
-  return rows.reduce((out, { version, event }) => out.u64(version).sized(event), new ByteWriter()).finish();
-}
-
-export function decodeRotations(bytes: Uint8Array): readonly RotationRow[] | undefined {
-  return tryDecode(bytes, (reader) =>
-    reader.repeat(() => ({ version: reader.u64(), event: reader.sized().slice() })),
-  );
 }
 
 export function encodeHeaderPage(items: readonly HeaderItem[]): Uint8Array {

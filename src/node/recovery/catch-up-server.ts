@@ -7,7 +7,6 @@ import { type StateMachine } from '../../state/state-machine.ts';
 import {
   encodeHeaderPage,
   encodeEnds,
-  encodeRotations,
   encodeHead,
   encodePayloadPage,
   encodeRows,
@@ -45,8 +44,6 @@ export function createCatchUpServer(
     if (state.isImporting) throw new QedError('busy', 'this node is catching up itself');
     if (what === 'head' && rest.length === 1) return serveHead(options, from);
     if (what === 'state' && rest.length === 1) return state.stateDigest(from);
-    if (what === 'rotations' && rest.length === 1)
-      return encodeRotations(state.view.rotations.filter(({ version }) => version >= from));
     if (to < from || rest.length !== 2) return undefined;
     if (what === 'requests') return serveRows(state, from, to);
     if (to > balloon.size) return undefined;

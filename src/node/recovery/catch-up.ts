@@ -1,8 +1,8 @@
 // Lets a node that is far behind catch up. It does not copy a database, but fetches the entries it
 // lacks from any peer, with their headers and payloads.
 //
-// Peers are untrusted. The peer's latest snapshot must be signed by the log's key or a rotated
-// successor, and the local log must be a prefix of it. The replay verifies everything else.
+// Peers are untrusted. The peer's latest snapshot must be signed by the log's key, and the local
+// log must be a prefix of it. The replay verifies everything else.
 // A malicious peer only costs time: the node keeps its progress and tries another.
 //
 // A missing payload never stops a catch-up, because the peer may erase payloads meanwhile. It is
@@ -14,8 +14,6 @@ import { checkSignedSnapshot } from '../../protocol/proofs/verify.ts';
 import { concatAll, decodeJson } from '../../crypto/encoding.ts';
 import { type Verify } from '../../crypto/ed25519.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { isSameKey } from '../../crypto/log-key.ts';
-import { openRotation } from '../../crypto/rotation.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
@@ -26,7 +24,6 @@ import { type Write } from '../../storage/store.ts';
 import {
   decodeHeaderPage,
   decodeEnds,
-  decodeRotations,
   decodeHead,
   decodePayloadPage,
   decodeProof,
@@ -35,7 +32,6 @@ import {
   headBytesMax,
   PAGE_BYTES_MAX,
   PROOF_BYTES_MAX,
-  ROTATIONS_BYTES_MAX,
   ROWS_BYTES_MAX,
 } from './catch-up-protocol.ts';
 import {
@@ -117,10 +113,7 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
 }
 
 async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead> {
-  const { index, hash, verify, signal } = options;
-  const rotations = await fetchRotations(peer, options);
-  const log = keyAfterRotations(options.log, rotations, verify);
-
+  const { index, log, hash, verify, signal } = options;
   const recordWindow = options.state.records.window;
   const response = decodeHead(
     await peer.fetch(`head/${index}`, { bytesMax: headBytesMax(recordWindow), signal }),
@@ -142,30 +135,6 @@ async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead>
     rowsFrom,
     rowsTo,
   };
-}
-
-async function fetchRotations(
-  peer: Peer,
-  { state, signal }: CatchUpOptions,
-): Promise<readonly (readonly [number, Uint8Array])[]> {
-  const limits = { bytesMax: ROTATIONS_BYTES_MAX, signal };
-  const rows = decodeRotations(await peer.fetch(`rotations/${state.balloon.size}`, limits));
-  if (!rows) throw invalidResponse(peer, 'rotation list');
-  return rows.map(({ version, event }) => [version, event]);
-}
-
-/** The log's key after these rotations. Each is signed by the previous key. */
-function keyAfterRotations(
-  log: Verifier,
-  rotations: readonly (readonly [number, Uint8Array])[],
-  verify: Verify,
-): Verifier {
-  let key = log;
-  for (const [, event] of rotations) {
-    const { old, next } = openRotation(event, verify);
-    if (isSameKey(old, key)) key = next;
-  }
-  return key;
 }
 
 async function* fetchRows(
@@ -207,12 +176,7 @@ async function verifyPrefix(
   );
 }
 
-function peerSource(
-  peer: Peer,
-  head: SignedHead,
-
-  signal: AbortSignal,
-): LogSource {
+function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSource {
   return {
     size: head.size,
     async bounds(from, to) {

@@ -1,12 +1,8 @@
 // Tests which external checkpoints stop a node, and which sources it waits for before signing.
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
-import { keyOfSeed, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { openChain } from '../../protocol/system-events/rotation.ts';
-import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { createLogKey, keyAfter, type LogKey } from '../../crypto/log-key.ts';
-import { signRotation } from '../../crypto/signer.ts';
 import { QedError } from '../../base/errors.ts';
 import {
   createForkGuard,
@@ -31,8 +27,6 @@ interface Fixture {
   size: number;
   committed: number;
   hasLeader: boolean;
-  readonly key: LogKey;
-  onLinearize: () => void;
   readonly events: ForkGuardEvent[];
   readonly watch: ReturnType<typeof watchHealth>;
   readonly heads: ForkGuard;
@@ -44,23 +38,18 @@ afterEach(() => opened.splice(0).forEach((heads) => heads.close()));
 function open(size: number, committed = size): Fixture {
   const watch = watchHealth(() => undefined);
   const events: ForkGuardEvent[] = [];
-  const key = createLogKey(log.trust.log);
   const heads = createForkGuard({
-    log: key.verifier,
+    log: log.trust.log,
     held: () => ({ size: at.size, rootAt }),
     async linearize() {
       await Promise.resolve();
       if (!at.hasLeader) throw new QedError('no-leader', 'no leader');
       at.size = at.committed;
-      at.onLinearize();
     },
     watch,
     onEvent: (event) => void events.push(event),
   });
-  const at: Fixture = {
-    ...{ size, committed, hasLeader: true, onLinearize: () => undefined },
-    ...{ key, events, watch, heads },
-  };
+  const at: Fixture = { size, committed, hasLeader: true, events, watch, heads };
   opened.push(heads);
   return at;
 }
@@ -121,38 +110,6 @@ it('catches up with its cluster before treating a newer checkpoint as a conflict
     'no-leader',
   );
   expect(codeAt(alone)).toBeUndefined();
-});
-
-describe('when the key of the log was rotated', () => {
-  const event = encodeUtf8(signRotation('example.org/log', keyOfSeed(1), keyOfSeed(2), 0));
-  const rotations = openChain([{ version: 5, event }]);
-  const next = signedLog(batches, { seed: 2 });
-
-  it('ignores conflicts signed by the old key, even before applying the rotation', async () => {
-    const at = open(3, 8);
-    at.onLinearize = () => at.key.update(keyAfter(at.key.verifier, rotations));
-    const hear = (note: string) => at.heads.checkCheckpoint(note, 'a thief');
-    for (const note of [noteOf(log, 9), noteOf(forked, 8), noteOf(forked, 5)])
-      expect(await codeOfPromise(hear(note))).toBe('note-unsigned');
-    expect(await hear(noteOf(log, 5))).toBe(true);
-    expect(await hear(noteOf(next, 8))).toBe(true);
-    expect(codeAt(at)).toBeUndefined();
-    expect(await hear(noteOf(next, 9))).toBe(false);
-    expect(codeAt(at)).toBe('head-rollback');
-  });
-
-  it('stops a node with pre-rotation data when a source has only a checkpoint of the old key', async () => {
-    expect(await open(4).heads.checkCheckpoint(noteOf(log, 5), 'the mirror', rotations)).toBe(false);
-  });
-
-  it('stops a node with pre-rotation data when a source has the new key', async () => {
-    const at = open(4);
-    expect(await codeOfPromise(at.heads.checkCheckpoint(noteOf(next, 8), 'an unknown peer'))).toBe(
-      'note-unsigned',
-    );
-    expect(await at.heads.checkCheckpoint(noteOf(next, 8), 'the mirror', rotations)).toBe(false);
-    expect(codeAt(at)).toBe('head-rollback');
-  });
 });
 
 it('waits for all sources with a timeout, which is longer if none responds', () => {

@@ -8,12 +8,10 @@
 import { setMaxListeners } from 'node:events';
 import { setTimeout as wait } from 'node:timers/promises';
 import { sleep } from '../../base/sleep.ts';
-import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
+import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { keyAfter, type LoggedRotation } from '../../crypto/log-key.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { trackRetired } from '../../crypto/retired-key.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type HealthWatch } from '../health.ts';
@@ -81,12 +79,7 @@ export interface ForkGuard {
    * Resolves with true if the local log contains the checkpoint; otherwise stops the node. Rejects
    * if the log has not signed it or the check cannot run now.
    */
-  readonly checkCheckpoint: (
-    note: string,
-    from: string,
-    /** The key rotations reported by the source. */
-    rotations?: readonly LoggedRotation[],
-  ) => Promise<boolean>;
+  readonly checkCheckpoint: (note: string, from: string) => Promise<boolean>;
   /**
    * The same check for an unsigned report from a trusted source: a tree size, or `other` for a
    * different history.
@@ -111,34 +104,11 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
     watch.reportCorruption(rollback(seen, from, held().size));
   }
 
-  /**
-   * Catches up before reporting a conflict: a lagging node may have missed a rotation that retired
-   * the checkpoint's key.
-   */
-  async function classify<Seen extends TreeHead>(
-    evaluate: () => Seen | undefined,
-  ): Promise<readonly [Relation, Seen]> {
-    const first = evaluate();
-    if (first && relationOf(first, held()) === 'ours') return ['ours', first];
+  /** Catches up before reporting a conflict, because the node may only be lagging. */
+  async function classify(head: TreeHead): Promise<Relation> {
+    if (relationOf(head, held()) === 'ours') return 'ours';
     await withTimeout(REQUEST_TIMEOUT_MS, stop.signal, linearize);
-    const seen = evaluate();
-    if (seen) return [relationOf(seen, held()), seen];
-    throw new QedError('note-unsigned', `the checkpoint is not signed by the key of ${log.name}`);
-  }
-
-  /**
-   * Undefined unless signed by the current key. A retired key may be compromised, so its signature
-   * is never evidence of a fork.
-   */
-  function open(note: string, rotations: readonly LoggedRotation[]): Checkpoint | undefined {
-    const { verifier, unproven } = trackRetired(keyAfter(log, rotations));
-    try {
-      const head = openCheckpoint(note, verifier, nativeVerify);
-      return unproven.length === 0 || relationOf(head, held()) === 'ours' ? head : undefined;
-    } catch (error) {
-      if (error instanceof QedError && error.code === 'note-unsigned') return undefined;
-      throw error;
-    }
+    return relationOf(head, held());
   }
 
   async function retryUntilResponse({ query }: CheckpointSource): Promise<void> {
@@ -153,17 +123,16 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
   }
 
   return {
-    async checkCheckpoint(checkpoint, from, rotations = []) {
-      // A source can know a rotation before it has a checkpoint of the new key.
-      const [relation, head] = await classify(() => open(checkpoint, rotations) ?? open(checkpoint, []));
+    async checkCheckpoint(checkpoint, from) {
+      const head = openCheckpoint(checkpoint, log, nativeVerify);
+      const relation = await classify(head);
       if (isFound || relation === 'ours') return relation === 'ours';
       onEvent({ kind: 'conflicting-checkpoint', note: checkpoint, from });
       note(relation === 'ahead' ? head.size : 'other', from);
       return false;
     },
     async checkReport(seen, from) {
-      const isOurs =
-        seen !== 'other' && (await classify(() => ({ size: seen, root: undefined })))[0] === 'ours';
+      const isOurs = seen !== 'other' && (await classify({ size: seen, root: undefined })) === 'ours';
       if (!isOurs) note(seen, from);
     },
     async querySources(sources) {

@@ -1,6 +1,6 @@
 // A node's identity: the log's origin and key, and the node's id and key. Stored in node.json at
 // first start. Conflicting settings are rejected later, because two logs must never share an
-// origin. The log key changes only by rotation (signing-keys.ts).
+// origin.
 import { type KeyObject } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,20 +10,10 @@ import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { nativeVerify, publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { createKeyFiles, readPrivateKey } from '../../crypto/keys.ts';
-import { type LoggedRotation } from '../../crypto/log-key.ts';
-import { createCosigner, type Cosigner } from '../../crypto/signer.ts';
-import {
-  COSIGNER_KEY,
-  createVerifier,
-  formatVkey,
-  LOG_KEY,
-  parseVkey,
-  type Verifier,
-} from '../../crypto/vkey.ts';
-import { includingRetired } from '../../crypto/retired-key.ts';
+import { createCosigner, createLogSigner, type Cosigner, type LogSigner } from '../../crypto/signer.ts';
+import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
-import { currentKeyMac, type JoinMac } from './join-mac.ts';
-import { createLogKeys, keyFilesAt, type KeyFiles, type LogKeys } from '../signing-keys.ts';
+import { createJoinMac, type JoinMac } from './join-mac.ts';
 import { checkFormat, formatTag } from '../../base/format-version.ts';
 
 const LOG_KEY_FILE = 'log_key.pem';
@@ -31,7 +21,9 @@ const LOG_KEY_FILE = 'log_key.pem';
 export interface Identity {
   readonly origin: string;
   readonly nodeId: string;
-  readonly signer: LogKeys;
+  readonly signer: LogSigner;
+  /** The source of the secrets that the nodes of a cluster share. */
+  readonly logKey: KeyObject;
   readonly cosigner: Cosigner;
   /** Authenticates the node to its peers. */
   readonly nodeKey: KeyObject;
@@ -64,8 +56,6 @@ export interface IdentityOptions {
   readonly cluster?: ClusterLogName | undefined;
   /** The restored checkpoint, if the directory was restored from an archive. */
   readonly restored?: string | undefined;
-  /** The key rotations in the database. */
-  readonly rotations?: readonly LoggedRotation[] | undefined;
 }
 
 export interface ClusterLogName {
@@ -93,7 +83,7 @@ type NodeFile = z.output<typeof nodeFile>;
  * data directory lock.
  */
 export function openIdentity(options: IdentityOptions): Identity {
-  const { path, passphrase, cluster, rotations = [] } = options;
+  const { path, passphrase, cluster } = options;
   if (options.nodeId !== undefined && !NODE_ID.test(options.nodeId)) {
     throw new QedError(
       'option-malformed',
@@ -106,21 +96,18 @@ export function openIdentity(options: IdentityOptions): Identity {
   const filePath = join(path, 'node.json');
   const known = existsSync(filePath) ? readNodeFile(filePath) : undefined;
   const restoredOrigin = options.restored?.split('\n')[0];
-  const files = openKeyFiles(options, known);
-  const logKey = publicKeyOf(files.read().keys[0]!);
+  const logKeyPath = options.logKeyPath ?? ensureOwnKeyFile(options, known);
+  const logKey = readPrivateKey(logKeyPath, passphrase);
   const origin =
     options.origin ??
     known?.origin ??
     cluster?.origin ??
     restoredOrigin ??
-    originFromPubFile(options.logKeyPath ?? join(path, LOG_KEY_FILE), logKey) ??
-    defaultOrigin(logKey);
-  const given = createVerifier(origin, LOG_KEY, logKey);
-  const vkey = cluster?.vkey ?? known?.vkey;
-  const signer = createLogKeys(origin, vkey === undefined ? given : parseVkey(vkey), files);
-  signer.follow(() => rotations);
+    originFromPubFile(logKeyPath, publicKeyOf(logKey)) ??
+    defaultOrigin(publicKeyOf(logKey));
+  const signer = createLogSigner(origin, logKey);
   if (options.restored !== undefined) checkRestoredKey(path, options.restored, signer.verifier);
-  if (cluster && signer.keyError()) checkLogKey(cluster.vkey, formatVkey(given), cluster.url);
+  if (cluster) checkLogKey(cluster.vkey, signer.vkey, cluster.url);
   const nodeKeyPath = join(path, 'node_key.pem');
   if (known === undefined && !existsSync(nodeKeyPath)) {
     const name = (publicKey: Uint8Array): string =>
@@ -134,11 +121,12 @@ export function openIdentity(options: IdentityOptions): Identity {
   const configured = options.keepsEvents ?? known?.keepsEvents;
   const inheritedKeepsEvents = configured === undefined ? cluster?.keepsEvents : undefined;
   const keepsEvents = configured ?? inheritedKeepsEvents ?? true;
-  const joinMac = currentKeyMac(signer);
+  const joinMac = createJoinMac(logKey);
   const identity = {
     origin,
     nodeId,
     signer,
+    logKey,
     cosigner,
     nodeKey,
     joinMac,
@@ -146,11 +134,7 @@ export function openIdentity(options: IdentityOptions): Identity {
     inheritedKeepsEvents,
     host,
   };
-  if (known !== undefined) {
-    // After a rotation, a node may lack the new key, but it must have one of them.
-    const isOfLog = rotations.length > 0 ? signer.all().length > 0 : !signer.keyError();
-    checkSame(path, known, { ...fileOf(identity), vkey: isOfLog ? known.vkey : formatVkey(given) });
-  }
+  if (known !== undefined) checkSame(path, known, fileOf(identity));
   return identity;
 }
 
@@ -173,13 +157,6 @@ export function saveIdentity(path: string, identity: Identity): void {
   writeNodeFile(filePath, fileOf(identity));
 }
 
-/** Replaces the stored log key of an existing node with the one that its cluster reported. */
-export function saveFirstKey(path: string, { signer }: Identity): void {
-  const filePath = join(path, 'node.json');
-  if (hasIdentity(path))
-    writeNodeFile(filePath, { ...readNodeFile(filePath), vkey: formatVkey(signer.first) });
-}
-
 /** Throws unless both have the same log key and origin. */
 export function checkLogKey(theirs: string, ours: string, url: string): void {
   if (theirs === ours) return;
@@ -196,7 +173,7 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
   return {
     format: formatTag('node'),
     origin,
-    vkey: formatVkey(signer.first),
+    vkey: signer.vkey,
     nodeId,
     nodeVkey: cosigner.vkey,
     ...(host === undefined ? {} : { host }),
@@ -207,7 +184,7 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
 /** Another key would sign the history of one log under the name of another. */
 function checkRestoredKey(path: string, restored: string, log: Verifier): void {
   try {
-    openCheckpoint(restored, includingRetired(log), nativeVerify);
+    openCheckpoint(restored, log, nativeVerify);
   } catch (cause) {
     const origin = restored.split('\n')[0]!;
     throw new QedError(
@@ -218,13 +195,13 @@ function checkRestoredKey(path: string, restored: string, log: Verifier): void {
   }
 }
 
-function openKeyFiles(
-  { path, logKeyPath, passphrase, origin, cluster, restored }: IdentityOptions,
+/** Returns the path of the key in the data directory. Only a new log may create it. */
+function ensureOwnKeyFile(
+  { path, passphrase, origin, cluster, restored }: IdentityOptions,
   known: NodeFile | undefined,
-): KeyFiles {
+): string {
   const ownPath = join(path, LOG_KEY_FILE);
-  const files = keyFilesAt(logKeyPath ?? ownPath, passphrase);
-  if (logKeyPath !== undefined || files.exist()) return files;
+  if (existsSync(ownPath)) return ownPath;
   if (cluster !== undefined && known === undefined) {
     throw new QedError('key-missing', `the cluster at ${cluster.url} serves the log ${cluster.vkey}`, {
       hint: "Pass that log's key file as --private-key: all nodes of a cluster sign with the same key.",
@@ -245,7 +222,7 @@ function openKeyFiles(
     );
   }
   createKeyFiles(ownPath, { name: origin ?? defaultOrigin, type: LOG_KEY, passphrase });
-  return files;
+  return ownPath;
 }
 
 /**

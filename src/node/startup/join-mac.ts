@@ -4,7 +4,6 @@
 import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../crypto/encoding.ts';
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
-import { type LogKeys } from '../signing-keys.ts';
 
 export interface JoinMac {
   /** Both return 64 hex digits. */
@@ -29,7 +28,7 @@ export function createByteMac(logKey: KeyObject): ByteMac {
     createHmac('sha256', secret).update(`etcd ${purpose}\n`).update(content).digest();
 }
 
-function createJoinMac(logKey: KeyObject): JoinMac {
+export function createJoinMac(logKey: KeyObject): JoinMac {
   const secret = secretOf(logKey);
   const mac = (what: string, nonce: string, content: unknown): string =>
     createHmac('sha256', secret)
@@ -40,14 +39,6 @@ function createJoinMac(logKey: KeyObject): JoinMac {
       mac('request', nonce, [...fieldsOf(record), keepsEvents ?? null]),
     ofResponse: (nonce, { id, members }) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
-  };
-}
-
-/** Always uses the current log key, across rotations. */
-export function currentKeyMac(keys: Pick<LogKeys, 'currentKey'>): JoinMac {
-  return {
-    ofRequest: (...request) => createJoinMac(keys.currentKey()).ofRequest(...request),
-    ofResponse: (nonce, joined) => createJoinMac(keys.currentKey()).ofResponse(nonce, joined),
   };
 }
 

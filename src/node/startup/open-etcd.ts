@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { RECORD_ROW_BYTES, recordId } from '../../state/applied-records.ts';
 import { decodeLogItem } from '../../state/record.ts';
-import { encodeHex, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { encodeHex, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { type LastRecord } from '../../consensus/cluster-engine.ts';
@@ -41,7 +41,7 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   const { path, etcd, self, identity, listen, beforeListening, state } = context;
   const { nodeKey } = identity;
   if (!etcd) throw new QedError('option-malformed', 'the etcd engine requires --etcd-endpoints');
-  const target = await resolveEtcdTarget(etcd, identity, context.joinContext.signal);
+  const target = etcdTarget(etcd, identity);
   const before = await readRegistration(path);
   const isResumed = before !== undefined && before.id > 0;
   const entered = isResumed ? before : await register(context, target, before);
@@ -64,34 +64,9 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   };
 }
 
-/**
- * Values in etcd are authenticated with the key that was current at the bootstrap or the last
- * recovery. Nodes need that key file for as long as the log is on etcd, even after a rotation.
- */
-export async function resolveEtcdTarget(
-  etcd: EtcdConfig,
-  { origin, signer }: Pick<Identity, 'origin' | 'signer'>,
-  signal?: AbortSignal,
-): Promise<EtcdTarget> {
-  // A new node has not read the rotations yet, so it sees the earlier keys as spare ones.
-  const spare = signer.spare().flatMap((verifier) => signer.privateKeyOf(verifier) ?? []);
-  const keys = signer.all().length > 0 ? [...signer.all(), ...spare] : [];
-  const targets = keys.map((key) => ({ etcd, origin, mac: createByteMac(key) }));
-  if (targets.length < 2) return targets[0] ?? { etcd, origin, mac: createByteMac(signer.currentKey()) };
-  let rejection: unknown;
-  for (let at = 0; at < targets.length;) {
-    try {
-      await findEpoch(targets[at]!);
-      return targets[at]!;
-    } catch (error) {
-      if (!(error instanceof QedError) || signal?.aborted) throw error;
-      if (error.code === 'node-mismatch') at += 1;
-      else if (error.code === 'unreachable') await wait(PAUSE_MS, undefined, { signal });
-      else throw error;
-      rejection = error;
-    }
-  }
-  throw rejection;
+/** Values in etcd are authenticated with a secret derived from the log key. */
+export function etcdTarget(etcd: EtcdConfig, { origin, logKey }: Identity): EtcdTarget {
+  return { etcd, origin, mac: createByteMac(logKey) };
 }
 
 async function register(
@@ -128,15 +103,6 @@ async function register(
   }
 }
 
-/** A retired key may be stolen, and would authenticate all records and members of a new epoch. */
-function checkCurrentKey({ mac }: EtcdTarget, { signer }: Identity): void {
-  const empty = new Uint8Array();
-  if (equalBytes(mac('log', empty), createByteMac(signer.currentKey())('log', empty))) return;
-  throw new QedError('engine-mismatch', 'cannot create the log in etcd: a retired key seals this prefix', {
-    hint: 'Use another --etcd-prefix on all nodes; see docs/guides/keys.md.',
-  });
-}
-
 function recoveryReplaced(): QedError {
   return new QedError('engine-mismatch', 'cannot start: another node was recovered after this one', {
     hint: 'Start that node, then run qed rebuild on this one.',
@@ -168,10 +134,10 @@ async function lastRecordOf(
 /** Removes a stopped node from its cluster, so that it may discard its data. */
 export async function leaveForRebuild(
   etcd: EtcdConfig,
-  identity: Pick<Identity, 'origin' | 'signer' | 'nodeId' | 'nodeKey'>,
+  identity: Identity,
   { path, readPosition }: { readonly path: string; readonly readPosition: () => Promise<number> },
 ): Promise<void> {
-  const target = await resolveEtcdTarget(etcd, identity);
+  const target = etcdTarget(etcd, identity);
   const view = await inspectEtcd(target);
   if (!view?.life || view.members.every(({ nodeId }) => nodeId === identity.nodeId))
     throw new QedError('unreachable', 'cannot rebuild: no other node of this log is registered in etcd', {

@@ -17,7 +17,7 @@ import { openStateMachine, storedPosition } from '../../state/open-state-machine
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
-import { openIdentity, saveFirstKey, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
+import { openIdentity, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
 import {
   findCluster,
   findClusterOrBootstrap,
@@ -56,7 +56,6 @@ import { checkStopped, setAside } from '../recovery/rebuild.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
-import { loadView } from '../../state/system-rows.ts';
 
 export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly tables: readonly TableType[];
@@ -109,7 +108,6 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     checkMarkers(options);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = rejoined?.cluster ?? (await discoverCluster(raftPath, options));
-    const { rotations } = await loadView(nativeHash, store);
     const restored = await readRestored(path);
     const identity = openIdentity({
       ...options,
@@ -117,7 +115,6 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       host: detectedHost(cluster),
       cluster,
       restored,
-      rotations,
     });
     // On etcd, no join confirms the setting, and a forged one would discard payloads.
     if (engine === 'etcd' && identity.inheritedKeepsEvents === false)
@@ -234,8 +231,6 @@ async function discardData(
     joined = await joinCluster(join, record, identity, createJoinContext(options));
   }
   onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
-  // The rotations are gone with the database, and the node may no longer have its first key.
-  saveFirstKey(path, identity);
   await resetRegistration(path);
   await rm(resolve(path, RESTORED_FILE), { force: true });
   await clearMarkers(path);

@@ -4,7 +4,7 @@ import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Added, type AddRequest } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
-import { type NodeContext, type Service, type Writer } from '../node.ts';
+import { type NodeContext, type Writer } from '../node.ts';
 import { type LogView } from '../../protocol/system-events/index.ts';
 import { randomSeed, systemRequest } from '../../state/request.ts';
 import { DEFAULT_TENANT_ID, TENANT_SECRET_BYTES } from '../../protocol/tenant.ts';
@@ -13,6 +13,7 @@ import { effectiveRules } from '../../protocol/system-events/label-rules.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
 import { RULE_LABELS_MAX } from '../../protocol/label-rules/derive.ts';
 import { nodeClock } from '../../base/clock.ts';
+import { type ClockSkewGuard } from '../safety/clock-skew.ts';
 import { createTenantRateLimit } from './tenant-rate-limit.ts';
 
 export function createWriter(context: NodeContext): Writer {
@@ -113,11 +114,10 @@ function derivedLabelsMax(view: LogView, { tenants }: AddRequest): number {
  * Validates a forwarded record before the leader proposes it: every node must be able to apply it,
  * and its timestamp is permanent.
  */
-export function acceptsForwarded(services: readonly Service[], payload: Uint8Array): boolean {
+export function acceptsForwarded(clocks: ClockSkewGuard, payload: Uint8Array): boolean {
   try {
     const item = decodeLogItem(payload);
-    if (!('since' in item)) return false;
-    return services.every(({ accepts }) => accepts?.(item.requests, item.time) ?? true);
+    return 'since' in item && clocks.accepts(item.time);
   } catch {
     return false;
   }

@@ -1,10 +1,7 @@
 // Evidence proves to third parties that a log's key signed conflicting statements. It is a JSON
 // document that can be verified offline with only the log's vkey.
 //
-//   { "format": "qed-evidence/v2", "kind", "vkey", "rotations"?, … }
-//
-// `rotations` is present if the log has retired keys (rotation.ts). Any of them may have signed the
-// parts, but a retired key's signature proves only that this key was misused.
+//   { "format": "qed-evidence/v2", "kind", "vkey", … }
 //
 //   kind            other fields, and what they show
 //   split-view      "notes": [a, b]
@@ -54,7 +51,6 @@ import {
   type SignedSnapshot,
   type SignedSnapshotJson,
 } from '../proofs/proof.ts';
-import { rotationsJson, type RotationsJson } from '../system-events/rotation.ts';
 import { BATCH_EVENTS_MAX } from '../limits.ts';
 import { formatTree } from '../proofs/multiproof.ts';
 import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
@@ -66,7 +62,6 @@ export const EVIDENCE_BYTES_MAX = 64 * 1024 * 1024;
 interface EvidenceHeader {
   readonly format: typeof EVIDENCE_FORMAT;
   readonly vkey: string;
-  readonly rotations?: RotationsJson['rotations'];
 }
 
 /** An entry with its version. */
@@ -192,9 +187,7 @@ export type Evidence =
 export type EvidenceKind = Evidence['kind'];
 
 function header(log: Verifier): EvidenceHeader {
-  const rows = (log.earlier ?? []).map(({ sizeMax, event }) => ({ version: sizeMax, event })).toReversed();
-  const chain = rows.length === 0 ? {} : rotationsJson(rows);
-  return { format: EVIDENCE_FORMAT, vkey: formatVkey(log), ...chain };
+  return { format: EVIDENCE_FORMAT, vkey: formatVkey(log) };
 }
 
 export function splitView(log: Verifier, one: string, other: string): Evidence {

@@ -63,20 +63,19 @@ export type EvidenceOf<Kind extends EvidenceKind> = Extract<ParsedEvidence, { re
 
 /**
  * Accepts any result of JSON.parse. Throws `proof-malformed` if it does not have the documented
- * form. `rotations` are for `openRotations`.
+ * form.
  */
-export function parseEvidence(json: unknown): ParsedEvidence & { readonly rotations?: unknown } {
+export function parseEvidence(json: unknown): ParsedEvidence {
   return guarded(() => {
     const isObject = typeof json === 'object' && json !== null;
     const kind = isObject && 'kind' in json ? json.kind : undefined;
     if (!isKind(kind)) throw malformed('kind', `is none of ${Object.keys(readers).join(', ')}`);
     const { names, optional = [], read } = readers[kind];
-    const present = ['rotations', ...optional].filter((name) => isObject && name in json);
+    const present = optional.filter((name) => isObject && name in json);
     const fields = readObject(json, 'the evidence', ['format', 'kind', 'vkey', ...names, ...present]);
     if (fields['format'] !== EVIDENCE_FORMAT) throw malformed('format', `is not ${EVIDENCE_FORMAT}`);
     readText(fields['vkey'], 'vkey', TEXT_MAX);
-    const { rotations } = fields;
-    return { ...read(fields), ...(rotations === undefined ? {} : { rotations }) };
+    return read(fields);
   });
 }
 

@@ -8,10 +8,6 @@
 // all parts are authentic but do not conflict.
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { keyAfter } from '../../crypto/log-key.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
-import { quorumTimeOf } from '../../crypto/policy.ts';
-import { trackRetired } from '../../crypto/retired-key.ts';
 import { verificationError, QedError } from '../../base/errors.ts';
 import { checkConsistency, checkInclusion, grownRoots } from '../../trees/history/verify.ts';
 import {
@@ -33,7 +29,6 @@ import {
 } from '../../trees/hyper/verify.ts';
 import { parseEvidence, type ParsedEvidence, type Notes, type EvidenceOf } from './parse.ts';
 import { type SignedEntry, type EvidenceKind, type HyperStep } from './evidence.ts';
-import { openRotations } from '../system-events/rotation.ts';
 import {
   checkSignedSnapshot,
   checkTrust,
@@ -49,8 +44,6 @@ import { shapeViolation } from '../batch-rules.ts';
 
 export interface CheckedEvidence extends Finding {
   readonly kind: EvidenceKind;
-  /** Set if the evidence depends on a signature of this retired key. It is then not conclusive. */
-  readonly retiredKey?: string;
 }
 
 /** Throws if the document is malformed, is not signed by the log, or does not support its claim. */
@@ -59,29 +52,15 @@ export function verifyEvidence(
   trust: Trust,
   primitives: Primitives = PORTABLE,
 ): CheckedEvidence {
-  const { log, policy } = checkTrust(trust);
-  const { rotations = [], ...evidence } = parseEvidence(json);
-  const current = keyAfter(log, openRotations({ rotations }, primitives.verify));
-  // A misused key can sign any size, so the version of its rotation does not matter here.
-  const earlier = [...(current.earlier ?? []), ...(log.earlier ?? [])].map((key) => ({
-    ...key,
-    sizeMax: Infinity,
-  }));
-  const { verifier, unproven } = trackRetired({ ...current, earlier });
+  // The log's signature alone convicts it, so the policy does not apply.
+  const { log } = checkTrust(trust);
+  const evidence = parseEvidence(json);
   const found = verifyByKind(evidence, {
-    trust: { log: verifier },
-    open: (note) => openCheckpoint(note, verifier, primitives.verify),
+    trust: { log },
+    open: (note) => openCheckpoint(note, log, primitives.verify),
     ...primitives,
   });
-  const { kind } = evidence;
-  // Witnesses reject retired keys, so a quorum shows that the key was current when it signed.
-  const misused = unproven.find(
-    ({ note }) => !policy || quorumTimeOf(note, policy, primitives.verify) === undefined,
-  );
-  if (!misused) return { kind, ...found };
-  const retiredKey = formatVkey(misused.key);
-  const statement = `the retired key ${retiredKey} ${found.conclusive ? 'was' : 'may have been'} misused for a checkpoint of size ${misused.size}. That key may be stolen, so this does not prove tampering by ${log.name}`;
-  return { kind, conclusive: false, statement, retiredKey };
+  return { kind: evidence.kind, ...found };
 }
 
 function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding {

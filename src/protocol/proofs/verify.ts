@@ -3,8 +3,7 @@
 // Only the keys in `Trust` and the caller's query are trusted. Size and root come from a signed
 // checkpoint, the hyper digest from an entry under that root, and all positions from the query.
 // Each function returns what is proven or throws a QedError: of kind `verification`, or
-// `cosignatures-missing` or `key-retired` when the input cannot be checked. No input causes any
-// other exception.
+// `cosignatures-missing` when the input cannot be checked. No input causes any other exception.
 import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
@@ -18,7 +17,6 @@ import {
   type QuorumResult,
 } from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { trackRetired } from '../../crypto/retired-key.ts';
 import { verificationError, QedError } from '../../base/errors.ts';
 import { checkConsistency, checkInclusion } from '../../trees/history/verify.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
@@ -157,13 +155,6 @@ export function checkSignedSnapshot(
     );
   }
   return { snapshot, ...checkCosignatures(checkpoint, trust, verify) };
-}
-
-/** Like `checkSignedSnapshot`, but returns false if only a retired key has signed the snapshot. */
-export function isCurrent(signed: SignedSnapshot, log: Verifier, primitives: Primitives): boolean {
-  const { verifier, unproven } = trackRetired(log);
-  checkSignedSnapshot(signed, { log: verifier }, primitives);
-  return unproven.length === 0;
 }
 
 /** Checks the cosignatures that the policy requires. Without a policy, none are needed. */

@@ -1,4 +1,4 @@
-// Payloads of private system events: canonical JSON with bytes in hex, and a random salt because
+// Payloads of system events: canonical JSON with bytes in hex, and a random salt because
 // their digests are public. One reader per type validates both directions.
 import { QedError } from '../../base/errors.ts';
 import { createJsonReader, fieldsOf, type Fields } from '../../base/json.ts';

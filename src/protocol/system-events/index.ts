@@ -6,7 +6,6 @@ import { credentialEvent } from './credential.ts';
 import { erasureEvent } from './erasure.ts';
 import { gatewayClaimEvent } from './gateway-claim.ts';
 import { retentionEvent } from './retention.ts';
-import { rotationEvent } from './rotation.ts';
 import { rulesEvent } from './label-rules.ts';
 import { type LoggedSystemEvent, type SystemEvent } from './system-event.ts';
 import { tenantSecretEvent, tenantViolation } from './tenant-secret.ts';
@@ -18,7 +17,6 @@ export { EMPTY_VIEW, type LogView } from './log-view.ts';
 
 export const SYSTEM_EVENTS: readonly SystemEvent[] = [
   erasureEvent,
-  rotationEvent,
   retentionEvent,
   rulesEvent,
   tenantSecretEvent,

@@ -2,7 +2,6 @@
 // be discarded. It is rebuilt by applying the log's system events in order.
 import { ImmutableMap } from '../../base/immutable-map.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
-import { type LoggedRotation } from '../../crypto/log-key.ts';
 import { type LabelRule } from '../label-rules/rule.ts';
 import { DEFAULT_TENANT_ID } from '../tenant.ts';
 
@@ -52,8 +51,6 @@ export interface RangeClaim {
 }
 
 export interface LogView {
-  /** Oldest first. */
-  readonly rotations: readonly LoggedRotation[];
   readonly tenantSecret: Uint8Array | undefined;
   /** By tenant id in hex. */
   readonly policies: ImmutableMap<LoggedPolicy>;
@@ -69,7 +66,6 @@ export interface LogView {
 }
 
 export const EMPTY_VIEW: LogView = {
-  rotations: [],
   tenantSecret: undefined,
   policies: new ImmutableMap(),
   rules: new ImmutableMap(),

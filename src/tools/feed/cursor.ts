@@ -1,4 +1,4 @@
-// The position of a feed. The file also has the log's keys and a verified head, so a resumed feed
+// The position of a feed. The file also has the log's key and a verified head, so a resumed feed
 // detects a log that was replaced, rolled back or forked.
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';
@@ -10,13 +10,13 @@ import { type Client } from '../../client/client.ts';
 import { type RangeBound } from '../../client/list.ts';
 import { type Clauses } from '../../client/query.ts';
 import { type HeadStore } from '../../client/verified-head.ts';
-import { vkeysOf } from '../../crypto/log-key.ts';
+import { formatVkey } from '../../crypto/vkey.ts';
 
 const FORMAT = 'qed-cursor/v1';
 
 const schema = z.strictObject({
   format: z.literal(FORMAT),
-  vkeys: z.array(z.string()).min(1),
+  vkey: z.string(),
   tenant: z.string().nullable(),
   labels: z.array(z.array(z.string())).nullable(),
   next: z.union([z.int().min(0), z.iso.datetime().transform((text) => new Date(text))]),
@@ -45,11 +45,11 @@ export function openCursor(path: string): Cursor {
       hint: 'Use the flags that created the cursor, or a new file.',
     });
   return {
-    vkey: saved?.vkeys[0],
+    vkey: saved?.vkey,
     next: saved?.next,
     headStore: (pinned) => ({
       load: async () => (head ??= await pinned?.load()),
-      // Without matching events, no delivery would record the head or a rotation.
+      // Without matching events, no delivery would record the head.
       async save(latest) {
         head = latest;
         await write?.();
@@ -57,16 +57,15 @@ export function openCursor(path: string): Cursor {
     }),
     bind({ trust, tenant: name }, clauses) {
       if (!trust) throw usage('a cursor requires verification');
+      const vkey = formatVkey(trust.log);
       const [tenant, labels] = [name ?? null, clauses ?? null];
       if (saved) {
-        if (!vkeysOf(trust.log).some((vkey) => saved.vkeys.includes(vkey)))
-          throw mismatch('a different log key', saved.vkeys[0]);
+        if (saved.vkey !== vkey) throw mismatch('a different log key', saved.vkey);
         if (saved.tenant !== tenant) throw mismatch('a different tenant', saved.tenant);
         if (canonical(saved.labels) !== canonical(labels)) throw mismatch('different labels', saved.labels);
       }
       const writeAt = async (next: RangeBound): Promise<void> => {
-        const vkeys = [...new Set([...vkeysOf(trust.log), ...(saved?.vkeys ?? [])])];
-        const text = JSON.stringify({ format: FORMAT, vkeys, tenant, labels, next, head });
+        const text = JSON.stringify({ format: FORMAT, vkey, tenant, labels, next, head });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
           throw new QedError('store-failed', `cannot write the cursor ${path}: ${reasonOf(cause)}`, {
             cause,

@@ -3,13 +3,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { z } from 'zod';
 import { httpRequest, requireSuccess } from '../../base/http-client.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
-import { openRotations } from '../../protocol/system-events/rotation.ts';
 import { verifySignedSnapshot } from '../../protocol/proofs/verify.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeJson, encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { keyAfter } from '../../crypto/log-key.ts';
-import { parseVkey, type Verifier } from '../../crypto/vkey.ts';
+import { parseVkey } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
 import { urlOf, type Cluster, type ClusterNode, type Part } from './layout.ts';
 import { inspectProcess, type ProcessState, type NodeProcess } from './processes.ts';
@@ -208,14 +206,8 @@ export async function fetchSnapshot(
   version: number | 'latest',
 ): Promise<SignedSnapshot['snapshot']> {
   const json = await fetchJson(cluster, node, 'http', `/snapshots/${version}`, z.unknown(), 10_000);
-  const trust = { log: await logKeyOf(cluster, node) };
+  const trust = { log: parseVkey(cluster.vkey) };
   return verifySignedSnapshot(json, trust, { hash: nativeHash, verify: nativeVerify }).snapshot;
-}
-
-/** The current log key, verified through the rotation chain. */
-export async function logKeyOf(cluster: Cluster, node: ClusterNode): Promise<Verifier> {
-  const json = await fetchJson(cluster, node, 'http', '/rotations', z.unknown(), 10_000);
-  return keyAfter(parseVkey(cluster.vkey), openRotations(json, nativeVerify));
 }
 
 /**

@@ -12,15 +12,14 @@ import { checkSignedSnapshot } from '../../protocol/proofs/verify.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { type Verifier } from '../../crypto/vkey.ts';
-import { includingRetired } from '../../crypto/retired-key.ts';
+import { parseVkey, type Verifier } from '../../crypto/vkey.ts';
 import { createClient } from '../../client/client.ts';
 import { QedError } from '../../base/errors.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { formatTilePath } from '../../trees/history/tlog-tiles.ts';
 import { urlOf, type Cluster, type ClusterNode } from './layout.ts';
 import { type Load } from './load.ts';
-import { logKeyOf, fetchSnapshot } from './node-status.ts';
+import { fetchSnapshot } from './node-status.ts';
 
 export interface Verdict {
   readonly acknowledged: number;
@@ -54,7 +53,7 @@ export async function verifyLoad(
   const [first] = cluster.nodes;
   const latest = await fetchSnapshot(cluster, first!, 'latest');
   const size = latest.version + 1;
-  const log = await logKeyOf(cluster, first!);
+  const log = parseVkey(cluster.vkey);
   const expected = new Map([[size, encodeHex(latest.historyDigest)]]);
   for (const [version, signed] of load.snapshots) {
     if (checkSigned(log, signed, problems))
@@ -107,7 +106,7 @@ export async function checkServed(cluster: Cluster, node: ClusterNode, other: Cl
 
 function checkSigned(log: Verifier, signed: SignedSnapshot, problems: string[]): boolean {
   try {
-    checkSignedSnapshot(signed, { log: includingRetired(log) }, { hash: nativeHash, verify: nativeVerify });
+    checkSignedSnapshot(signed, { log }, { hash: nativeHash, verify: nativeVerify });
     return true;
   } catch (error) {
     problems.push(`the snapshot of version ${signed.snapshot.version} does not verify: ${String(error)}`);

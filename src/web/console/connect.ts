@@ -4,7 +4,6 @@ import { type Trust } from '../../protocol/proofs/verify.ts';
 import { type Evidence } from '../../protocol/evidence/evidence.ts';
 import { type Info } from '../../client/responses.ts';
 import { createClient, type Client } from '../../client/client.ts';
-import { vkeysOf } from '../../crypto/log-key.ts';
 import { QedError } from '../../base/errors.ts';
 import { chooseKey, createHeadStore, trustOf, type PinnedKey, type BrowserStorage } from './trust.ts';
 
@@ -14,9 +13,8 @@ export interface LogConnection {
   /** Whether the node stores payloads in addition to digests. */
   readonly storesPayloads: boolean;
   readonly pinnedKey: PinnedKey;
-  /** The chosen key, or the one that it was rotated to. */
   readonly trust: Trust;
-  /** True if no rotation chain links the pinned key to the key the node reports. */
+  /** True if the node reports a key other than the pinned one. */
   readonly isKeyMismatch: boolean;
   /** Fetches a route that the client library does not cover. */
   readonly fetchText: (path: string) => Promise<string>;
@@ -45,40 +43,25 @@ export async function connect({
   const info = await createClient({ ...shared, trust: 'none' }).info();
   const pinnedKey = chooseKey(storage, info.vkey, now());
   const storesPayloads = info.all['keepsEvents'] === true;
+  const trust = trustOf(pinnedKey);
   const client = createClient({
     ...shared,
     ...(apiKey === '' ? {} : { apiKey }),
-    trust: trustOf(pinnedKey),
+    trust,
     headStore: createHeadStore(storage, pinnedKey.vkey),
     sendEvents: storesPayloads,
     onEvidence,
   });
-  const trust = client.trust!;
-  // An empty log has no rotations.
-  const isKeyMismatch =
-    info.vkey !== pinnedKey.vkey && (info.version === null || !(await isRotatedTo(info.vkey, client, trust)));
   return {
     client,
     info,
     storesPayloads,
     pinnedKey,
     trust,
-    isKeyMismatch,
+    isKeyMismatch: info.vkey !== pinnedKey.vkey,
     fetchText: (path) => fetchText(`${base}${path}`, apiKey),
   };
 }
-
-/** Also true if the check is inconclusive, for example without an API key. */
-async function isRotatedTo(reportedVkey: string, client: Client, { log }: Trust): Promise<boolean> {
-  try {
-    await client.snapshot();
-    return vkeysOf(log).includes(reportedVkey);
-  } catch (error) {
-    return !(error instanceof QedError && OTHER_LOG.includes(error.code));
-  }
-}
-
-const OTHER_LOG: readonly string[] = ['note-unsigned', 'origin-mismatch'];
 
 /** A paused node accepts connections, but never responds. */
 const TIMEOUT_MS = 8_000;

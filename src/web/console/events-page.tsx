@@ -16,7 +16,6 @@ const ADMINISTRATIVE = [
   ['qed:retention', 'Retention'],
   ['qed:rules', 'Label rules'],
   ['qed:access', 'Reads'],
-  ['qed:rotation', 'Key rotations'],
   ['qed:membership', 'Cluster members'],
   ['qed:gateway-claim', 'Gateway claims'],
 ] as const;

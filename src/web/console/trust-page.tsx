@@ -1,6 +1,5 @@
 // Trust settings: the log key and the limits of in-browser verification.
 import { useState } from 'preact/hooks';
-import { vkeysOf } from '../../crypto/log-key.ts';
 import { type QedError } from '../../base/errors.ts';
 import { type LogConnection } from './connect.ts';
 import { asQedError } from './hooks.tsx';
@@ -17,15 +16,14 @@ export function TrustPage({
   readonly onChoice: (pinnedKey: PinnedKey) => void;
   readonly onForget: () => void;
 }) {
-  const { pinnedKey, trust } = log;
-  const [vkey, ...earlier] = vkeysOf(trust.log);
+  const { pinnedKey } = log;
+  const { vkey } = pinnedKey;
   const [error, setError] = useState<QedError>();
   const now = Date.now();
-  const one = pinnedKey.vkey === vkey ? 'this key' : `its earlier key ${pinnedKey.vkey}`;
 
   function take(text: string): void {
     try {
-      onChoice({ ...parseTrustInput(text, pinnedKey.vkey), by: 'person', since: Date.now() });
+      onChoice({ ...parseTrustInput(text, vkey), by: 'person', since: Date.now() });
       setError(undefined);
     } catch (caught) {
       setError(asQedError(caught));
@@ -55,13 +53,10 @@ export function TrustPage({
       <section>
         <h2>Log key</h2>
         <code class="long">{vkey}</code>
-        {earlier.length > 0 && (
-          <p>The key has been rotated. Each rotation is logged and signed by the previous key.</p>
-        )}
         <p>
           {pinnedKey.by === 'person'
-            ? `You entered ${one} ${formatOnDate(pinnedKey.since, now)}.`
-            : `The node reported ${one} at your first visit, ${formatOnDate(pinnedKey.since, now)}. Compare it with the one that its operator publishes.`}
+            ? `You entered this key ${formatOnDate(pinnedKey.since, now)}.`
+            : `The node reported this key at your first visit, ${formatOnDate(pinnedKey.since, now)}. Compare it with the one that its operator publishes.`}
           {pinnedKey.policy !== undefined &&
             ' Every snapshot also requires the witness quorum of your policy.'}
         </p>

@@ -62,12 +62,9 @@ it('parses a key, or a policy with or without the key of the log', () => {
   expect(codeOf(() => parseTrustInput('quorum nobody', known))).toBe('option-malformed');
 });
 
-it('keeps the snapshot for a key that it was rotated to, and does not overwrite that of another tab', async () => {
+it('does not overwrite the snapshot of another tab', async () => {
   const storage = openMemory();
-  const rotations = [{ version: 0, note: `qed rotation v1\n${known}\n${other}\n0\n` }];
-  const head = { ...log.signedSnapshot(0), rotations };
-  await createHeadStore(storage, known).save(head);
-  expect(await createHeadStore(storage, other).load()).toEqual(head);
+  await createHeadStore(storage, known).save(log.signedSnapshot(0));
   await expect(createHeadStore(storage, known).save(log.signedSnapshot(0))).rejects.toThrow('another client');
 });
 

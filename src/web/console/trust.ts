@@ -4,7 +4,7 @@
 // State is persisted in the injected browser storage. API keys are never stored there.
 import { fieldsOf } from '../../base/json.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
-import { checkUnchanged, type HeadStore, type SavedHead } from '../../client/verified-head.ts';
+import { checkUnchanged, type HeadStore } from '../../client/verified-head.ts';
 import { parsePolicy } from '../../crypto/policy.ts';
 import { formatVkey, LOG_KEY, parseVkey } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
@@ -108,14 +108,13 @@ export function parseTrustInput(text: string, currentVkey: string): Pick<PinnedK
 
 /**
  * Persists the latest verified snapshot to detect rollbacks between visits, and forks between tabs.
- * Ignores a snapshot stored for a different key, unless its rotations name this one.
+ * Ignores a snapshot stored for a different key.
  */
 export function createHeadStore(storage: BrowserStorage, vkey: string, name = HEAD): HeadStore {
   function read(): unknown {
     try {
-      const json = JSON.parse(storage.getItem(name) ?? '') as { vkey?: unknown; head?: SavedHead };
-      const isRotated = json.head?.rotations?.some(({ note }) => note.split('\n').includes(vkey));
-      return json.vkey === vkey || isRotated === true ? json.head : undefined;
+      const json = JSON.parse(storage.getItem(name) ?? '') as { vkey?: unknown; head?: unknown };
+      return json.vkey === vkey ? json.head : undefined;
     } catch {
       return undefined;
     }

@@ -1,16 +1,14 @@
 // One small log for each rule of the format, with honest controls. Batches are one second apart.
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { signRotation } from '../../../src/crypto/signer.ts';
 import { type EvidenceKind } from '../../../src/protocol/evidence/evidence.ts';
 import { type LabelLink } from '../../../src/protocol/header.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
 import { labelDigest } from '../../../src/protocol/labels.ts';
 import { type AppendRequest } from '../../../src/state/request.ts';
 import { type StoredPayload } from '../../../src/storage/segments/types.ts';
 import { payloadRequest } from '../../fixtures/records.ts';
 import { erasureOf, retention, secret, userRule } from '../../fixtures/replay-inputs.ts';
-import { keyOfSeed, type BatchInput } from '../../fixtures/signed-log.ts';
+import { type BatchInput } from '../../fixtures/signed-log.ts';
 import { type EventForgery } from './forged-events.ts';
 import { withTime } from './forged-log.ts';
 
@@ -25,7 +23,6 @@ export interface Scenario {
   readonly servesPrivate?: Readonly<Record<number, EventForgery>>;
   /** Changes a stored payload, removes it (null), or replaces it with a tombstone (a version). */
   readonly payload?: readonly [version: number, Partial<StoredPayload> | number | null];
-  readonly rotations?: readonly { readonly version: number; readonly event: Uint8Array }[];
   /** The conclusive evidence that an auditor must produce. */
   readonly evidence?: EvidenceKind;
 }
@@ -37,8 +34,6 @@ const digest = [new Uint8Array(32).fill(9)];
 const plain = [event, event, event];
 const chain = [event, event, other, event, event];
 const pair = [event, payloadRequest(['one', 'two'])];
-const rotation = encodeUtf8(signRotation('example.org/log', keyOfSeed(2), keyOfSeed(1), 0));
-const rotated = [event, payloadRequest([rotation], { kind: KIND.rotation })];
 const erased = [event, erasureOf(0)];
 const late = [retention(), event, erasureOf(1)];
 const tenantId = new Uint8Array(16).fill(3);
@@ -70,7 +65,6 @@ export const ruleViolations: readonly [
   byCaller?: Record<string, RegExp>,
 ][] = [
   ['valid chains', { batches: chain }, ACCEPTED],
-  ['a valid rotation', { batches: rotated, rotations: [{ version: 1, event: rotation }] }, ACCEPTED],
   ['a valid erasure', { batches: erased }, ACCEPTED],
   [
     'an erasure at the minimum age',
@@ -143,12 +137,6 @@ export const ruleViolations: readonly [
     'a system event that shares its batch',
     { batches: pair, forge: { 1: as(retention()) }, evidence: 'false-batch' },
     /^log-invalid.*not alone/,
-  ],
-  [
-    'an unlisted rotation',
-    { batches: rotated },
-    /rotation event at version 1 is missing/,
-    { 'catch-up': ACCEPTED },
   ],
 
   ['a link that restarts its chain', linked(0, 0), LINK],

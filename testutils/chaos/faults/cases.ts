@@ -16,7 +16,7 @@ import { seconds } from '../../../cmd/cluster/print-status.ts';
 import { sendAdminCommand, until, fetchStatus } from '../../../src/tools/local-cluster/node-status.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
-import { detachArchive, killGateway, loseQuorum, replace, rotate } from './feature-cases.ts';
+import { detachArchive, killGateway, loseQuorum, replace } from './feature-cases.ts';
 import { request } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
 import { type Random } from '../../fixtures/random.ts';
@@ -27,7 +27,6 @@ const READY_MS = 10_000;
 
 export const CASES = {
   kill,
-  rotate,
   replace,
   pause: pauseOne,
   partition,

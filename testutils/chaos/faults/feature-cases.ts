@@ -1,4 +1,4 @@
-// Faults that involve key rotation, membership, readiness, the gateway and the archive.
+// Faults that involve membership, readiness, the gateway and the archive.
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,41 +6,10 @@ import { dataPath, urlOf } from '../../../src/tools/local-cluster/layout.ts';
 import { killNode, pauseNode, resumeNode, startNode } from '../../../src/tools/local-cluster/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
 import { until } from '../../../src/tools/local-cluster/node-status.ts';
-import { createKeyFiles } from '../../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../../src/crypto/vkey.ts';
 import { setArchiveAvailable } from './deployment.ts';
 import { APPEND_LIMIT_MS, isReady, RECOVERY } from './liveness.ts';
-import { request, tryRequest } from './requests.ts';
+import { tryRequest } from './requests.ts';
 import { between, namesOf, type Round } from './context.ts';
-
-const DAY_MS = 86_400_000;
-
-/** Alternates between a crash right after a rotation, and a rotation that one node misses. */
-export async function rotate({ cluster, leader, random, round }: Round): Promise<string> {
-  const keys = join(cluster.directory, 'keys');
-  const number = readdirSync(keys).filter((name) => name.endsWith('.pem')).length + 1;
-  const { vkey } = createKeyFiles(join(keys, `log_key-${number}.pem`), {
-    name: cluster.origin,
-    type: LOG_KEY,
-  });
-  const isStolen = round % 2 === 1;
-  const victim = isStolen ? random.pick(cluster.nodes.filter((node) => node !== leader)) : leader;
-  if (isStolen) await killNode(cluster, victim);
-  const body = { vkey, until: isStolen ? 0 : Date.now() + DAY_MS };
-  // A rotation changes nothing if a member does not respond in time, and the operator repeats it.
-  await until({ what: 'the key is rotated', ...RECOVERY }, () =>
-    request(cluster, `${urlOf(leader, 'mgmt')}/rotate`, { body }).catch((error: unknown) => {
-      if (!String(error).includes('log-key-missing')) throw error;
-      console.log('retrying the rotation: a member did not respond');
-      return undefined;
-    }),
-  );
-  if (!isStolen) await killNode(cluster, victim);
-  await startNode(cluster, victim);
-  return isStolen
-    ? `rotated a stolen key while ${victim.nodeId} was down`
-    : `rotated the key and killed ${victim.nodeId}, the leader`;
-}
 
 /** A machine is lost with its disk and its node key, and an empty one takes its place. */
 export async function replace({ cluster, leader, random, round }: Round): Promise<string> {

@@ -101,7 +101,7 @@ async function run(directory: string): Promise<string[]> {
   }
 }
 
-/** Cycles through the cases, so that each also runs after a rotation and a replacement. */
+/** Cycles through the cases, so that each also runs after a replacement. */
 async function injectFaults(context: FaultContext): Promise<void> {
   const { cluster, network, load, random } = context;
   const queue = selected.map((name) => ({ name, round: seed }));

@@ -1,5 +1,5 @@
 // `npm run chaos runbooks`: tests the Compose and Helm deployments, then runs the procedures in
-// docs/guides/operations.md and docs/guides/keys.md verbatim on nodes set up per deploy/README.md.
+// docs/guides/operations.md verbatim on nodes set up per deploy/README.md.
 // A client appends throughout, and no acknowledged event may be lost.
 //
 //   --only "Upgrade"     one procedure, after the cluster was set up
@@ -30,14 +30,12 @@ const report = (line: string): void =>
 
 console.log(describeMachine());
 if (values.only === undefined) await testDeployments(report);
-for (const path of ['docs/guides/operations.md', 'docs/guides/keys.md']) {
-  const procedures = read(path).filter(
-    ({ heading, steps }) =>
-      steps.some(({ machine }) => machine !== undefined) &&
-      (values.only === undefined || heading === values.only),
-  );
-  if (procedures.length > 0) await withTempDir((directory) => execute(procedures, directory));
-}
+const selected = read('docs/guides/operations.md').filter(
+  ({ heading, steps }) =>
+    steps.some(({ machine }) => machine !== undefined) &&
+    (values.only === undefined || heading === values.only),
+);
+if (selected.length > 0) await withTempDir((directory) => execute(selected, directory));
 
 /** Runs the procedures on fresh hosts. */
 async function execute(procedures: readonly Procedure[], directory: string): Promise<void> {

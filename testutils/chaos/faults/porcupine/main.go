@@ -21,7 +21,7 @@ type operation struct {
 }
 
 // The state is the size of the log. It may grow between two operations, because the history omits
-// some writes: gateway deliveries, erasures, rotations, and appends with an unknown outcome.
+// some writes: gateway deliveries, erasures, and appends with an unknown outcome.
 var model = porcupine.Model{
 	Init: func() any { return int64(0) },
 	Step: func(state, input, _ any) (bool, any) {

@@ -1,19 +1,17 @@
-// Compares a verified file with the stored heads of its log, as far as that needs no proof.
+// Compares a verified file with the stored head of its log, as far as that needs no proof.
 import { QedError } from '../../src/base/errors.ts';
 import { parseTlogProof } from '../../src/client/tlog-proof.ts';
-import { readSaved } from '../../src/client/verified-head.ts';
 import { type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
 import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { type Verify } from '../../src/crypto/ed25519.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { vkeysOf } from '../../src/crypto/log-key.ts';
 import { parseNote } from '../../src/crypto/note.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
-import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
+import { parseSignedSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { checkLinked, type Pins } from '../../src/tools/pinned-keys.ts';
+import { rejectOtherKeys, type Pins } from '../../src/tools/pinned-keys.ts';
 
 interface Tree {
   readonly size: number;
@@ -37,7 +35,7 @@ export function recordCheckpoints(): {
   return { primitives: { hash: nativeHash, verify }, signed };
 }
 
-/** Ignores other signed texts, such as rotations and cosignatures. */
+/** Ignores other signed texts, such as cosignatures. */
 function checkpointsIn(signed: ReadonlySet<string>, log: Verifier): readonly Tree[] {
   return [...signed].flatMap((text) => {
     try {
@@ -49,36 +47,28 @@ function checkpointsIn(signed: ReadonlySet<string>, log: Verifier): readonly Tre
   });
 }
 
-/** Throws if the file contradicts a head. Returns what could not be checked. */
-export async function compareWithHeads(
+/** Throws if the file contradicts the head. Returns what could not be checked. */
+export async function compareWithHead(
   file: ProofFile,
   content: FileContent,
   signed: ReadonlySet<string>,
   log: Verifier,
   pins: Pins,
 ): Promise<readonly string[]> {
-  const [vkey, own] = [formatVkey(log), vkeysOf(log)];
-  checkLinked(
-    vkey,
-    pins.unlinkedKeys(vkey).filter((one) => !own.includes(one)),
-  );
+  const vkey = formatVkey(log);
+  rejectOtherKeys(vkey, pins.otherKeys(vkey));
+  const saved = await pins.headStore(vkey).load();
+  if (saved === undefined) return [];
+  const head = treeOf(parseSignedSnapshot(saved));
   const trees = treesOf(file, content);
   const all = [...trees, ...checkpointsIn(signed, log)];
-  let isCompared = true;
-  for (const key of own) {
-    const saved = await pins.headStore(key).load();
-    if (saved === undefined) continue;
-    const head = treeOf(readSaved(saved, { hash: nativeHash, verify: nativeVerify }).signed);
-    const conflict = all.find((tree) => contradicts(tree, head));
-    if (conflict)
-      throw new QedError(
-        'consistency-mismatch',
-        `the file's checkpoint of size ${conflict.size} contradicts the stored head of size ${head.size}`,
-        { hint: `Keep the file and ${pins.path} as evidence of the fork.` },
-      );
-    isCompared &&= trees.some(({ size }) => size === head.size);
-  }
-  return isCompared ? [] : ['consistency with the stored head'];
+  if (all.some(({ size, root }) => size === head.size && !equalBytes(root, head.root)))
+    throw new QedError(
+      'consistency-mismatch',
+      `the file's checkpoint of size ${head.size} contradicts the stored head`,
+      { hint: `Keep the file and ${pins.path} as evidence of the fork.` },
+    );
+  return trees.some(({ size }) => size === head.size) ? [] : ['consistency with the stored head'];
 }
 
 function treesOf(file: ProofFile, content: FileContent): readonly Tree[] {

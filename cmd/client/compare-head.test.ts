@@ -4,7 +4,7 @@ import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { type Pins } from '../../src/tools/pinned-keys.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
-import { compareWithHeads, recordCheckpoints } from './compare-heads.ts';
+import { compareWithHead, recordCheckpoints } from './compare-head.ts';
 
 const logEndingWith = (last: number) => signedLog([1, last].map((byte) => [new Uint8Array(32).fill(byte)]));
 
@@ -14,7 +14,7 @@ it.each([
 ])('compares every verified checkpoint with the head (%#)', async (last, expected) => {
   const [real, other] = [logEndingWith(2), logEndingWith(last)];
   const pins = {
-    unlinkedKeys: () => [],
+    otherKeys: () => [],
     headStore: () => ({ load: () => Promise.resolve(real.signedSnapshot(1)) }),
   } as unknown as Pins;
   const content = {
@@ -24,6 +24,6 @@ it.each([
   const { primitives, signed } = recordCheckpoints();
   // Like the checkpoint of an erasure after the file's own.
   checkSignedSnapshot(parseSignedSnapshot(other.signedSnapshot(1)), real.trust, primitives);
-  const compared = compareWithHeads({ kind: 'proof', json: {} }, content, signed, real.trust.log, pins);
+  const compared = compareWithHead({ kind: 'proof', json: {} }, content, signed, real.trust.log, pins);
   expect(await codeOfPromise(compared)).toBe(expected);
 });

@@ -1,0 +1,28 @@
+// Checks and trims the signatures of a snapshot.
+import { formatNote, parseNote } from '../../../src/crypto/note.ts';
+import { type Verifier } from '../../../src/crypto/vkey.ts';
+import { formatLine, SNAPSHOT_BYTES_MAX } from '../../../src/gossip/snapshots.ts';
+import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
+import { checkSignedSnapshot, type Primitives } from '../../../src/protocol/proofs/verify.ts';
+import { classifyFailure } from '../log/log-client.ts';
+
+export function isSignedBy(signed: SignedSnapshot, log: Verifier, primitives: Primitives): boolean {
+  try {
+    checkSignedSnapshot(signed, { log }, primitives);
+    return true;
+  } catch (error) {
+    classifyFailure(error);
+    return false;
+  }
+}
+
+/**
+ * Reduces an oversized snapshot to the signature of the log, which must be verified. Anyone
+ * can append signature lines, and a store that rejects the snapshot would block all later ones.
+ */
+export function withoutPadding(signed: SignedSnapshot, log: Verifier): SignedSnapshot {
+  if (Buffer.byteLength(formatLine(signed)) <= SNAPSHOT_BYTES_MAX) return signed;
+  const { text, signatures } = parseNote(signed.checkpoint);
+  const own = signatures.filter(({ name, id }) => name === log.name && id === log.id);
+  return { ...signed, checkpoint: formatNote(text, own.slice(0, 1)) };
+}

@@ -1,0 +1,85 @@
+// Commands compare responses and files with the head that an earlier command has stored.
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
+import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import { logTransport } from '../../testutils/fakes/log-transport.ts';
+import { addClient } from '../client.ts';
+
+async function run({ url, vkey }: TestServer, ...args: string[]): Promise<string> {
+  const ran = await runClient([...args, '-e', url, '--vkey', vkey, '-k', API_KEY]);
+  expect(ran).toMatchObject({ exitCode: 0 });
+  return ran.out;
+}
+
+/** Appends an event and saves each kind of file. Returns the arguments that verify them. */
+async function saveFiles(log: TestServer, event: string): Promise<readonly string[][]> {
+  const path = (kind: string): string => join(log.directory, `${event}.${kind}`);
+  await run(log, 'add', '--event', event);
+  await run(log, 'membership', '--event', event, '--save', path('json'), '--save-tlog-proof', path('tlog'));
+  await run(log, 'export', '-o', path('export'));
+  expect(statSync(path('json')).mode & 0o077).toBe(0);
+  writeFileSync(path('escaped'), readFileSync(path('json'), 'utf8').replaceAll('—', '\\u2014'));
+  return [[path('json')], [path('escaped')], [path('export')], [path('tlog'), '--event', event]];
+}
+
+/** Queries a log with the origin of the test server, but another key. */
+function getFromOtherKey(configHome: string, ...flags: string[]) {
+  const { log, transport, vkey } = logTransport({ seed: 2 });
+  log('forged');
+  const args = ['client', 'get', '--vkey', vkey, '--no-discover', ...flags];
+  return runCommand(addClient, args, { configHome, network: { transport } });
+}
+
+it('rejects another key of an origin with a stored head, except on loopback or with --forget', () =>
+  withTestServer(async (log) => {
+    const pins = ['--pins', join(log.directory, 'qed', 'pins.json')];
+    await run(log, 'add', '--event', 'real', ...pins);
+    for (const flags of [pins, ['-e', 'http://log.example']]) {
+      const { exitCode, err } = await getFromOtherKey(log.directory, ...flags);
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
+    }
+    expect(await getFromOtherKey(log.directory)).toMatchObject({ exitCode: 0 });
+    await run(log, 'get', '--forget', ...pins);
+    expect(await getFromOtherKey(log.directory, '--forget', ...pins)).toMatchObject({ exitCode: 0 });
+  }));
+
+it('stores the head in a cursor that has delivered nothing', () =>
+  withTestServer((log) =>
+    withTestServer(async (attacker) => {
+      const tail = ['tail', '--label', 'a', '--cursor', join(log.directory, 'cursor')];
+      await run(log, 'add', '--event', 'real');
+      await run(attacker, 'add', '--event', 'forged', '--label', 'a');
+      await run(log, ...tail);
+      const ran = await runClient([...tail, '-e', attacker.url, '--vkey', log.vkey, '-k', API_KEY]);
+      expect(ran).toMatchObject({
+        exitCode: 1,
+        err: expect.stringContaining('consistency-mismatch') as string,
+      });
+      expect(ran.out).not.toContain('forged');
+    }),
+  ));
+
+it('compares a file with the stored head', () =>
+  withTestServer((log) =>
+    withTestServer(async (fork) => {
+      const pins = ['--pins', join(log.directory, 'pins.json')];
+      const verify = (file: readonly string[]) => runClient(['verify', ...file, '--vkey', log.vkey, ...pins]);
+      const [real, forged] = [await saveFiles(log, 'real'), await saveFiles(fork, 'forged')];
+      await run(log, 'get', ...pins);
+      for (const file of real) expect((await verify(file)).exitCode).toBe(0);
+      for (const file of forged) expect((await verify(file)).exitCode).toBe(1);
+      expect((await verify(real[0]!)).out).not.toContain('stored head');
+      await run(log, 'add', '--event', 'later', ...pins);
+      expect((await verify(real[0]!)).out).toMatch(/Not checked: .*stored head/);
+      for (const file of [...real, ...forged])
+        expect(JSON.parse((await verify([...file, '--json'])).out)).toHaveProperty(
+          'verdict.notChecked',
+          expect.arrayContaining(['consistency with the stored head']),
+        );
+
+      await getFromOtherKey(log.directory, '--forget', ...pins);
+      const ran = await verify(forged[0]!);
+      expect([ran.exitCode, ran.err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
+    }),
+  ));
