@@ -2,14 +2,13 @@
 // the embedded Raft engine and the etcd engine only through this interface.
 import { type Fault } from './peers/fault-injection.ts';
 import { type JoinResponse, type MemberRecord, type NodeRecord } from './peers/members.ts';
-import { type RaftLogLevel } from './raft/logger.ts';
+import { type RaftEvent } from './raft/events.ts';
 import { type QedError } from '../base/errors.ts';
 import { type Recorder } from './trace/recorder.ts';
 import { type Engine, type EngineStatus } from './engine.ts';
 
 export type ClusterEvent =
-  /** A log line from the Raft core. */
-  | { readonly kind: 'raft'; readonly level: RaftLogLevel; readonly line: string }
+  | { readonly kind: 'raft'; readonly event: RaftEvent }
   /** The WAL was repaired on open. */
   | { readonly kind: 'log-repaired'; readonly repair: string }
   /** An etcd request failed and will be retried. */

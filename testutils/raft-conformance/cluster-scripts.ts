@@ -1,7 +1,6 @@
 // Interprets etcd's cluster scripts. Nodes are numbered from 1, and messages are queued until a
-// command delivers or drops them. A command outputs its actions and log lines, or `ok`.
+// command delivers or drops them. A command outputs its actions, or `ok`.
 import { decodeChange } from '../../src/consensus/raft/conf-change-codec.ts';
-import { describeProgress, describeRole } from '../../src/consensus/raft/debug-format.ts';
 import { MemoryStorage } from './memory-storage.ts';
 import { noMembers, type ConfChange, type Transition } from '../../src/consensus/raft/membership.ts';
 import {
@@ -16,10 +15,15 @@ import {
 import { RaftNode, type NodeOptions } from '../../src/consensus/raft/node.ts';
 import { voterIds } from '../../src/consensus/raft/quorum.ts';
 import { hardStateToSave } from '../../src/consensus/raft/ready.ts';
-import type { RaftLogLevel } from '../../src/consensus/raft/logger.ts';
 import type { StepError } from '../../src/consensus/raft/raft.ts';
 import { parseLine, valuesOf, type Arg, type Command, type Interpreter } from './script-command.ts';
-import { describeEntries, describeMessage, describeReady } from './format-output.ts';
+import {
+  describeEntries,
+  describeMessage,
+  describeProgress,
+  describeReady,
+  describeRole,
+} from './format-output.ts';
 import { parseChanges } from './quorum-scripts.ts';
 
 const levels = ['DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL', 'NONE'];
@@ -215,10 +219,6 @@ function addNodes(cluster: Cluster, args: readonly Arg[]): void {
     stepDownOnRemoval: flag(args, 'step-down-on-removal'),
     disableConfChangeValidation: flag(args, 'disable-conf-change-validation'),
     random: () => 0,
-    logger: (level: RaftLogLevel, line: string) => {
-      const rank = levels.indexOf(level.toUpperCase());
-      if (cluster.level <= rank) print(cluster, `${levels[rank]!} ${line}\n`);
-    },
   } satisfies Omit<NodeOptions, 'id' | 'storage'>;
   for (let count = Number(args[0]?.key); count > 0; count -= 1) {
     const storage = new ScriptStorage(start);

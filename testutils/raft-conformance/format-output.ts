@@ -1,6 +1,6 @@
-// Formats entries, messages and Ready values as etcd's test scripts expect.
+// Formats states, entries, messages and Ready values as etcd's test scripts expect.
 import { decodeChange } from '../../src/consensus/raft/conf-change-codec.ts';
-import { describeRole } from '../../src/consensus/raft/debug-format.ts';
+import { type Role } from '../../src/consensus/raft/events.ts';
 import { type Change, type Membership } from '../../src/consensus/raft/membership.ts';
 import {
   appendThread,
@@ -11,7 +11,45 @@ import {
   type Message,
   type RaftSnapshot,
 } from '../../src/consensus/raft/message.ts';
+import { type Progress, type ProgressState } from '../../src/consensus/raft/progress.ts';
 import { type Ready, type SoftState } from '../../src/consensus/raft/ready.ts';
+
+const roles: Readonly<Record<Role, string>> = {
+  follower: 'StateFollower',
+  'pre-candidate': 'StatePreCandidate',
+  candidate: 'StateCandidate',
+  leader: 'StateLeader',
+};
+
+export const describeRole = (role: Role): string => roles[role];
+
+const hexIds = (list: readonly number[]): string => list.map((id) => id.toString(16)).join(' ');
+
+/** For example `voters=(1 2)&&(1 2 3) learners=(4)`. */
+export function describeMembership(membership: Membership): string {
+  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = membership;
+  let text = `voters=(${hexIds(voters)})`;
+  if (votersOutgoing.length > 0) text += `&&(${hexIds(votersOutgoing)})`;
+  if (learners.length > 0) text += ` learners=(${hexIds(learners)})`;
+  if (learnersNext.length > 0) text += ` learners_next=(${hexIds(learnersNext)})`;
+  return autoLeave ? `${text} autoleave` : text;
+}
+
+const progressStates: Readonly<Record<ProgressState, string>> = {
+  probe: 'StateProbe',
+  replicate: 'StateReplicate',
+  snapshot: 'StateSnapshot',
+};
+
+export function describeProgress(progress: Progress): string {
+  let text = `${progressStates[progress.state]} match=${progress.match} next=${progress.next}`;
+  if (progress.learner) text += ' learner';
+  if (progress.paused) text += ' paused';
+  if (progress.pendingSnapshot > 0) text += ` pendingSnap=${progress.pendingSnapshot}`;
+  if (!progress.recentActive) text += ' inactive';
+  if (progress.inflights.count > 0) text += ` inflight=${progress.inflights.count}`;
+  return progress.inflights.count > 0 && progress.inflights.full ? `${text}[full]` : text;
+}
 
 const ids = (list: readonly number[]): string => list.join(' ');
 

@@ -1,5 +1,5 @@
 // Interprets etcd's quorum and membership change scripts.
-import { describeMembership, describeProgress } from '../../src/consensus/raft/debug-format.ts';
+import { describeMembership, describeProgress } from './format-output.ts';
 import {
   enterJoint,
   leaveJoint,

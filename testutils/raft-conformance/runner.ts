@@ -1,5 +1,5 @@
-// Runs the test scripts of etcd's raft library against the core and requires identical output.
-// Parses the script and selects an interpreter: cluster-scripts.ts or quorum-scripts.ts.
+// Runs the test scripts of etcd's raft library against the core and requires identical output,
+// except for etcd's log lines. The interpreters are cluster-scripts.ts and quorum-scripts.ts.
 //
 // A block is a command line and perhaps a body, then a line `----`, then the expected output up to
 // the next empty line. If the output itself has empty lines, `----` is written twice before and
@@ -39,22 +39,15 @@ export function firstDifference(directory: string, path: string): Difference | u
   for (const { line, source, command, expected } of readBlocks(readFileSync(join(directory, path), 'utf8'))) {
     const output = run(command);
     const actual = output === '' || output.endsWith('\n') ? output : `${output}\n`;
-    if (comparable(actual) !== comparable(expected))
-      return { where: `${path}:${line} ${source}`, expected, actual };
+    if (actual !== expected) return { where: `${path}:${line} ${source}`, expected, actual };
   }
   return undefined;
 }
 
-/**
- * Rejected membership changes are printed as a protobuf library prints them, and that differs
- * between versions of etcd. So of this phrase only the names and numbers are compared, without
- * those that stand for a default.
- */
-function comparable(text: string): string {
-  return text.replaceAll(/(?<=ignoring conf change ).*?(?= at config)/g, (change) => {
-    const words = change.match(/ConfChange\w+|\d+/g) ?? [];
-    return words.filter((word) => word !== 'ConfChangeTransitionAuto' && word !== '0').join(' ');
-  });
+/** A command that only logs prints `ok`, like any command without output. */
+function withoutLogLines(lines: readonly string[]): string {
+  const kept = lines.filter((line) => !/^ *(DEBUG|INFO|WARN|ERROR) /.test(line));
+  return kept.length === 0 && lines.length > 0 ? 'ok\n' : kept.join('');
 }
 
 function interpreterFor(path: string): Interpreter {
@@ -83,7 +76,7 @@ function readBlocks(text: string): readonly Block[] {
       line,
       source,
       command: { ...parseLine(source), body: body.join('\n').trim() },
-      expected: expected.join(''),
+      expected: withoutLogLines(expected),
     });
   }
   return blocks;

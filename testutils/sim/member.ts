@@ -159,7 +159,7 @@ export class Member {
       random: randomBytes,
       onTick: () => undefined,
       onMembers: () => env.count('members known'),
-      logger: (_, line) => this.#note(() => line),
+      onRaftEvent: (event) => this.#note(() => JSON.stringify(event)),
       watcher: this.cluster.watcher,
     });
     this.#log = log;

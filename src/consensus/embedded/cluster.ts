@@ -85,7 +85,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       if (driver.leader === NONE || !memberState().membership.voters.includes(ownId)) discoverMembers();
     },
     onMembers,
-    logger: (level, line) => onEvent({ kind: 'raft', level, line }),
+    onRaftEvent: (event) => onEvent({ kind: 'raft', event }),
     watcher: options.recorder && watchRaft(options.recorder, nameOf),
   });
   const { driver, memberState } = log;

@@ -6,10 +6,9 @@ import { decodeChange } from '../raft/conf-change-codec.ts';
 import { type ConfChange } from '../raft/membership.ts';
 import { NONE, type Message } from '../raft/message.ts';
 import { RaftNode, type NodeOptions, type Status } from '../raft/node.ts';
-import { type Role } from '../raft/raft.ts';
 import { type ReadState } from '../raft/read-index.ts';
 import { hardStateToSave, type Ready } from '../raft/ready.ts';
-import { type RaftLogLevel } from '../raft/logger.ts';
+import { type RaftListener, type Role } from '../raft/events.ts';
 import { changeTable, type MembershipSnapshot } from '../peers/members.ts';
 import { type RaftStorage } from './raft-storage.ts';
 
@@ -17,7 +16,7 @@ export interface DriverOptions {
   readonly storage: RaftStorage;
   readonly random: (limit: number) => number;
   readonly electionTicks: number;
-  readonly logger: (level: RaftLogLevel, line: string) => void;
+  readonly onRaftEvent: RaftListener;
   /** Sends a message to a peer. */
   readonly send: (m: Message) => void;
   readonly onReads: (reads: readonly ReadState[]) => void;
@@ -56,11 +55,11 @@ export class RaftDriver {
   readonly #waiters = new Set<() => void>();
 
   constructor(options: DriverOptions) {
-    const { storage, random, electionTicks, logger } = options;
+    const { storage, random, electionTicks, onRaftEvent: onEvent } = options;
     const { id, index } = storage.memberState;
     this.#options = options;
     this.#storage = storage;
-    this.#node = new RaftNode({ ...RAFT, id, storage, random, electionTicks, logger, applied: index });
+    this.#node = new RaftNode({ ...RAFT, id, storage, random, electionTicks, onEvent, applied: index });
     this.#status = this.#node.status();
   }
 

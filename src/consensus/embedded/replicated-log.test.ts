@@ -58,7 +58,7 @@ async function formCluster(seed: number, onSend: (m: Message) => void = () => un
       random: randomBytes,
       onTick: () => undefined,
       onMembers: () => undefined,
-      logger: () => undefined,
+      onRaftEvent: () => undefined,
     });
     member.log = log;
     await log.start();

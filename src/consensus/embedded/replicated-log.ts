@@ -10,7 +10,7 @@ import { assert, QedError } from '../../base/errors.ts';
 import { parseTable, type NodeRecord, type MembershipSnapshot } from '../peers/members.ts';
 import { NONE, type Message } from '../raft/message.ts';
 import { type Status } from '../raft/node.ts';
-import { type RaftLogLevel } from '../raft/logger.ts';
+import { type RaftListener } from '../raft/events.ts';
 import type { WriteAheadLog } from '../wal/wal.ts';
 import { type ClusterStatus } from '../cluster-engine.ts';
 import { type Committed, type CommittedRecord, type Engine } from '../engine.ts';
@@ -54,7 +54,7 @@ export interface LogOptions extends BootstrapOptions, LogSettings {
   readonly onTick: () => void;
   readonly onMembers: (memberState: MembershipSnapshot) => void;
   /** Receives log lines from the Raft core. */
-  readonly logger: (level: RaftLogLevel, line: string) => void;
+  readonly onRaftEvent: RaftListener;
   readonly watcher?: LogWatcher | undefined;
 }
 
@@ -125,7 +125,7 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
     storage,
     electionTicks,
     random: (limit) => random(4).reduce((sum, byte) => 256 * sum + byte, 0) % limit,
-    logger: options.logger,
+    onRaftEvent: options.onRaftEvent,
     send,
     onReads: (reads) => readRequests.complete(reads),
     onStep: refreshStatus,

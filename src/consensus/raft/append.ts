@@ -1,11 +1,10 @@
 // Leader-side replication: appends to the local log, sends entries, snapshots and heartbeats, and
 // advances the commit index. Each member's Progress provides flow control.
 import { assert } from '../../base/errors.ts';
-import { describeProgress } from './debug-format.ts';
 import { payloadSize, type Entry } from './message.ts';
 import type { Progress } from './progress.ts';
 import { committedIndex } from './quorum.ts';
-import { hex, send, type Raft } from './raft.ts';
+import { send, type Raft } from './raft.ts';
 
 /** Assigns indexes and appends. Returns false if the uncommitted size limit is exceeded. */
 export function appendEntries(raft: Raft, proposed: readonly Pick<Entry, 'type' | 'data'>[]): boolean {
@@ -14,13 +13,8 @@ export function appendEntries(raft: Raft, proposed: readonly Pick<Entry, 'type' 
   const size = payloadSize(entries);
   // If nothing is uncommitted, a proposal of any size is accepted. An entry without data is always
   // accepted, because new leaders need one, and so does leaving a joint membership.
-  if (raft.uncommittedSize > 0 && size > 0 && raft.uncommittedSize + size > raft.options.maxUncommittedSize) {
-    raft.logger(
-      'warn',
-      `${hex(raft.id)} appending new entries to log would exceed uncommitted entry size limit; dropping proposal`,
-    );
+  if (raft.uncommittedSize > 0 && size > 0 && raft.uncommittedSize + size > raft.options.maxUncommittedSize)
     return false;
-  }
   raft.uncommittedSize += size;
   raft.log.append(entries);
   // The leader acknowledges entries like every member: only when they are on its own disk.
@@ -65,31 +59,13 @@ function entriesFor(raft: Raft, progress: Progress): readonly Entry[] | undefine
 }
 
 function sendSnapshot(raft: Raft, to: number, progress: Progress): boolean {
-  const { id, log, logger } = raft;
-  if (!progress.recentActive) {
-    logger('debug', `ignore sending snapshot to ${hex(to)} since it is not recently active`);
-    return false;
-  }
-  const snapshot = log.snapshot();
-  if (snapshot === undefined) {
-    logger(
-      'debug',
-      `${hex(id)} failed to send snapshot to ${hex(to)} because snapshot is temporarily unavailable`,
-    );
-    return false;
-  }
+  if (!progress.recentActive) return false;
+  const snapshot = raft.log.snapshot();
+  if (snapshot === undefined) return false;
   assert(snapshot.index > 0, `an empty Raft snapshot for ${to}`);
-  logger(
-    'debug',
-    `${hex(id)} [firstindex: ${log.firstIndex()}, commit: ${log.committed}] sent snapshot` +
-      `[index: ${snapshot.index}, term: ${snapshot.term}] to ${hex(to)} [${describeProgress(progress)}]`,
-  );
   progress.becomeSnapshot(snapshot.index);
-  logger(
-    'debug',
-    `${hex(id)} paused sending replication messages to ${hex(to)} [${describeProgress(progress)}]`,
-  );
   send(raft, { type: 'MsgSnap', to, snapshot });
+  raft.emit({ type: 'snapshot-sent', to, index: snapshot.index });
   return true;
 }
 

@@ -3,8 +3,7 @@ import { broadcastAppend } from './append.ts';
 import { campaign, countVote } from './campaign.ts';
 import { handleLeaderMessage } from './follower.ts';
 import { NONE, type Message } from './message.ts';
-import { describeRole } from './debug-format.ts';
-import { hex, type Handlers, type Raft, type StepError } from './raft.ts';
+import { type Handlers, type Raft } from './raft.ts';
 import { becomeFollower, becomeLeader } from './roles.ts';
 
 export const candidateHandlers: Handlers = {
@@ -13,17 +12,7 @@ export const candidateHandlers: Handlers = {
   MsgSnap: yieldToLeader,
   MsgVoteResp: handleVoteResponse,
   MsgPreVoteResp: handleVoteResponse,
-  MsgTimeoutNow: (raft, m) =>
-    raft.logger(
-      'debug',
-      `${hex(raft.id)} [term ${raft.term} state ${describeRole(raft.role)}] ignored MsgTimeoutNow from ${hex(m.from)}`,
-    ),
 };
-
-export function dropProposal(raft: Raft): StepError {
-  raft.logger('info', `${hex(raft.id)} no leader at term ${raft.term}; dropping proposal`);
-  return 'proposal-dropped';
-}
 
 /** Another node has won this term. */
 function yieldToLeader(raft: Raft, m: Message): void {

@@ -2,12 +2,11 @@
 // membership determines quorums and replication targets.
 import { QedError } from '../../base/errors.ts';
 import { broadcastAppend, commitAcked, sendAppend } from './append.ts';
-import { describeMembership } from './debug-format.ts';
 import { changeMembership, memberIds, type ConfChange, type Membership } from './membership.ts';
 import { NONE } from './message.ts';
 import type { Progress } from './progress.ts';
 import { voterIds } from './quorum.ts';
-import { hex, newProgress, type Raft } from './raft.ts';
+import { newProgress, type Raft } from './raft.ts';
 import { becomeFollower } from './roles.ts';
 
 /**
@@ -72,7 +71,7 @@ function switchMembership(
   raft.membership = membership;
   raft.membershipIndex = index;
   raft.progress = progress;
-  raft.logger('info', `${hex(raft.id)} switched to configuration ${describeMembership(membership)}`);
+  raft.emit({ type: 'membership-changed', index, membership });
   if (raft.role !== 'leader') return;
   const own = progress.get(raft.id);
   if (own === undefined || own.learner) {

@@ -1,4 +1,4 @@
-// Runs etcd's own test scripts against the core. The output must be the same byte for byte. The
+// Runs etcd's own test scripts against the core. Every message, entry and state must match. The
 // scripts are not part of this project: the environment variable ETCD_RAFT_TESTDATA names the
 // directory that holds them.
 import { existsSync } from 'node:fs';

@@ -3,24 +3,18 @@
 import { startCampaign } from './campaign.ts';
 import { checkMembership, memberIds } from './membership.ts';
 import { NONE, type Message, type RaftSnapshot } from './message.ts';
-import { hex, send, type Handlers, type Raft, type StepError } from './raft.ts';
+import { send, type Handlers, type Raft, type StepError } from './raft.ts';
 import { restoreMembership } from './conf-change.ts';
 
 export const followerHandlers: Handlers = {
   MsgApp: followLeader,
   MsgHeartbeat: followLeader,
   MsgSnap: followLeader,
-  MsgTransferLeader: (raft, m) => forward(raft, m, 'leader transfer msg'),
-  MsgReadIndex: (raft, m) => forward(raft, m, 'index reading msg'),
+  MsgTransferLeader: forward,
+  MsgReadIndex: forward,
   MsgReadIndexResp: handleReadIndexResponse,
   MsgForgetLeader: forgetLeader,
-  MsgTimeoutNow(raft, m) {
-    raft.logger(
-      'info',
-      `${hex(raft.id)} [term ${raft.term}] received MsgTimeoutNow from ${hex(m.from)} and starts an election to get leadership.`,
-    );
-    startCampaign(raft, 'transfer');
-  },
+  MsgTimeoutNow: (raft) => startCampaign(raft, 'transfer'),
 };
 
 function followLeader(raft: Raft, m: Message): void {
@@ -30,37 +24,20 @@ function followLeader(raft: Raft, m: Message): void {
 }
 
 export function forwardProposal(raft: Raft, m: Message): StepError | undefined {
-  const { id, lead, term, logger } = raft;
-  if (lead === NONE) {
-    logger('info', `${hex(id)} no leader at term ${term}; dropping proposal`);
-    return 'proposal-dropped';
-  }
-  if (raft.options.disableProposalForwarding) {
-    logger('info', `${hex(id)} not forwarding to leader ${hex(lead)} at term ${term}; dropping proposal`);
-    return 'proposal-dropped';
-  }
-  send(raft, { ...m, to: lead, term: 0 });
+  if (raft.lead === NONE || raft.options.disableProposalForwarding) return 'proposal-dropped';
+  send(raft, { ...m, to: raft.lead, term: 0 });
   return undefined;
 }
 
-function forward(raft: Raft, m: Message, what: string): void {
-  if (raft.lead === NONE) {
-    raft.logger('info', `${hex(raft.id)} no leader at term ${raft.term}; dropping ${what}`);
-    return;
-  }
+function forward(raft: Raft, m: Message): void {
+  if (raft.lead === NONE) return;
   const { type, from, entries } = m;
   send(raft, { type, from, entries, to: raft.lead });
 }
 
 function handleReadIndexResponse(raft: Raft, m: Message): void {
   const entry = m.entries[0];
-  if (entry === undefined || m.entries.length > 1) {
-    raft.logger(
-      'error',
-      `${hex(raft.id)} invalid format of MsgReadIndexResp from ${hex(m.from)}, entries count: ${m.entries.length}`,
-    );
-    return;
-  }
+  if (entry === undefined || m.entries.length > 1) return;
   raft.readStates.push({ index: m.index, context: entry.data });
 }
 
@@ -69,12 +46,7 @@ function handleReadIndexResponse(raft: Raft, m: Message): void {
  * which it would make unsafe.
  */
 function forgetLeader(raft: Raft): void {
-  if (raft.options.readOnly === 'lease-based') {
-    raft.logger('error', 'ignoring MsgForgetLeader due to ReadOnlyLeaseBased');
-  } else if (raft.lead !== NONE) {
-    raft.logger('info', `${hex(raft.id)} forgetting leader ${hex(raft.lead)} at term ${raft.term}`);
-    raft.lead = NONE;
-  }
+  if (raft.options.readOnly !== 'lease-based') raft.lead = NONE;
 }
 
 // --- from the leader
@@ -91,7 +63,7 @@ export function handleLeaderMessage(raft: Raft, m: Message): void {
 }
 
 function handleAppendEntries(raft: Raft, m: Message): void {
-  const { id, log, logger } = raft;
+  const { log } = raft;
   if (m.index < log.committed) {
     send(raft, { type: 'MsgAppResp', to: m.from, index: log.committed });
     return;
@@ -101,10 +73,6 @@ function handleAppendEntries(raft: Raft, m: Message): void {
     send(raft, { type: 'MsgAppResp', to: m.from, index: last });
     return;
   }
-  logger(
-    'debug',
-    `${hex(id)} [logterm: ${log.term(m.index) ?? 0}, index: ${m.index}] rejected MsgApp [logterm: ${m.logTerm}, index: ${m.index}] from ${hex(m.from)}`,
-  );
   // Hint at where the logs may match. The leader's entries up to m.index have no higher
   // term than m.logTerm, so entries of a higher term here cannot be among them.
   const hint = log.findConflictByTerm(Math.min(m.index, log.lastIndex()), m.logTerm);
@@ -119,13 +87,8 @@ function handleAppendEntries(raft: Raft, m: Message): void {
 }
 
 function handleSnapshot(raft: Raft, m: Message): void {
-  const { id, log, logger } = raft;
-  const { index, term } = m.snapshot ?? { index: 0, term: 0 };
+  const { log } = raft;
   const restored = m.snapshot !== undefined && restore(raft, m.snapshot);
-  logger(
-    'info',
-    `${hex(id)} [commit: ${log.committed}] ${restored ? 'restored' : 'ignored'} snapshot [index: ${index}, term: ${term}]`,
-  );
   send(raft, { type: 'MsgAppResp', to: m.from, index: restored ? log.lastIndex() : log.committed });
 }
 
@@ -135,32 +98,17 @@ function handleSnapshot(raft: Raft, m: Message): void {
  * log has its last entry already.
  */
 function restore(raft: Raft, snapshot: RaftSnapshot): boolean {
-  const { id, log, logger } = raft;
-  const { index, term } = snapshot;
+  const { log } = raft;
+  const { index } = snapshot;
   if (index <= log.committed) return false;
   const membership = checkMembership(snapshot.membership);
-  if (!memberIds(membership).includes(id)) {
-    logger(
-      'warn',
-      `${hex(id)} attempted to restore snapshot but it is not in the ConfState; should never happen`,
-    );
-    return false;
-  }
+  if (!memberIds(membership).includes(raft.id)) return false;
   if (log.matches(snapshot)) {
-    logger(
-      'info',
-      `${describeTail(raft)} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`,
-    );
     log.commitTo(index);
     return false;
   }
   log.restore(snapshot);
   restoreMembership(raft, membership, index);
-  logger('info', `${describeTail(raft)} restored snapshot [index: ${index}, term: ${term}]`);
+  raft.emit({ type: 'snapshot-restored', index });
   return true;
-}
-
-function describeTail({ id, log }: Raft): string {
-  const last = log.last();
-  return `${hex(id)} [commit: ${log.committed}, lastindex: ${last.index}, lastterm: ${last.term}]`;
 }

@@ -8,12 +8,12 @@ import {
   sendAppend,
 } from './append.ts';
 import { decodeChange } from './conf-change-codec.ts';
-import { describeChange, describeMembership, describeProgress } from './debug-format.ts';
+import type { ChangeRejection } from './events.ts';
 import { isJoint, type ConfChange } from './membership.ts';
 import { NONE, noBytes, type Entry, type Message } from './message.ts';
 import type { Progress } from './progress.ts';
 import { voteResult } from './quorum.ts';
-import { hex, send, type Handlers, type Raft, type StepError } from './raft.ts';
+import { send, type Handlers, type Raft, type StepError } from './raft.ts';
 import { becomeFollower } from './roles.ts';
 
 export const leaderHandlers: Handlers = {
@@ -33,11 +33,7 @@ function fromMember(
 ): (raft: Raft, m: Message) => void {
   return (raft, m) => {
     const progress = raft.progress.get(m.from);
-    if (progress === undefined) {
-      raft.logger('debug', `${hex(raft.id)} no progress available for ${hex(m.from)}`);
-    } else {
-      handler(raft, m, progress);
-    }
+    if (progress !== undefined) handler(raft, m, progress);
   };
 }
 
@@ -49,7 +45,7 @@ function checkQuorum(raft: Raft): void {
     if (!learner) active.set(id, recentActive);
   }
   if (voteResult(raft.membership, active) !== 'VoteWon') {
-    raft.logger('warn', `${hex(raft.id)} stepped down to follower since quorum is not active`);
+    raft.emit({ type: 'quorum-lost', term: raft.term });
     becomeFollower(raft, raft.term, NONE);
   }
   for (const [id, progress] of raft.progress) {
@@ -61,18 +57,12 @@ function checkQuorum(raft: Raft): void {
 
 export function propose(raft: Raft, proposed: Message['entries']): StepError | undefined {
   if (proposed.length === 0 || !raft.progress.has(raft.id)) return 'proposal-dropped';
-  if (raft.leadTransferee !== NONE) {
-    raft.logger(
-      'debug',
-      `${hex(raft.id)} [term ${raft.term}] transfer leadership to ${hex(raft.leadTransferee)} is in progress; dropping proposal`,
-    );
-    return 'proposal-dropped';
-  }
+  if (raft.leadTransferee !== NONE) return 'proposal-dropped';
   const entries: Pick<Entry, 'type' | 'data'>[] = [];
   for (const entry of proposed) {
     const change = entry.type === 'EntryNormal' ? undefined : decodeChange(entry.data);
     if (entry.type !== 'EntryNormal' && change === undefined) return 'proposal-dropped';
-    const refused = change !== undefined && !admitChange(raft, entry.type, change, entries.length);
+    const refused = change !== undefined && !admitChange(raft, change, entries.length);
     entries.push(refused ? { type: 'EntryNormal', data: noBytes } : entry);
   }
   if (!appendEntries(raft, entries)) return 'proposal-dropped';
@@ -84,27 +74,22 @@ export function propose(raft: Raft, proposed: Message['entries']): StepError | u
  * Only one membership change may be pending. It is validated against the active membership,
  * although the log may contain a later one.
  */
-function admitChange(raft: Raft, type: Entry['type'], change: ConfChange, position: number): boolean {
+function admitChange(raft: Raft, change: ConfChange, position: number): boolean {
   const problem = changeProblem(raft, change);
   if (problem !== undefined && !raft.options.disableConfChangeValidation) {
-    raft.logger(
-      'info',
-      `${hex(raft.id)} ignoring conf change ${describeChange(type, change)} at config ${describeMembership(raft.membership)}: ${problem}`,
-    );
+    raft.emit({ type: 'membership-change-rejected', reason: problem });
     return false;
   }
   raft.pendingConfIndex = raft.log.lastIndex() + position + 1;
   return true;
 }
 
-function changeProblem(raft: Raft, change: ConfChange): string | undefined {
+function changeProblem(raft: Raft, change: ConfChange): ChangeRejection | undefined {
   const { pendingConfIndex, log, membership } = raft;
   const leaves = change.changes.length === 0;
-  if (pendingConfIndex > log.applied) {
-    return `possible unapplied conf change at index ${pendingConfIndex} (applied to ${log.applied})`;
-  }
-  if (isJoint(membership) && !leaves) return 'must transition out of joint config first';
-  if (!isJoint(membership) && leaves) return 'not in joint state; refusing empty conf change';
+  if (pendingConfIndex > log.applied) return 'change-pending';
+  if (isJoint(membership) && !leaves) return 'already-joint';
+  if (!isJoint(membership) && leaves) return 'not-joint';
   return undefined;
 }
 
@@ -124,14 +109,9 @@ function handleAppendResponse(raft: Raft, m: Message, progress: Progress): void 
  * skips them. So each term costs at most one probe.
  */
 function appendRejected(raft: Raft, m: Message, progress: Progress): void {
-  const { id, log, logger } = raft;
-  logger(
-    'debug',
-    `${hex(id)} received MsgAppResp(rejected, hint: (index ${m.rejectHint}, term ${m.logTerm})) from ${hex(m.from)} for index ${m.index}`,
-  );
+  const { log } = raft;
   const hint = m.logTerm > 0 ? log.findConflictByTerm(m.rejectHint, m.logTerm).index : m.rejectHint;
   if (!progress.rejected(m.index, hint)) return;
-  logger('debug', `${hex(id)} decreased progress of ${hex(m.from)} to [${describeProgress(progress)}]`);
   if (progress.state === 'replicate') progress.becomeProbe();
   sendAppend(raft, m.from, true);
 }
@@ -150,7 +130,6 @@ function appendAccepted(raft: Raft, m: Message, progress: Progress): void {
   // The acknowledgement may have freed in-flight capacity.
   if (m.from !== raft.id) while (sendAppend(raft, m.from, false));
   if (m.from === raft.leadTransferee && progress.match === raft.log.lastIndex()) {
-    raft.logger('info', `${hex(raft.id)} sent MsgTimeoutNow to ${hex(m.from)} after received MsgAppResp`);
     send(raft, { type: 'MsgTimeoutNow', to: m.from });
   }
 }
@@ -163,10 +142,6 @@ function resumeReplication(raft: Raft, m: Message, progress: Progress): void {
   } else if (progress.match + 1 >= raft.log.firstIndex()) {
     // The member has applied some Raft snapshot, from any source. The leader's log reaches back to
     // it, so entries can follow.
-    raft.logger(
-      'debug',
-      `${hex(raft.id)} recovered from needing snapshot, resumed sending replication messages to ${hex(m.from)} [${describeProgress(progress)}]`,
-    );
     progress.becomeProbe();
     progress.becomeReplicate();
   }
@@ -186,61 +161,33 @@ function handleHeartbeatResponse(raft: Raft, m: Message, progress: Progress): vo
  * Handles the result of sending a snapshot. Either way, replication pauses until the member
  * responds.
  */
-function handleSnapshotStatus(raft: Raft, m: Message, progress: Progress): void {
+function handleSnapshotStatus(_raft: Raft, m: Message, progress: Progress): void {
   if (progress.state !== 'snapshot') return;
   // After a failure, probing starts at the last entry that the member is known to have.
   if (m.reject) progress.pendingSnapshot = 0;
   progress.becomeProbe();
-  raft.logger(
-    'debug',
-    `${hex(raft.id)} snapshot ${m.reject ? 'failed' : 'succeeded'}, resumed sending replication messages to ${hex(m.from)} [${describeProgress(progress)}]`,
-  );
   progress.flowPaused = true;
 }
 
 /** Entries in flight to an unreachable member are probably lost. */
-function unreachable(raft: Raft, m: Message, progress: Progress): void {
+function unreachable(_raft: Raft, _m: Message, progress: Progress): void {
   if (progress.state === 'replicate') progress.becomeProbe();
-  raft.logger(
-    'debug',
-    `${hex(raft.id)} failed to send message to ${hex(m.from)} because it is unreachable [${describeProgress(progress)}]`,
-  );
 }
 
 // --- leadership transfer
 
 function transferLeadership(raft: Raft, m: Message, progress: Progress): void {
-  const { id, term, leadTransferee: earlier, log, logger } = raft;
   const to = m.from;
-  if (progress.learner) {
-    logger('debug', `${hex(id)} is learner. Ignored transferring leadership`);
-    return;
-  }
-  if (earlier === to) {
-    logger(
-      'info',
-      `${hex(id)} [term ${term}] transfer leadership to ${hex(to)} is in progress, ignores request to same node ${hex(to)}`,
-    );
-    return;
-  }
-  if (earlier !== NONE) {
-    raft.leadTransferee = NONE;
-    logger('info', `${hex(id)} [term ${term}] abort previous transferring leadership to ${hex(earlier)}`);
-  }
-  if (to === id) {
-    logger('debug', `${hex(id)} is already leader. Ignored transferring leadership to self`);
-    return;
-  }
-  logger('info', `${hex(id)} [term ${term}] starts to transfer leadership to ${hex(to)}`);
+  if (progress.learner || raft.leadTransferee === to) return;
+  // A transfer to the leader itself only aborts the one in progress.
+  raft.leadTransferee = NONE;
+  if (to === raft.id) return;
+  raft.emit({ type: 'transfer-started', to });
   // The transfer has one election timeout to succeed.
   raft.electionElapsed = 0;
   raft.leadTransferee = to;
-  if (progress.match === log.lastIndex()) {
+  if (progress.match === raft.log.lastIndex()) {
     send(raft, { type: 'MsgTimeoutNow', to });
-    logger(
-      'info',
-      `${hex(id)} sends MsgTimeoutNow to ${hex(to)} immediately as ${hex(to)} already has up-to-date log`,
-    );
   } else {
     sendAppend(raft, to, true);
   }

@@ -4,7 +4,6 @@ import { RaftLog } from './log.ts';
 import { MemoryStorage } from '../../../testutils/raft-conformance/memory-storage.ts';
 import { noMembers } from './membership.ts';
 import { entrySize, limitSize, noBytes, type Entry } from './message.ts';
-import { silent } from './logger.ts';
 
 const entry = (index: number, term: number, bytes = 0): Entry => ({
   index,
@@ -20,7 +19,7 @@ function stored(terms: readonly number[]): MemoryStorage {
   return storage;
 }
 
-const logOf = (terms: readonly number[]): RaftLog => new RaftLog(stored(terms), Infinity, silent);
+const logOf = (terms: readonly number[]): RaftLog => new RaftLog(stored(terms), Infinity);
 
 const termsOf = (log: RaftLog): readonly number[] =>
   (log.slice(log.firstIndex(), log.lastIndex() + 1, Infinity) ?? []).map(({ term }) => term);
@@ -46,7 +45,7 @@ describe('RaftLog', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const storage = stored([1, 1]);
-        const log = new RaftLog(storage, Infinity, silent);
+        const log = new RaftLog(storage, Infinity);
         let reference = [1, 1];
         for (const one of steps) {
           reference = run(one, log, storage, reference);
@@ -148,7 +147,7 @@ describe('RaftLog', () => {
     const entries = [1, 2, 3, 4, 5].map((index) => entry(index, 1, 10));
     storage.append(entries);
     const size = entrySize(entries[0]!);
-    const log = new RaftLog(storage, size * 2, silent);
+    const log = new RaftLog(storage, size * 2);
     log.commitTo(5);
     const taken: number[][] = [];
     while (log.hasNextCommitted(true)) {

@@ -10,7 +10,6 @@
 // (`maxApplyingSize`).
 import { assert, QedError } from '../../base/errors.ts';
 import { entriesSize, limitSize, type Entry, type RaftSnapshot } from './message.ts';
-import type { RaftLogger } from './logger.ts';
 import type { LogStorage } from './storage.ts';
 import { Unstable } from './unstable.ts';
 
@@ -25,7 +24,6 @@ export interface EntryId {
 
 export class RaftLog {
   readonly #storage: LogStorage;
-  readonly #logger: RaftLogger;
   readonly #maxApplyingSize: number;
   readonly unstable: Unstable;
   committed: number;
@@ -34,11 +32,10 @@ export class RaftLog {
   #applyingSize = 0;
   #applyingPaused = false;
 
-  constructor(storage: LogStorage, maxApplyingSize: number, logger: RaftLogger) {
+  constructor(storage: LogStorage, maxApplyingSize: number) {
     this.#storage = storage;
-    this.#logger = logger;
     this.#maxApplyingSize = maxApplyingSize;
-    this.unstable = new Unstable(storage.lastIndex() + 1, logger);
+    this.unstable = new Unstable(storage.lastIndex() + 1);
     this.committed = storage.firstIndex() - 1;
     this.applying = this.committed;
     this.applied = this.committed;
@@ -137,8 +134,8 @@ export class RaftLog {
   appendAfter(previous: EntryId, entries: readonly Entry[], leaderCommit: number): number | undefined {
     if (!this.matches(previous)) return undefined;
     const last = previous.index + entries.length;
-    const fresh = this.#firstNew(entries);
-    if (fresh !== undefined) {
+    const fresh = entries.findIndex((entry) => !this.matches(entry));
+    if (fresh >= 0) {
       const { index } = entries[fresh]!;
       if (index <= this.committed) {
         throw new QedError(
@@ -153,23 +150,6 @@ export class RaftLog {
     }
     this.commitTo(Math.min(leaderCommit, last));
     return last;
-  }
-
-  /**
-   * The position of the first entry that this log does not have. Undefined if it has all of them.
-   */
-  #firstNew(entries: readonly Entry[]): number | undefined {
-    for (const [at, entry] of entries.entries()) {
-      if (this.matches(entry)) continue;
-      if (entry.index <= this.lastIndex()) {
-        this.#logger(
-          'info',
-          `found conflict at index ${entry.index} [existing term: ${this.term(entry.index) ?? 0}, conflicting term: ${entry.term}]`,
-        );
-      }
-      return at;
-    }
-    return undefined;
   }
 
   append(entries: readonly Entry[]): void {
@@ -208,20 +188,8 @@ export class RaftLog {
   }
 
   restore(snapshot: RaftSnapshot): void {
-    this.#logger(
-      'info',
-      `log [${this.describe()}] starts to restore snapshot [index: ${snapshot.index}, term: ${snapshot.term}]`,
-    );
     this.committed = snapshot.index;
     this.unstable.restore(snapshot);
-  }
-
-  describe(): string {
-    const { offset, inProgress, entries } = this.unstable;
-    return (
-      `committed=${this.committed}, applied=${this.applied}, applying=${this.applying}, ` +
-      `unstable.offset=${offset}, unstable.offsetInProgress=${inProgress}, len(unstable.Entries)=${entries.length}`
-    );
   }
 
   // --- applying

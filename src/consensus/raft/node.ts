@@ -16,7 +16,7 @@ import {
   type Message,
 } from './message.ts';
 import type { Progress } from './progress.ts';
-import { hardState, hex, type Raft, type RaftOptions, type StepError } from './raft.ts';
+import { hardState, type Raft, type RaftOptions, type StepError } from './raft.ts';
 import { ReadIndex } from './read-index.ts';
 import {
   isEmptyHardState,
@@ -29,15 +29,13 @@ import {
 } from './ready.ts';
 import { applyConfChange, restoreMembership } from './conf-change.ts';
 import { becomeFollower } from './roles.ts';
-import { silent } from './logger.ts';
 import { step, tick } from './step.ts';
-import { voterIds } from './quorum.ts';
 
 /** `id`, `storage` and `random` are required. */
 export type NodeOptions = Pick<RaftOptions, 'id' | 'storage' | 'random'> & Partial<RaftOptions>;
 
 const defaults: Omit<RaftOptions, 'id' | 'storage' | 'random' | 'maxApplyingSize'> = {
-  logger: silent,
+  onEvent: () => undefined,
   applied: 0,
   electionTicks: 10,
   heartbeatTicks: 1,
@@ -269,14 +267,14 @@ export class RaftNode {
 
 function createRaft(given: NodeOptions): Raft {
   const options = checkOptions(given);
-  const { id, storage, logger, applied } = options;
+  const { id, storage, applied } = options;
   const initial = storage.initialState();
-  const log = new RaftLog(storage, options.maxApplyingSize, logger);
+  const log = new RaftLog(storage, options.maxApplyingSize);
   const raft: Raft = {
     options,
     id,
     log,
-    logger,
+    emit: options.onEvent,
     role: 'follower',
     term: 0,
     vote: NONE,
@@ -302,13 +300,6 @@ function createRaft(given: NodeOptions): Raft {
   if (!isEmptyHardState(initial.hardState)) loadHardState(raft, initial.hardState);
   if (applied > 0) log.appliedTo(applied, 0);
   becomeFollower(raft, raft.term, NONE);
-  const last = log.last();
-  const peers = voterIds(membership).map(hex).join(',');
-  logger(
-    'info',
-    `newRaft ${hex(id)} [peers: [${peers}], term: ${raft.term}, commit: ${log.committed}, applied: ${log.applied}, ` +
-      `lastindex: ${last.index}, lastterm: ${last.term}]`,
-  );
   return raft;
 }
 

@@ -14,10 +14,8 @@ import {
 } from './message.ts';
 import { Progress, type ProgressFields } from './progress.ts';
 import type { ReadIndex, ReadState } from './read-index.ts';
-import type { RaftLogger } from './logger.ts';
+import type { RaftListener, Role } from './events.ts';
 import type { LogStorage } from './storage.ts';
-
-export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
 /** Times are in ticks and sizes in bytes. Infinity means no limit. */
 export interface RaftOptions {
@@ -25,7 +23,7 @@ export interface RaftOptions {
   readonly storage: LogStorage;
   /** Returns a random integer from 0 to `limit` - 1. */
   readonly random: (limit: number) => number;
-  readonly logger: RaftLogger;
+  readonly onEvent: RaftListener;
   /**
    * The last index that the application has applied before the start. Entries up to here are not
    * handed out again.
@@ -66,7 +64,7 @@ export interface Raft {
   readonly options: RaftOptions;
   readonly id: number;
   readonly log: RaftLog;
-  readonly logger: RaftLogger;
+  readonly emit: RaftListener;
 
   role: Role;
   term: number;
@@ -118,8 +116,6 @@ export type Handlers = { readonly [Type in MessageType]?: (raft: Raft, m: Messag
  * never be stepped.
  */
 export type StepError = 'proposal-dropped' | 'local-message' | 'unknown-peer';
-
-export const hex = (id: number): string => id.toString(16);
 
 export function hardState(raft: Raft): HardState {
   return { term: raft.term, vote: raft.vote, commit: raft.log.committed };

@@ -17,7 +17,8 @@
 // are acknowledged without being executed.
 import { appendThread, applyThread, message } from './message.ts';
 import type { Entry, HardState, Message, RaftSnapshot } from './message.ts';
-import type { Raft, Role } from './raft.ts';
+import type { Role } from './events.ts';
+import type { Raft } from './raft.ts';
 import type { ReadState } from './read-index.ts';
 
 /** For information only. It is never saved. */

@@ -2,15 +2,15 @@
 // over.
 import { assert } from '../../base/errors.ts';
 import { appendEntries } from './append.ts';
+import type { Role } from './events.ts';
 import { NONE, noBytes } from './message.ts';
-import { hex, newProgress, type Raft } from './raft.ts';
+import { newProgress, type Raft } from './raft.ts';
 import { ReadIndex } from './read-index.ts';
 
 export function becomeFollower(raft: Raft, term: number, lead: number): void {
   reset(raft, term);
   raft.lead = lead;
-  raft.role = 'follower';
-  raft.logger('info', `${hex(raft.id)} became follower at term ${raft.term}`);
+  setRole(raft, 'follower');
 }
 
 /** Leaves term and vote unchanged, so that a failed pre-vote does not disrupt the cluster. */
@@ -18,23 +18,21 @@ export function becomePreCandidate(raft: Raft): void {
   assert(raft.role !== 'leader', 'a leader cannot become pre-candidate');
   raft.votes = new Map();
   raft.lead = NONE;
-  raft.role = 'pre-candidate';
-  raft.logger('info', `${hex(raft.id)} became pre-candidate at term ${raft.term}`);
+  setRole(raft, 'pre-candidate');
 }
 
 export function becomeCandidate(raft: Raft): void {
   assert(raft.role !== 'leader', 'a leader cannot become candidate');
   reset(raft, raft.term + 1);
   raft.vote = raft.id;
-  raft.role = 'candidate';
-  raft.logger('info', `${hex(raft.id)} became candidate at term ${raft.term}`);
+  setRole(raft, 'candidate');
 }
 
 export function becomeLeader(raft: Raft): void {
   assert(raft.role !== 'follower', 'a follower cannot become leader');
   reset(raft, raft.term);
   raft.lead = raft.id;
-  raft.role = 'leader';
+  setRole(raft, 'leader');
   const own = raft.progress.get(raft.id);
   assert(own !== undefined, 'a leader must be a member');
   own.becomeReplicate();
@@ -45,7 +43,11 @@ export function becomeLeader(raft: Raft): void {
   // This is the leader's first own entry. Entries of earlier terms are committed together with it.
   const accepted = appendEntries(raft, [{ type: 'EntryNormal', data: noBytes }]);
   assert(accepted, "a new leader's empty entry was dropped");
-  raft.logger('info', `${hex(raft.id)} became leader at term ${raft.term}`);
+}
+
+function setRole(raft: Raft, role: Role): void {
+  raft.role = role;
+  raft.emit({ type: 'role-changed', role, term: raft.term });
 }
 
 function reset(raft: Raft, term: number): void {

@@ -1,8 +1,8 @@
 // Entry point for all messages and ticks. Applies the term rules, then dispatches to a common or
 // role-specific handler.
-import { candidateHandlers, dropProposal } from './candidate.ts';
-import { handleVoteRequest, describeRequest, describeVoter, isTransfer, startCampaign } from './campaign.ts';
-import { describeMembership } from './debug-format.ts';
+import { candidateHandlers } from './candidate.ts';
+import { handleVoteRequest, isTransfer, startCampaign } from './campaign.ts';
+import type { Role } from './events.ts';
 import { followerHandlers, forwardProposal } from './follower.ts';
 import { leaderHandlers, propose } from './leader.ts';
 import {
@@ -15,7 +15,7 @@ import {
   type Message,
   type RaftSnapshot,
 } from './message.ts';
-import { hex, isPromotable, send, type Handlers, type Raft, type StepError, type Role } from './raft.ts';
+import { isPromotable, send, type Handlers, type Raft, type StepError } from './raft.ts';
 import { becomeFollower } from './roles.ts';
 
 export function step(raft: Raft, m: Message): StepError | undefined {
@@ -50,8 +50,8 @@ const handlers: Readonly<Record<Role, Handlers>> = {
 
 const proposals: Readonly<Record<Role, (raft: Raft, m: Message) => StepError | undefined>> = {
   follower: forwardProposal,
-  'pre-candidate': dropProposal,
-  candidate: dropProposal,
+  'pre-candidate': () => 'proposal-dropped',
+  candidate: () => 'proposal-dropped',
   leader: (raft, m) => propose(raft, m.entries),
 };
 
@@ -62,20 +62,9 @@ const proposals: Readonly<Record<Role, (raft: Raft, m: Message) => StepError | u
  * is to be ignored.
  */
 function enterTerm(raft: Raft, m: Message): boolean {
-  if ((m.type === 'MsgVote' || m.type === 'MsgPreVote') && isInLease(raft) && !isTransfer(m)) {
-    const left = raft.options.electionTicks - raft.electionElapsed;
-    raft.logger(
-      'info',
-      `${describeVoter(raft)} ignored ${describeRequest(m)} at term ${raft.term}: lease is not expired (remaining ticks: ${left})`,
-    );
-    return false;
-  }
+  if ((m.type === 'MsgVote' || m.type === 'MsgPreVote') && isInLease(raft) && !isTransfer(m)) return false;
   // Pre-votes carry a future term and must not advance the local one.
   if (m.type === 'MsgPreVote' || (m.type === 'MsgPreVoteResp' && !m.reject)) return true;
-  raft.logger(
-    'info',
-    `${hex(raft.id)} [term: ${raft.term}] received a ${m.type} message with higher term from ${hex(m.from)} [term: ${m.term}]`,
-  );
   const fromLeader = m.type === 'MsgApp' || m.type === 'MsgHeartbeat' || m.type === 'MsgSnap';
   becomeFollower(raft, m.term, fromLeader ? m.from : NONE);
   return true;
@@ -96,23 +85,11 @@ function stepStale(raft: Raft, m: Message): void {
     send(raft, { type: 'MsgAppResp', to: m.from });
   } else if (m.type === 'MsgPreVote') {
     // Without a response, a node with a higher term and one with a longer log could deadlock.
-    raft.logger('info', `${describeVoter(raft)} rejected ${describeRequest(m)} at term ${raft.term}`);
     send(raft, { type: 'MsgPreVoteResp', to: m.from, term: raft.term, reject: true });
   } else if (m.type === 'MsgStorageAppendResp') {
-    if (m.index !== 0) {
-      // A later write of the current term may be about to replace these entries. So they are stable
-      // only when that write is done, and it will report them too.
-      raft.logger(
-        'info',
-        `${hex(raft.id)} [term: ${raft.term}] ignored entry appends from a ${m.type} message with lower term [term: ${m.term}]`,
-      );
-    }
+    // A later write of the current term may be about to replace the entries. So they are stable
+    // only when that write is done, and it will report them too.
     if (m.snapshot !== undefined) appliedSnapshot(raft, m.snapshot);
-  } else {
-    raft.logger(
-      'info',
-      `${hex(raft.id)} [term: ${raft.term}] ignored a ${m.type} message with lower term from ${hex(m.from)} [term: ${m.term}]`,
-    );
   }
 }
 
@@ -137,16 +114,8 @@ function appliedTo(raft: Raft, index: number, size: number): void {
   if (!autoLeave || raft.role !== 'leader' || applied < raft.pendingConfIndex) return;
   // Only a leadership transfer can make this proposal fail. Then the new leader proposes it, or
   // this one does with the next applied entry.
-  const membership = describeMembership(raft.membership);
   const leave: Entry = { term: 0, index: 0, type: 'EntryConfChangeV2', data: noBytes };
-  if (propose(raft, [leave]) === undefined) {
-    raft.logger('info', `initiating automatic transition out of joint configuration ${membership}`);
-  } else {
-    raft.logger(
-      'debug',
-      `not initiating automatic transition out of joint configuration ${membership}: raft proposal dropped`,
-    );
-  }
+  propose(raft, [leave]);
 }
 
 // --- time

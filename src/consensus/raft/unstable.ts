@@ -9,20 +9,17 @@
 // <= inProgress <= end.
 import { assert } from '../../base/errors.ts';
 import type { Entry, RaftSnapshot } from './message.ts';
-import type { RaftLogger } from './logger.ts';
 
 export class Unstable {
-  readonly #logger: RaftLogger;
   snapshot: RaftSnapshot | undefined;
   #snapshotInProgress = false;
   entries: Entry[] = [];
   offset: number;
   inProgress: number;
 
-  constructor(offset: number, logger: RaftLogger) {
+  constructor(offset: number) {
     this.offset = offset;
     this.inProgress = offset;
-    this.#logger = logger;
   }
 
   /** Undefined unless there is a Raft snapshot, after which the log then begins. */
@@ -64,21 +61,10 @@ export class Unstable {
    * that were replaced meanwhile.
    */
   stableTo(index: number, term: number): void {
-    const found = this.term(index);
-    if (found === undefined) {
-      this.#logger('info', `entry at index ${index} missing from unstable log; ignoring`);
-    } else if (index < this.offset) {
-      this.#logger('info', `entry at index ${index} matched unstable snapshot; ignoring`);
-    } else if (found !== term) {
-      this.#logger(
-        'info',
-        `entry at (index,term)=(${index},${term}) mismatched with entry at (${index},${found}) in unstable log; ignoring`,
-      );
-    } else {
-      this.entries = this.entries.slice(index + 1 - this.offset);
-      this.offset = index + 1;
-      this.inProgress = Math.max(this.inProgress, this.offset);
-    }
+    if (index < this.offset || this.term(index) !== term) return;
+    this.entries = this.entries.slice(index + 1 - this.offset);
+    this.offset = index + 1;
+    this.inProgress = Math.max(this.inProgress, this.offset);
   }
 
   stableSnapshotTo(index: number): void {
@@ -104,12 +90,10 @@ export class Unstable {
     if (from === end) {
       this.entries.push(...entries);
     } else if (from <= this.offset) {
-      this.#logger('info', `replace the unstable entries from index ${from}`);
       this.entries = [...entries];
       this.offset = from;
       this.inProgress = from;
     } else {
-      this.#logger('info', `truncate the unstable entries before index ${from}`);
       this.entries = [...this.entries.slice(0, from - this.offset), ...entries];
       this.inProgress = Math.min(this.inProgress, from);
     }
