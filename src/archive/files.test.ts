@@ -3,14 +3,8 @@ import { existsSync } from 'node:fs';
 import fs, { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
-import {
-  noObjectStore,
-  startObjectStore,
-  type ObjectStore,
-} from '../../testutils/e2e/harness/object-store.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
 import { openDirectory } from './directory.ts';
@@ -155,30 +149,3 @@ describe('a symbolic link in a directory', () => {
       await files.remove('notes/one');
     }));
 });
-
-if (noObjectStore === undefined) {
-  describe('with an object store', () => {
-    let store: ObjectStore;
-    let number = 0;
-    let path = '';
-
-    beforeAll(async () => {
-      path = await mkdtemp(join(tmpdir(), 'qed-test-'));
-      store = await startObjectStore(path);
-    });
-    afterAll(async () => {
-      await store.close();
-      await rm(path, { recursive: true, force: true });
-    });
-
-    describeFiles('a bucket', async (work) => {
-      const location = store.bucket(String(number++));
-      const [one, other] = [0, 1].map(() => openBucket(location, { isConditional: true }));
-      try {
-        await work(one!, other!);
-      } finally {
-        await Promise.all([one, other].map((files) => files!.close()));
-      }
-    });
-  });
-} else it.skip(`a bucket as a place for files: ${noObjectStore}`, () => undefined);

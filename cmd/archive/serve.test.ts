@@ -1,0 +1,20 @@
+import { formatBoundCredential } from '../../src/client/bound-credential.ts';
+import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { addArchive } from '../archive.ts';
+
+it.each([
+  formatBoundCredential(`qed_${'a'.repeat(43)}`, { name: 'acme', key: new Uint8Array(TENANT_KEY_BYTES) }),
+  `eyJh.${Buffer.from('{"exp":1}').toString('base64url')}.c`,
+])('does not serve the events of all tenants to a bound key or a token (%#)', async (key) => {
+  const { err, exitCode } = await runCommand(addArchive, [
+    'archive',
+    'serve',
+    'none',
+    '--with-events',
+    '-k',
+    key,
+  ]);
+  expect(err).toContain('not bound to a tenant');
+  expect(exitCode).toBe(64);
+});
