@@ -39,7 +39,7 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
   if ((await verdicts(encode(splitView(log, last.checkpoint, fork)))).includes(false))
     throw new Error('evidence of a real fork is not accepted');
 
-  const isSelected = createSelection('file');
+  const isSelected = createSelection(environment.depth, 'file');
   const violations: Violation[] = [];
   for (const evidence of [
     splitView(log, old.checkpoint, last.checkpoint),

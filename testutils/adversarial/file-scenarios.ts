@@ -169,7 +169,7 @@ export async function sweepFile(environment: Environment, scenario: FileScenario
   const honest = await verify(original);
   if (honest !== 'accepted') throw new Error(`the unedited file is not accepted: ${honest}`);
   const violations: Violation[] = [];
-  for (const { name, apply } of documentEdits(original).filter(createSelection('file'))) {
+  for (const { name, apply } of documentEdits(original).filter(createSelection(environment.depth, 'file'))) {
     const finding = await verify(apply(original));
     if (finding !== 'accepted' && finding !== 'rejected') violations.push({ finding, detail: name });
   }

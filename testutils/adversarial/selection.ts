@@ -1,22 +1,25 @@
-// Chooses the mutations to run. `ADVERSARIAL=all npx jest adversarial` runs all of them, which
-// takes minutes. `npm test` attacks every exchange with the essential mutations and a fixed sample
-// of the others.
+// Chooses the mutations to run. Each test tier has its own depth.
 
-export const IS_EXHAUSTIVE = process.env['ADVERSARIAL'] === 'all';
+/** A `sample` consists of the essential mutations and a fixed fraction of the others. */
+export type Depth = 'essential' | 'sample' | 'all';
 
 const ESSENTIAL = /^(return 404 not-found|replay an older response|remove \S+\.(event|erasedBy|header))$/;
 const ESSENTIAL_FOR_SDK =
   /^(drop|return 404 log-empty|remove signature|take .* another|add 1 to \w+ in the request)/;
 
 /** A command costs several times as much as an SDK call, so its sample is smaller. */
+const STRIDES = { sdk: 11, command: 37, file: 5 };
+
 export function createSelection(
-  kind: 'sdk' | 'command' | 'file',
+  depth: Depth,
+  kind: keyof typeof STRIDES,
 ): (mutation: { readonly name: string }) => boolean {
-  const stride = { sdk: 11, command: 37, file: 5 }[kind];
   let count = 0;
   return ({ name }) =>
-    IS_EXHAUSTIVE ||
+    depth === 'all' ||
     ESSENTIAL.test(name) ||
     (kind === 'sdk' && ESSENTIAL_FOR_SDK.test(name)) ||
-    count++ % stride === 0;
+    (depth === 'sample' && count++ % STRIDES[kind] === 0);
 }
+
+export const timeoutOf = (depth: Depth): number | undefined => (depth === 'all' ? 1_800_000 : undefined);

@@ -10,9 +10,10 @@ import { mutationsOf } from './mutations.ts';
 import { createProxy, keyOf, routeOf, type Attack, type Exchange, type Mutation } from './proxy.ts';
 import { judgeClaim, type Context, type Finding, type Profile, type Scenario } from './scenario.ts';
 import { primitives } from './sdk-scenarios.ts';
-import { createSelection, IS_EXHAUSTIVE } from './selection.ts';
+import { createSelection, type Depth } from './selection.ts';
 
 export interface Environment {
+  readonly depth: Depth;
   readonly logs: Logs;
   readonly directory: string;
   readonly policyPath: string;
@@ -104,7 +105,7 @@ export async function sweep(
   const recorded = new Map(earlier.map((one) => [keyOf(one.request), one]));
   const honest = await control(environment, scenario, profile);
   const isCommand = scenario.operation.startsWith('qed ');
-  const isSelected = createSelection(isCommand ? 'command' : 'sdk');
+  const isSelected = createSelection(environment.depth, isCommand ? 'command' : 'sdk');
   const explored = new Set<string>();
   const violations: Violation[] = [];
 
@@ -123,7 +124,7 @@ export async function sweep(
       const steps = [...attack].map(([id, { name }]) => `${id}: ${name}`);
       if (finding) violations.push({ finding, detail: `${steps.join(', then ')} => ${result}` });
       if (finding || base.size > 0) continue;
-      if (!IS_EXHAUSTIVE && (isCommand || !mutation.isReplay)) continue;
+      if (environment.depth !== 'all' && (isCommand || !mutation.isReplay)) continue;
       // A mutation can trigger a fallback to a route that an honest run never uses. That request
       // is attacked in combination: each distinct one after a replay, otherwise one per route.
       for (const fallback of exchanges) {

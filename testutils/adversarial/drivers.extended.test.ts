@@ -1,0 +1,3 @@
+import { driversSuite } from './drivers.suite.ts';
+
+driversSuite('sample');
