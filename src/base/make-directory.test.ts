@@ -2,7 +2,6 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { makeDirectory, makeDirectorySync } from './make-directory.ts';
-import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 
 it('creates missing parents and returns the topmost one', async () => {
   await withTempDir(async (path) => {
@@ -39,10 +38,9 @@ it('creates siblings concurrently under a missing parent', async () => {
   });
 });
 
-itUnless(!existsSync('/proc/self') && 'there is no /proc')(
-  'ends where the system makes no directories',
-  async () => {
+// Other systems have no /proc.
+if (process.platform === 'linux')
+  it('ends where the system makes no directories', async () => {
     await expect(makeDirectory('/proc/qed/data')).rejects.toMatchObject({ code: 'ENOENT' });
     expect(() => makeDirectorySync('/proc/qed/data')).toThrow('ENOENT');
-  },
-);
+  });

@@ -54,10 +54,6 @@ export class MemoryState implements ApplierState {
     return this.#applied.size - since >= this.#window;
   }
 
-  shutOut(): undefined {
-    return undefined;
-  }
-
   skipTo(index: number): void {
     this.position = Math.max(this.position, index);
   }

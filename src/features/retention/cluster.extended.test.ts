@@ -1,0 +1,56 @@
+// Expiry on the etcd engine.
+import { etcdMissing, openEtcd } from '../../../testutils/e2e/harness/etcd.ts';
+import { isReady, withTestCluster } from '../../../testutils/fixtures/servers.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { setRetention } from './service.ts';
+import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
+import { addRandom, expireAndJoin, nodesWith } from './cluster.suite.ts';
+
+itUnless(etcdMissing)('expires payloads but no erasures, so that new nodes can join', () =>
+  withTestCluster(async (cluster) => {
+    const etcd = await openEtcd();
+    try {
+      await expireAndJoin(cluster, etcd);
+    } finally {
+      await etcd.close();
+    }
+  }),
+);
+
+itUnless(etcdMissing)('keeps payloads whose hold a restored etcd has lost', () =>
+  withTestCluster(async (cluster) => {
+    const etcd = await openEtcd();
+    try {
+      let behindMs = 2 * SKEW_MS;
+      const options = {
+        engine: 'etcd' as const,
+        etcd: { endpoints: [etcd.url], prefix: 'qed' },
+        now: () => Date.now() - behindMs,
+      };
+      const a = await cluster.start('a', options);
+      const [b, c] = [await cluster.start('b', options), await cluster.start('c', options)];
+      await until('all are ready', () => [a, b, c].every(isReady));
+      await setRetention(a.node, { lifetimeMs: 1_000 });
+      const held = await addRandom(c);
+      await until('it is in a segment', () => nodesWith(cluster, held, 'segments') === 'abc');
+      await cluster.stop(c);
+      const restoreSnapshot = etcd.snapshot();
+      await setRetention(a.node, { hold: true });
+      await cluster.stop(a, b);
+      await restoreSnapshot();
+      const stale = await cluster.start('c', options);
+      await stale.node.reader.linearize();
+      behindMs = 0;
+      const isDeleted = () => nodesWith(cluster, held, 'segments') !== 'abc';
+      await until('c attempts expiry', async () => {
+        const metrics = await fetch(`http://${stale.addresses.metricsAddr}/metrics`);
+        return isDeleted() || /^qed_purge_failing 1/m.test(await metrics.text());
+      });
+      expect(isDeleted()).toBe(false);
+      await cluster.stop(stale);
+    } finally {
+      await etcd.close();
+    }
+  }),
+);
