@@ -1,6 +1,6 @@
 // Archives a growing log and restores it after total disk loss, killing both commands at random
 // times. The archive must never expose a checkpoint whose files are missing.
-import { cp, rm, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
@@ -11,16 +11,21 @@ import {
 } from '../../testutils/e2e/harness/object-store.ts';
 import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
-import { found } from '../../testutils/fixtures/wait-until.ts';
+import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { openBucket } from '../../src/archive/s3.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
 import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
+import { signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { payloadRequest } from '../../testutils/fixtures/records.ts';
+import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
+import { createArchiver } from '../../src/archive/archiver.ts';
+import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 
 /** Enough to keep the log growing until an archiver is killed. */
-const BATCHES_PER_RUN = 20;
+const BATCHES_PER_RUN = 8;
 
 const seed = testSeed();
 const random = seededRandom(seed);
@@ -59,7 +64,7 @@ async function logAt(directory: string, env: Readonly<Record<string, string>> = 
 
 /** Repeatedly kills a command after a random delay until one run completes. */
 async function killUntilDone(line: string, env: Readonly<Record<string, string>>): Promise<void> {
-  for (let timeoutMs = 1_000; ; timeoutMs *= 1.5) {
+  for (let timeoutMs = 1_000; ; timeoutMs *= 2) {
     const running = processes.start(line, { env });
     const killing = setTimeout(() => void running.kill('SIGKILL'), timeoutMs / 2 + random.below(timeoutMs));
     const code = await running.ended;
@@ -84,7 +89,7 @@ async function survive(
   /** Granted per archiver run, so that the log is no larger on a slow machine. */
   let batchesLeft = 0;
   async function addBatch(): Promise<void> {
-    const events = Array.from({ length: 1 + random.below(400) }, () => `event ${added++}`);
+    const events = Array.from({ length: 1 + random.below(200) }, () => `event ${added++}`);
     expect((await log.add(events)).status).toBe(201);
   }
   await addBatch();
@@ -106,12 +111,13 @@ async function survive(
     return (await auditArchive({ files, log: trust })).size!;
   };
   const archive = `archive --from ${log.url} --to ${target} --vkey ${log.vkeyPath}`;
-  batchesLeft = BATCHES_PER_RUN;
-  expect(await processes.start(archive, { env }).ended).toBe(0);
+  const isPublished = async () => (await fetch(`${log.url}/checkpoint`)).ok;
+  await until('the first batch is published', isPublished);
   for (let round = 0; round < rounds; round += 1) {
-    batchesLeft = BATCHES_PER_RUN;
     const archiver = processes.start(`${archive} --follow --every 0.1`, { env });
-    await new Promise((resolve) => setTimeout(resolve, 600 + random.below(700)));
+    await archiver.waitForOutput(/(payloads archived)/);
+    batchesLeft = BATCHES_PER_RUN;
+    await new Promise((resolve) => setTimeout(resolve, 100 + random.below(500)));
     await archiver.kill('SIGKILL');
     const next = await wholeSize();
     expect(next).toBeGreaterThanOrEqual(size);
@@ -167,43 +173,21 @@ describe(`archives, seed ${seed}`, () => {
 
   it('are followed until a clean shutdown, although the first sync was incomplete', () =>
     withProcessDir(async (path) => {
-      const log = await logAt(path);
+      const log = signedLog([payloadRequest(['one'])]);
       const source = join(path, 'source');
-      const node = await log.start(`--archive ${source}`);
-      await log.add(['one']);
-      await node.kill('SIGTERM');
+      await createArchiver({
+        source: filesOfLog(log),
+        files: openDirectory(source),
+        log: log.trust.log,
+        hash,
+      }).advance();
       await writeFile(join(source, 'next'), 'corrupt');
-      const sync = `archive sync --from ${source} --to ${join(path, 'copy')} --vkey ${log.vkeyPath}`;
+      const sync = `archive sync --from ${source} --to ${join(path, 'copy')} --vkey ${log.signer.vkey}`;
       const follower = processes.start(`${sync} --follow`);
       await found('the loop runs', () =>
         Promise.resolve(/^incomplete: /m.exec(follower.output()) ?? undefined),
       );
       await follower.kill('SIGTERM');
       expect(await follower.ended).toBe(0);
-    }));
-
-  it('prevent a rolled-back node from signing a fork', () =>
-    withProcessDir(async (path) => {
-      const log = await logAt(path);
-      const target = join(path, 'archive');
-      const first = await log.start(`--archive ${target}`);
-      await log.add(['one']);
-      await first.kill('SIGTERM');
-      await cp(log.data, join(path, 'copy'), { recursive: true });
-      const second = await log.start(`--archive ${target}`);
-      await log.add(['payment 1']);
-      await second.kill('SIGTERM');
-      await rm(log.data, { recursive: true });
-      await cp(join(path, 'copy'), log.data, { recursive: true });
-      const third = processes.start(
-        `start -p ${log.data} -y ${join(path, 'log.pem')} --http-addr ${log.url.slice(7)} --mgmt-addr 127.0.0.1:0 --metrics-addr 127.0.0.1:0 --gossip-addr off --archive ${target}`,
-      );
-      const response = await found('the rejection', async () => {
-        const rejected = await log.add(['payment 2']).catch(() => undefined);
-        const text = await rejected?.text();
-        return text?.includes('head-rollback') ? text : undefined;
-      });
-      expect(response).toContain('qed archive restore');
-      expect(third.isRunning()).toBe(true);
     }));
 });

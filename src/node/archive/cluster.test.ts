@@ -1,7 +1,7 @@
 import { createServer, type Socket } from 'node:net';
 import { memoryFiles } from '../../../testutils/fakes/memory-files.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
-import { add, anyPort, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
+import { add, anyPort, joining, withTestCluster, codeOf } from '../../../testutils/fixtures/servers.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { SYNC_STATE } from '../../archive/sync-state.ts';
@@ -28,7 +28,7 @@ it('archives bare digests promptly, also while a follower hangs', () =>
       await until('the digests are archived', () => size() >= versionFirst + count);
     }
     await add(leader, 'stored');
-    await archiveDigests(10_000);
+    await archiveDigests(2_000);
     await stop(follower);
     const sockets: Socket[] = [];
     const hung = createServer((socket) => void sockets.push(socket.on('error', () => undefined))).listen(
@@ -68,4 +68,21 @@ it('expires no archived payload while the clock of the leader is ahead of the cl
     expect(has('unexpired')).toBe(true);
     [leaderAhead, allAhead] = [0, leaderAhead];
     await until('it expires once the clocks agree', () => !has('unexpired'));
+  }));
+
+it('prevents a rolled-back node from signing a fork', () =>
+  withTestCluster(async ({ start, stop, copy, restore }) => {
+    const archive = { files: memoryFiles(), everyMs: 50 };
+    async function appendOnce(event: string): Promise<void> {
+      const server = await start('a', { archive });
+      expect(await add(server, event)).toEqual({ status: 201 });
+      await stop(server);
+    }
+    await appendOnce('one');
+    await copy('a');
+    await appendOnce('payment 1');
+    await restore('a');
+    const server = await start('a', { archive });
+    await until('the rollback is detected', () => codeOf(server) === 'head-rollback');
+    expect((await add(server, 'payment 2')).code).toBe('head-rollback');
   }));

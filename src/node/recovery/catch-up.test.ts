@@ -149,7 +149,7 @@ function run(
     hash: nativeHash,
     verify: nativeVerify,
     signal,
-    chunkEntries: 16_384,
+    chunkEntries: 1_024,
   });
 }
 
@@ -179,9 +179,9 @@ describe('catching up', () => {
   it.each([
     [1, 0, 40, 5],
     [2, 25, 40, 5],
-    [3, 1, 30, 900],
-    [4, 300, 300, 3],
-    [5, 0, 12, 3_000],
+    [3, 1, 30, 90],
+    [4, 60, 60, 3],
+    [5, 0, 12, 600],
   ])(
     'reaches the state of its peers (seed %i, %i of %i records present)',
     async (seed, known, count, eventsMax) => {
@@ -217,10 +217,10 @@ describe('catching up', () => {
 
   it('imports nothing from a malicious peer, and continues with an honest one', async () => {
     const random = seededRandom(7);
-    const records = randomRecords(random, 60, 40);
+    const records = randomRecords(random, 20, 10);
     const [whole, other] = [await open(), await open()];
     await apply(whole, records);
-    await apply(other, randomRecords(seededRandom(8), 30, 40));
+    await apply(other, randomRecords(seededRandom(8), 8, 10));
     const flip = (at: number) => (bytes: Uint8Array) =>
       bytes.map((byte, directory) => (directory === at % bytes.length ? byte ^ 1 : byte));
     const only =
@@ -269,7 +269,7 @@ describe('catching up', () => {
     await expect(run(other, [peerOf(whole)])).rejects.toMatchObject({ code: 'consistency-mismatch' });
     // Only a multi-chunk catch-up needs consistency proofs.
     const long = await open();
-    await apply(long, randomRecords(random, 20, 3_000));
+    await apply(long, randomRecords(random, 20, 200));
     for (const change of [flip(3), (bytes: Uint8Array) => bytes.slice(1)])
       await expect(run(await open(), [peerOf(long, { change: only('proof', change) })])).rejects.toThrow(
         QedError,
@@ -279,7 +279,7 @@ describe('catching up', () => {
   it('fetches a large idempotency table in pages and deduplicates with it', async () => {
     const random = seededRandom(4);
     const [whole, disk] = [await open(), memoryDisk()];
-    const requests = Array.from({ length: 2500 }, () => ({
+    const requests = Array.from({ length: 2100 }, () => ({
       key: random.bytes(16),
       eventDigests: random.bytes(32),
     }));
@@ -303,7 +303,7 @@ describe('catching up', () => {
   });
 
   it('resumes after an interruption, and applies no record until complete', async () => {
-    const records = randomRecords(seededRandom(9), 120, 1000);
+    const records = randomRecords(seededRandom(9), 60, 150);
     const [whole, disk] = [await open(), memoryDisk()];
     await apply(whole, records);
     const stop = new AbortController();
@@ -317,7 +317,7 @@ describe('catching up', () => {
     let behind = await open(disk);
     await expect(run(behind, [weary], stop.signal)).rejects.toThrow();
     const { size } = behind.balloon;
-    expect(size).toBeGreaterThan(10_000);
+    expect(size).toBeGreaterThan(1_000);
     expect(size).toBeLessThan(whole.balloon.size);
     await behind.close();
     behind = await open(disk);

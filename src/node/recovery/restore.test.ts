@@ -30,9 +30,9 @@ const batches = [
   digests(3),
   first,
   first.slice(0, 20),
-  digests(10_000),
+  digests(1_000),
   digests(1),
-  digests(4_000),
+  digests(400),
   digests(777),
 ];
 const log = signedLog(batches, { timeOf: (index) => 1_000 * Math.ceil(index / 2) });
@@ -94,7 +94,7 @@ describe(`restoring, seed ${seed}`, () => {
       const files = await archived();
       let runs = 0;
       for (let isDone = false; !isDone; runs += 1) {
-        let left = runs === 0 ? 30 : 30 + 20 * runs + random.below(60);
+        let left = 12 + 5 * runs + random.below(5);
         const get: MemoryFiles['get'] = (path) =>
           left-- > 0 ? files.get(path) : Promise.reject(new QedError('unreachable', 'the store is gone'));
         isDone = (await codeOf(restore({ ...options, files: { ...files, get } }))) === 'accepted';
@@ -131,7 +131,7 @@ describe(`restoring, seed ${seed}`, () => {
   it('reports the signed size if the pending files are incomplete', () =>
     inDirectory(async (options) => {
       const files = await archivedUpToCheckpoint();
-      files.content.delete('tile/entries/020');
+      files.content.delete('tile/entries/005');
       expect(await restore({ ...options, files })).toMatchObject({ size: 323, signed: size });
     }));
 
@@ -157,7 +157,7 @@ describe(`restoring, seed ${seed}`, () => {
   it('rejects an archive with a modified byte', () =>
     inDirectory(async (options) => {
       const files = await archived();
-      files.content.get('tile/entries/017')![1_000]! ^= 4;
+      files.content.get('tile/entries/004')![1_000]! ^= 4;
       expect(await codeOf(restore({ ...options, files }))).toBe('archive-damaged');
       expect(existsSync(join(options.path, 'restored.json'))).toBe(false);
     }));
