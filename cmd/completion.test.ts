@@ -1,41 +1,13 @@
-// Runs the generated completion scripts in real shells.
-import { execFileSync, spawnSync } from 'node:child_process';
+// The content of the completion scripts. completion.extended.test.ts runs them in real shells.
 import { completionScript, SHELLS } from './cli/completion-script.ts';
 import { describeCommands } from './main.ts';
 
-/** Each calls the registered function as the shell's line editor would, with the words in "$@". */
-const DRIVERS = {
-  bash: `eval "$(cat)"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1))
-    registered=($(complete -p qed)); "\${registered[4]}"; echo "\${COMPREPLY[@]}"`,
-  zsh: `compdef() { registered=$1; }; _files() { :; }
-    compadd() { shift; print -r -- \${(M)@:#\${words[CURRENT]}*}; }
-    eval "$(cat)"; words=("$@"); CURRENT=$#; $registered`,
-};
+const commands = await describeCommands();
 
-describe.each(SHELLS)('%s', (shell) => {
-  const isMissing = spawnSync(shell, ['-c', ':']).error !== undefined;
-  let script = '';
-  beforeAll(async () => {
-    script = completionScript(shell, await describeCommands());
-  });
-
-  (isMissing ? it.skip : it).each([
-    ['qed ar', 'archive'],
-    ['qed archive ', 'sync serve restore clean'],
-    ['qed key c', 'create confirm'],
-    ['qed archive --vk', '--vkey'],
-    ['qed member list --m', '--mgmt-endpoint'],
-    ['qed gateway --pol', '--policy'],
-    ['qed gateway status --pol', ''],
-    ['qed agent --alertsUrls status mon', 'monitor'],
-    ['qed client add --no-v', '--no-verify'],
-    ['qed client export --format ', 'ndjson csv'],
-    ['qed client export --format csv --ord', '--order'],
-    ['qed start -l e', 'error'],
-    ['qed start --path ', ''],
-    ['qed completion ', 'bash zsh'],
-  ])(`completes "%s" with "%s"${isMissing ? ` (skipped: ${shell} is not installed)` : ''}`, (line, words) => {
-    const output = execFileSync(shell, ['-c', DRIVERS[shell], shell, ...line.split(' ')], { input: script });
-    expect(output.toString().trim()).toBe(words);
-  });
+it.each(SHELLS)('offers subcommands, flags and choices in %s', (shell) => {
+  const script = completionScript(shell, commands);
+  expect(script).toContain("' key') commands='create list ");
+  expect(script).toMatch(/' client add'\) .*flags='[^']*--no-verify/);
+  expect(script).toContain("--format) choices='ndjson csv'");
+  expect(script).toMatch(/ _qed qed$/);
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { createClient } from '../src/client/client.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
 import { openPins } from '../src/tools/pinned-keys.ts';
+import { skipBackoff } from '../testutils/fakes/skip-backoff.ts';
 import { runCommand, type RunOptions } from '../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';
 import { API_KEY, withTestServer, type TestServer } from '../testutils/fixtures/test-server.ts';
@@ -42,6 +43,16 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   erase: '--version 0 --reason r',
 };
 
+/** The command that must run first. */
+const SETUP: Readonly<Record<string, string>> = {
+  'client verify': 'client membership --event a --save $DIR/proof',
+  'key rotate': 'key create app --scope read',
+  'key confirm': 'key create app --scope read',
+  'key revoke': 'key create app --scope read',
+  'rules show': 'rules set a=/a',
+  'rules test': 'rules set a=/a',
+};
+
 /** These do not use the shared connection flags with one log, and have their own tests. */
 const OTHERS = /^(?:gateway|agent|store|sink|audit|archive|notifierstore|client verify-evidence)\b/;
 
@@ -68,12 +79,8 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
     const { url, vkey, directory } = log;
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.add('a', { labels: ['x'] });
-    for (const line of [
-      'key create app --scope read',
-      'rules set a=/a',
-      'client membership --event a --save $DIR/proof',
-    ])
-      expect(await qed(log, line)).toMatchObject({ exitCode: 0 });
+    const setup = SETUP[name];
+    if (setup !== undefined) expect(await qed(log, setup)).toMatchObject({ exitCode: 0 });
     writeFileSync(join(directory, 'records'), '{"a":1}\n');
     writeFileSync(join(directory, 'policy'), `witness w ${witness(3).vkey}\nquorum w\n`);
     openPins(join(directory, 'pins')).pin([url], OTHER_VKEY);
@@ -85,7 +92,7 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
     const failures: Readonly<Record<string, () => ReturnType<typeof qed>>> = {
       vkey: () => qed(log, `${withoutKey()} --vkey ${OTHER_VKEY}`),
       pins: () => qed(log, `${withoutKey()} --pins $DIR/pins`),
-      policy: () => qed(log, `${line()} --policy $DIR/policy${timeout}`),
+      policy: () => qed(log, `${line()} --policy $DIR/policy${timeout}`, { network: skipBackoff() }),
       'max-age': () => qed(log, `${line()} --max-age 60`, { now: () => Date.now() + 3_600_000 }),
     };
     for (const flag of TRUST_FLAGS.filter((one) => flags.includes(one)))

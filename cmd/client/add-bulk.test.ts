@@ -5,10 +5,10 @@ import { type AddressInfo } from 'node:net';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/client.ts';
-import { nodeTransport } from '../../src/client/transport-node.ts';
 import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
 import { digestOf } from '../../testutils/fakes/log-transport.ts';
-import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
+import { skipBackoff } from '../../testutils/fakes/skip-backoff.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
 import { addClient } from '../client.ts';
 
@@ -16,13 +16,13 @@ import { addClient } from '../client.ts';
 type Fault = 'passed' | 'response lost' | 'request lost' | 'too large';
 
 /** Runs a proxy that applies these faults to successive appends, repeating the last one. */
-async function withRoad<Result>(
+async function withProxy<Result>(
   url: string,
   faults: readonly Fault[],
   work: (url: string) => Promise<Result>,
 ): Promise<Result> {
   let adds = 0;
-  const road = createServer((incoming, outgoing) => {
+  const proxy = createServer((incoming, outgoing) => {
     const isAdd = incoming.url?.startsWith('/events') === true;
     const fault = isAdd ? faults[Math.min(adds++, faults.length - 1)]! : 'passed';
     if (fault === 'request lost') return void incoming.socket.destroy();
@@ -38,12 +38,12 @@ async function withRoad<Result>(
     });
     incoming.pipe(passed);
   });
-  await new Promise<void>((resolve) => road.listen(0, '127.0.0.1', resolve));
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
   try {
-    return await work(`http://127.0.0.1:${(road.address() as AddressInfo).port}`);
+    return await work(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   } finally {
-    road.closeAllConnections();
-    await new Promise((resolve) => road.close(resolve));
+    proxy.closeAllConnections();
+    await new Promise((resolve) => proxy.close(resolve));
   }
 }
 
@@ -51,29 +51,23 @@ const LINES = Array.from({ length: 23 }, (_, i) => `event ${i}`);
 
 const RESUMED = { more: ['--resume'] };
 
-/** Times out quickly when responses are lost. */
 function addBulk(
   log: TestServer,
   endpoint: string,
-  { timeout = endpoint === log.url ? '60' : '0.3', more = [] as string[], key = API_KEY, chunk = '5' } = {},
+  { more = [] as string[], key = API_KEY, chunk = '5', now = Date.now } = {},
 ) {
   const file = join(log.directory, 'events.txt');
   // Otherwise the client would find the node behind the proxy.
-  const flags = ['--no-discover', '--chunk', chunk, '--timeout', timeout, '-k', key, '--vkey', log.vkey];
-  return runClient(['add-bulk', '--file', file, '--endpoint', endpoint, ...flags, ...more]);
+  const flags = ['--no-discover', '--chunk', chunk, '--timeout', '10', '-k', key, '--vkey', log.vkey];
+  const args = ['client', 'add-bulk', '--file', file, '--endpoint', endpoint, ...flags, ...more];
+  return runCommand(addClient, args, { now, network: skipBackoff(now) });
 }
 
 async function expectEachOnce({ url, vkey }: TestServer): Promise<void> {
-  const { transport, close } = nodeTransport();
-  const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, transport });
-  try {
-    expect((await client.snapshot()).snapshot.version).toBe(LINES.length - 1);
-    for (const [version, line] of LINES.entries()) {
-      expect((await client.event(version)).eventDigest).toEqual(digestOf(line));
-    }
-  } finally {
-    await close();
-  }
+  const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+  const digests: Uint8Array[] = [];
+  for await (const { eventDigest } of client.list()) digests.push(eventDigest);
+  expect(digests).toEqual(LINES.map((line) => digestOf(line)));
 }
 
 function writeLines({ directory }: TestServer): string {
@@ -93,7 +87,7 @@ it('retries requests whose outcome is unknown', async () => {
       'response lost',
       'passed',
     ];
-    const ran = await withRoad(log.url, faults, (url) => addBulk(log, url, { timeout: '5' }));
+    const ran = await withProxy(log.url, faults, (url) => addBulk(log, url));
     expect(ran).toMatchObject({ exitCode: 0 });
     expect(ran.out).toMatch(/Added 23 events: versions 0 to 22/);
     expect(existsSync(progress)).toBe(false);
@@ -109,10 +103,10 @@ it.each<[string, Fault[]]>([
 ])('resumes after an interruption: %s', async (_when, faults) => {
   await withTestServer(async (log) => {
     writeLines(log);
-    const cut = await withRoad(log.url, faults, (url) => addBulk(log, url));
+    const cut = await withProxy(log.url, faults, (url) => addBulk(log, url));
     expect(cut.exitCode).toBe(2);
     expect((await addBulk(log, log.url)).exitCode).toBe(64);
-    const again = await withRoad(log.url, ['response lost'], (url) => addBulk(log, url, RESUMED));
+    const again = await withProxy(log.url, ['response lost'], (url) => addBulk(log, url, RESUMED));
     expect(again.exitCode).toBe(2);
     expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(0);
     await expectEachOnce(log);
@@ -123,7 +117,7 @@ it('resumes with smaller chunks after a proxy has rejected one as too large', ()
   withTestServer(async (log) => {
     const progress = writeLines(log);
     const run = (faults: Fault[], options: object) =>
-      withRoad(log.url, faults, (url) => addBulk(log, url, { timeout: '60', ...options }));
+      withProxy(log.url, faults, (url) => addBulk(log, url, options));
     expect((await run(['passed', 'too large'], {})).err).toContain('too large');
     await run(['passed', 'too large'], { ...RESUMED, chunk: '2' });
     expect(JSON.parse(readFileSync(progress, 'utf8'))).toMatchObject({ events: 7 });
@@ -137,9 +131,9 @@ it('resumes with smaller chunks after a proxy has rejected one as too large', ()
 it('resumes when the last progress update was lost', async () => {
   await withTestServer(async (log) => {
     const progress = writeLines(log);
-    await withRoad(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     const noted = readFileSync(progress, 'utf8');
-    await withRoad(log.url, ['passed', 'passed', 'request lost'], (url) => addBulk(log, url, RESUMED));
+    await withProxy(log.url, ['passed', 'passed', 'request lost'], (url) => addBulk(log, url, RESUMED));
     // As after a power failure in which the last change of the file was lost.
     writeFileSync(progress, noted);
     expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(0);
@@ -154,7 +148,7 @@ it('resumes with another API key without duplicates, but not for another tenant'
     const created = await fetch(`${log.url}/keys`, { method: 'POST', headers, body });
     const { key } = (await created.json()) as { key: string };
     writeLines(log);
-    await withRoad(log.url, ['response lost'], (url) => addBulk(log, url, { key, timeout: '1' }));
+    await withProxy(log.url, ['response lost'], (url) => addBulk(log, url, { key }));
     const moved = await addBulk(log, log.url, { more: ['--resume', '--tenant', 'acme'] });
     expect(moved.err).toContain('another tenant');
     expect((await addBulk(log, log.url, RESUMED)).out).toContain('Added 23 events: versions 1 to 23');
@@ -162,7 +156,7 @@ it('resumes with another API key without duplicates, but not for another tenant'
   }));
 
 it.each<[string, (log: TestServer) => Promise<unknown>]>([
-  ['lost', (log) => withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { timeout: '2' }))],
+  ['lost', (log) => withProxy(log.url, ['request lost'], (url) => addBulk(log, url))],
   ['rejected', (log) => addBulk(log, log.url, { key: 'wrong' })],
 ])('does not take the events of an earlier run for those of a %s first request', (_how, interrupt) =>
   withTestServer(async (log) => {
@@ -180,7 +174,7 @@ it.each<[string, (log: TestServer) => Promise<unknown>]>([
 it('does not resume against a different log', async () => {
   await withTestServer(async (log) => {
     const progress = writeLines(log);
-    await withRoad(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     writeFileSync(
       progress,
       readFileSync(progress, 'utf8').replace(log.vkey, log.vkey.replace('example', 'another')),
@@ -198,7 +192,7 @@ it('does not resume against a different log', async () => {
 it('does not resume with another --send-events', () =>
   withTestServer(async (log) => {
     writeLines(log);
-    await withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { more: ['--no-send-events'] }));
+    await withProxy(log.url, ['request lost'], (url) => addBulk(log, url, { more: ['--no-send-events'] }));
     const ran = await addBulk(log, log.url, RESUMED);
     expect(ran).toMatchObject({ exitCode: 64 });
     expect(ran.err).toContain('used --no-send-events');
@@ -207,7 +201,7 @@ it('does not resume with another --send-events', () =>
 it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i others', (others) =>
   withTestServer(async (log) => {
     const progress = writeLines(log);
-    await withRoad(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, { timeout: '2' }));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     // Test servers have the same key and origin.
     await withTestServer(async (restored) => {
       writeFileSync(join(restored.directory, 'events.txt'), 'other\n'.repeat(others));
@@ -223,25 +217,19 @@ it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i
 it('does not resume if the unacknowledged lines are gone', () =>
   withTestServer(async (log) => {
     const progress = writeLines(log);
-    await withRoad(log.url, ['request lost'], (url) => addBulk(log, url, { timeout: '2' }));
+    await withProxy(log.url, ['request lost'], (url) => addBulk(log, url));
     writeFileSync(join(log.directory, 'events.txt'), '');
     expect((await addBulk(log, log.url, RESUMED)).err).toContain('the input has changed');
     expect(existsSync(progress)).toBe(true);
   }));
 
 describe('if the log backdates events', () => {
-  function addLater(log: TestServer, endpoint: string, timeout: string) {
-    const file = ['--file', join(log.directory, 'events.txt'), '--chunk', '5', '--timeout', timeout];
-    const flags = ['--no-discover', '-e', endpoint, '-k', API_KEY, '--vkey', log.vkey];
-    return runCommand(addClient, ['client', 'add-bulk', ...file, ...flags], {
-      now: () => Date.now() + 3_600_000,
-    });
-  }
+  const LATER = { now: () => Date.now() + 3_600_000 };
 
   it('is incomplete', () =>
     withTestServer(async (log) => {
       writeLines(log);
-      const ran = await addLater(log, log.url, '60');
+      const ran = await addBulk(log, log.url, LATER);
       expect(ran.exitCode).toBe(2);
       expect(ran.out).toContain('before its request');
     }));
@@ -249,7 +237,7 @@ describe('if the log backdates events', () => {
   it('is still incomplete after an interruption', () =>
     withTestServer(async (log) => {
       const progress = writeLines(log);
-      await withRoad(log.url, ['passed', 'request lost'], (url) => addLater(log, url, '2'));
+      await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, LATER));
       const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
       writeFileSync(progress, JSON.stringify({ ...saved, sentAt: Date.now() }));
       const ran = await addBulk(log, log.url, RESUMED);
@@ -262,7 +250,7 @@ describe('if the log backdates events', () => {
 it('verifies the history if a resumed run has nothing left to add', () =>
   withTestServer(async (log) => {
     const progress = writeLines(log);
-    await withRoad(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, { timeout: '2' }));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
     writeFileSync(progress, JSON.stringify({ ...saved, pending: null }));
     writeFileSync(join(log.directory, 'events.txt'), LINES.slice(0, 5).join('\n'));
@@ -273,7 +261,7 @@ it('verifies the history if a resumed run has nothing left to add', () =>
 
 describe('after the idempotency key has expired', () => {
   async function interrupt(log: TestServer, progress: string, ...faults: Fault[]): Promise<void> {
-    await withRoad(log.url, faults, (url) => addBulk(log, url, { timeout: '1' }));
+    await withProxy(log.url, faults, (url) => addBulk(log, url));
     // Another run identifier yields keys that the log does not have.
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
     writeFileSync(

@@ -3,7 +3,7 @@ import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { httpRequest } from '../../src/base/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
-import { createClient } from '../../src/client/index.ts';
+import { createClient } from '../../src/client/index-node.ts';
 import { RULES_UNCHECKED } from '../../src/client/query.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
@@ -25,7 +25,8 @@ const withLog = (
   withTestServer(
     async (server) => {
       const qed = commandOf(server);
-      for (const i of [0, 1, 2, 3]) await qed(`add --event event-${i} --label all --label mod:${i % 2}`);
+      const writer = createClient({ endpoints: [server.url], apiKey: API_KEY, trust: 'none' });
+      for (const i of [0, 1, 2, 3]) await writer.add(`event-${i}`, { labels: ['all', `mod:${i % 2}`] });
       await work(qed, join(server.directory, 'cursor'), server);
     },
     { storeEvents: true },

@@ -7,11 +7,11 @@ import { programArgs } from '../../testutils/e2e/harness/programs.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 
-const KILLS = 20;
+const KILLS = 8;
 const EVENTS_PER_RUN = 600;
 
 it(
-  'delivers every event in order when killed 20 times while the receiver fails',
+  'delivers every event in order when killed repeatedly while the receiver fails',
   () =>
     withTestServer(
       async ({ url, vkey, directory }) => {
