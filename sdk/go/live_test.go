@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// These tests need a running log. testutils/e2e/sdks.test.ts starts one and sets:
+// These tests need a running log. testutils/e2e/sdks.extended.test.ts starts one and sets:
 //
 //	QED_ENDPOINTS  its nodes, comma-separated
 //	QED_VKEY       its vkey

@@ -1,4 +1,4 @@
-"""These tests need a running log. testutils/e2e/sdks.test.ts starts one and sets:
+"""These tests need a running log. testutils/e2e/sdks.extended.test.ts starts one and sets:
 
 QED_ENDPOINTS  its nodes, comma-separated
 QED_VKEY       its vkey

@@ -1,18 +1,8 @@
-// Tests docs/reference/spec.md, the page that freezes the formats. Its example must verify, and a
-// verifier in Python that was written from this page alone must agree with the vectors that it
-// covers.
+// A verifier in Python, written from docs/reference/spec.md alone, must agree with the vectors.
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import {
-  verifyIncremental,
-  verifyMembership,
-  verifySignedSnapshot,
-} from '../../src/protocol/proofs/verify.ts';
-import { thresholdPolicy } from '../../src/crypto/policy.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
-import { digestOf } from '../reference/balloon.ts';
 import { readVectorFile, vectorPath } from './files.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { OWN_VECTORS, readVectors } from './trees.ts';
@@ -32,31 +22,7 @@ function hasPython(): boolean {
   }
 }
 
-describe('docs/reference/spec.md', () => {
-  const blocks = [...readFileSync(page, 'utf8').matchAll(/^```(\S+) ?(\S*)\n(.*?)^```$/gms)];
-  const [log, witness] = blocks
-    .filter(([, kind]) => kind === 'vkey')
-    .map(([, , , body]) => parseVkey(body!.trim()));
-  const example = (name: string): Record<string, unknown> =>
-    JSON.parse(blocks.find(([, , title]) => title === name)![3]!) as Record<string, unknown>;
-
-  it('has an example that verifies', () => {
-    const trust = { log: log!, policy: thresholdPolicy([witness!], 1) };
-    const membership = example('membership');
-    const found = verifyMembership(membership, { eventDigest: digestOf('b') }, trust);
-    expect(found).toMatchObject({
-      exists: true,
-      version: 1,
-      cosignatures: [{ name: witness!.name, time: 1_700_000_003 }],
-    });
-    const absence = { ...example('absence'), signedSnapshot: membership['signedSnapshot'] };
-    expect(verifyMembership(absence, { eventDigest: digestOf('z') }, trust).exists).toBe(false);
-    const start = verifySignedSnapshot(example('signedSnapshot'), { log: log! }).snapshot;
-    verifyIncremental(example('incremental'), { start, end: found.snapshot });
-  });
-});
-
-describe('the verifier written from it', () => {
+describe('the verifier written from the specification', () => {
   if (!hasPython()) {
     it.skip('agrees with every vector: skipped, python3 not found', () => undefined);
     return;

@@ -1,0 +1,37 @@
+// The example in docs/reference/spec.md must verify.
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import {
+  verifyIncremental,
+  verifyMembership,
+  verifySignedSnapshot,
+} from '../../src/protocol/proofs/verify.ts';
+import { thresholdPolicy } from '../../src/crypto/policy.ts';
+import { parseVkey } from '../../src/crypto/vkey.ts';
+import { digestOf } from '../reference/balloon.ts';
+
+const page = fileURLToPath(new URL('../../docs/reference/spec.md', import.meta.url));
+
+describe('docs/reference/spec.md', () => {
+  const blocks = [...readFileSync(page, 'utf8').matchAll(/^```(\S+) ?(\S*)\n(.*?)^```$/gms)];
+  const [log, witness] = blocks
+    .filter(([, kind]) => kind === 'vkey')
+    .map(([, , , body]) => parseVkey(body!.trim()));
+  const example = (name: string): Record<string, unknown> =>
+    JSON.parse(blocks.find(([, , title]) => title === name)![3]!) as Record<string, unknown>;
+
+  it('has an example that verifies', () => {
+    const trust = { log: log!, policy: thresholdPolicy([witness!], 1) };
+    const membership = example('membership');
+    const found = verifyMembership(membership, { eventDigest: digestOf('b') }, trust);
+    expect(found).toMatchObject({
+      exists: true,
+      version: 1,
+      cosignatures: [{ name: witness!.name, time: 1_700_000_003 }],
+    });
+    const absence = { ...example('absence'), signedSnapshot: membership['signedSnapshot'] };
+    expect(verifyMembership(absence, { eventDigest: digestOf('z') }, trust).exists).toBe(false);
+    const start = verifySignedSnapshot(example('signedSnapshot'), { log: log! }).snapshot;
+    verifyIncremental(example('incremental'), { start, end: found.snapshot });
+  });
+});
