@@ -5,7 +5,7 @@
 import { rootCertificates } from 'node:tls';
 import { join } from 'node:path';
 import { type FastifyBaseLogger } from 'fastify';
-import { collectDefaultMetrics, Registry } from 'prom-client';
+import { Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
@@ -25,7 +25,7 @@ import {
 import { nodeTransport } from '../../src/client/transport-node.ts';
 import { type Transport } from '../../src/client/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
-import { requestSeconds } from '../../src/http/metrics.ts';
+import { requestSeconds, registerProcessMetrics } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
@@ -130,7 +130,7 @@ async function composeAgent(
   closeLater(() => state.close());
   const identity = openAgentIdentity(options.identityPath, name, options.passphrase);
   const registry = new Registry();
-  collectDefaultMetrics({ register: registry });
+  registerProcessMetrics(registry);
   const ca = options.ca === undefined ? undefined : [options.ca, ...rootCertificates].join('\n');
   const { transport, close: closeTransport } = nodeTransport({ ca });
   closeLater(closeTransport);

@@ -1,5 +1,5 @@
 // Runs a snapshot store: the database, its API, and metrics on a separate port.
-import { collectDefaultMetrics } from 'prom-client';
+import { registerProcessMetrics } from '../../src/http/metrics.ts';
 import { type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { buildMetricsServer, type Health } from '../runtime/metrics-server.ts';
@@ -29,7 +29,7 @@ export async function serveStore(options: ServeOptions): Promise<ServedStore> {
   }
   try {
     const metrics = createStoreMetrics(database);
-    collectDefaultMetrics({ register: metrics.registry });
+    registerProcessMetrics(metrics.registry);
     const api = await buildStoreApi({ ...options, database }, metrics);
     apps.push(api);
     const httpAddr = formatAddress(await listen(api, options.http));

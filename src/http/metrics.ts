@@ -1,11 +1,26 @@
 // The metrics of a node at /metrics. Each node has one registry. docs/reference/metrics.md is
 // generated from these definitions.
-import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
 
 const SECONDS = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10];
 const BATCH_EVENTS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000];
 
 export type Metrics = ReturnType<typeof createMetrics>;
+
+let processRegistry: Registry | undefined;
+
+/**
+ * Adds the metrics of the Node.js process. They are created once, because their collectors cannot
+ * be stopped, and would keep every closed server of the process in memory.
+ */
+export function registerProcessMetrics(registry: Registry): void {
+  if (!processRegistry) {
+    processRegistry = new Registry();
+    collectDefaultMetrics({ register: processRegistry });
+  }
+  for (const { name } of processRegistry.getMetricsAsArray())
+    registry.registerMetric(processRegistry.getSingleMetric(name)!);
+}
 
 export function createMetrics() {
   const registry = new Registry();

@@ -3,7 +3,6 @@
 // then closes the node.
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
-import { collectDefaultMetrics } from 'prom-client';
 import { createBootstrap } from '../archive/bootstrap.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
@@ -22,7 +21,7 @@ import {
 } from '../http/listen.ts';
 import { registerHostMetrics } from './host-metrics.ts';
 import { buildManagement, buildMetrics } from './management.ts';
-import { createMetrics } from '../http/metrics.ts';
+import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
 import { type Node } from '../node/node.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
 import {
@@ -168,7 +167,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   }
 
   try {
-    collectDefaultMetrics({ register: metrics.registry });
+    registerProcessMetrics(metrics.registry);
     registerHostMetrics(metrics.registry, options);
     const { now } = options;
     if (options.archive)
