@@ -1,14 +1,13 @@
 // Part of `npm run build`: bundles the console, the API viewer and the lab into dist/web.
 // src/server/console-routes.ts serves them. watch.html and verifier.html need no server.
 import { createHash } from 'node:crypto';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
-import process from 'node:process';
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { build } from 'esbuild';
 import { bundledLicenses } from './licenses.js';
 
 const ROOT = join(import.meta.dirname, '..');
-const OUT = resolve(ROOT, process.argv[2] ?? 'dist/web');
+const OUT = join(ROOT, 'dist/web');
 const COPIED = ['index.html', 'console.svg'];
 const WEB = join(ROOT, 'src/web');
 const SWAGGER = 'node_modules/swagger-ui-dist';
@@ -28,6 +27,7 @@ const shared = {
   logLevel: 'warning',
 };
 
+rmSync(OUT, { recursive: true, force: true });
 const { metafile } = await build({
   ...shared,
   entryPoints: [
@@ -48,7 +48,6 @@ const lab = await build({
   metafile: true,
 });
 
-mkdirSync(OUT, { recursive: true });
 copyFileSync(join(WEB, 'lab/index.html'), join(OUT, 'lab/index.html'));
 for (const name of COPIED) copyFileSync(join(WEB, 'console', name), join(OUT, name));
 copyFileSync(join(WEB, 'docs/docs.html'), join(OUT, 'docs.html'));

@@ -1,4 +1,4 @@
-// The guide's program and recovery from kill -9 are tested in testutils/e2e/package.test.ts.
+// The guide's program and recovery from kill -9 are in testutils/e2e/package.extended.test.ts.
 import http from 'node:http';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openLog } from './open-log.ts';

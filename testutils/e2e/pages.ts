@@ -1,33 +1,22 @@
-// Web test helpers: build the pages, and collect browser errors and accessibility violations.
-import { execFile } from 'node:child_process';
+// Web test helpers: load the pages, and collect browser errors and accessibility violations.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
 import { type Page } from 'playwright-core';
 import { readConsole, type ConsolePages } from '../../src/server/console-routes.ts';
-import { withTempDir } from '../fixtures/temp.ts';
 import { findBrowser } from './browser.ts';
-import { ROOT } from '../project/sources.ts';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
-/** Builds all pages into a temporary `dist/web`, and passes the build output to `work`. */
-export function withBuiltPages<Result>(
-  work: (folder: string, output: string) => Result | Promise<Result>,
-): Promise<Result> {
-  return withTempDir(async (folder) => {
-    const build = [join(ROOT, 'scripts/build-web.js'), join(folder, 'dist/web')];
-    const { stdout } = await promisify(execFile)('node', build);
-    return work(folder, stdout.trim());
-  });
+/** The console in `dist/web`. */
+export function builtConsole(): ConsolePages {
+  const pages = readConsole();
+  if (!pages) throw new Error('there is no dist; run npm run build');
+  return pages;
 }
 
-let built: Promise<ConsolePages> | undefined;
-
-/** Built once for all test files of a worker. */
-export function builtConsole(): Promise<ConsolePages> {
-  return (built ??= withBuiltPages((folder) => readConsole(folder)!));
+export function compressedSize(files: Iterable<{ readonly bytes: Buffer }>): number {
+  return [...files].reduce((sum, { bytes }) => sum + gzipSync(bytes, { level: 9 }).length, 0);
 }
 
 /** Declares browser tests. Skips them with an install hint if there is no browser. */
@@ -55,11 +44,14 @@ export async function findA11yViolations(
   schemes: readonly ('light' | 'dark')[] = ['light', 'dark'],
 ): Promise<string[]> {
   const found: string[] = [];
-  await page.evaluate(AXE);
+  if (await page.evaluate('!globalThis.axe')) await page.evaluate(AXE);
   for (const colorScheme of schemes) {
     await page.emulateMedia({ colorScheme });
+    // Only colors differ between the schemes.
+    const rules = colorScheme === schemes[0] ? {} : { runOnly: ['color-contrast', 'link-in-text-block'] };
+    const options = JSON.stringify({ resultTypes: ['violations'], ...rules });
     const here = await page.evaluate<string[]>(
-      `axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations.map(({ id, impact, nodes }) => [impact, id, nodes[0].html].join(' ')))`,
+      `axe.run(${options}).then(({ violations }) => violations.map(({ id, impact, nodes }) => [impact, id, nodes[0].html].join(' ')))`,
     );
     found.push(...here.map((one) => `${colorScheme}: ${one}`));
   }

@@ -34,8 +34,8 @@ export interface LabOptions {
 }
 
 /** Undefined if the pages were not built. */
-export function readLab(folder?: string): ConsolePages | undefined {
-  return readConsole(folder, FILES);
+export function readLab(): ConsolePages | undefined {
+  return readConsole(import.meta.dirname, FILES);
 }
 
 export async function buildLab({ pages, logger }: LabOptions): Promise<App> {

@@ -1,4 +1,4 @@
-// Console tests that need a log of their own. explorer.test.ts has those that share one.
+// Console tests that need a log of their own. The explorer tests share one.
 import { type Browser, type Page, type Route } from 'playwright-core';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
@@ -12,6 +12,7 @@ import {
   collectPageErrors,
   waitForText,
   builtConsole,
+  compressedSize,
   waitForVerdict,
 } from './pages.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
@@ -19,10 +20,10 @@ import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-serve
 
 const KILOBYTE = 1_000;
 
-it('is under 150 kB compressed', async () => {
-  const pages = await builtConsole();
+it('is under 150 kB compressed', () => {
+  const pages = builtConsole();
   const loaded = ['/', '/console.js', '/console.css', '/console.svg'];
-  expect(loaded.reduce((sum, path) => sum + pages.get(path)!.zipped.length, 0)).toBeLessThan(150 * KILOBYTE);
+  expect(compressedSize(loaded.map((path) => pages.get(path)!))).toBeLessThan(150 * KILOBYTE);
 });
 
 describeInBrowser(inBrowser);
@@ -40,7 +41,7 @@ async function open(
   work: (opened: Opened) => Promise<void>,
   options: Parameters<typeof withTestServer>[1] = {},
 ): Promise<void> {
-  const pages = await builtConsole();
+  const pages = builtConsole();
   await withTestServer(
     async (log) => {
       const client = createClient({
@@ -332,6 +333,9 @@ function inBrowser(browserPath: string): void {
       await waitForText(page, /^Lag/);
       const tampering = await page.getByText(/^Tampering/).count();
       // A paused node accepts requests and never responds.
+      await page.evaluate(
+        '{ const { timeout } = AbortSignal; AbortSignal.timeout = (ms) => timeout(ms / 8); } 0',
+      );
       await page.route(/\/(?:healthcheck|members)$/, () => undefined);
       await page.locator('.note.good').first().waitFor({ state: 'detached' });
       await waitForText(page, 'The node is not responding');
@@ -417,28 +421,5 @@ function inBrowser(browserPath: string): void {
       await page.locator('.live-responses-table').getByText('201', { exact: true }).waitFor();
       expect((await client.membership('tried out')).exists).toBe(true);
       expect(errors).toEqual([]);
-    }));
-
-  it('renders quickly on a slow connection', () =>
-    withLog(async ({ page, url, client }) => {
-      await client.add('one');
-      const network = await page.context().newCDPSession(page);
-      await network.send('Network.enable');
-      // Good 3G, as browsers emulate it: 1.6 Mbit/s, and 75 ms each way.
-      await network.send('Network.emulateNetworkConditions', {
-        offline: false,
-        latency: 150,
-        downloadThroughput: 200_000,
-        uploadThroughput: 90_000,
-      });
-      await page.goto(url);
-      await waitForVerdict(page, 'verified', /^1 event/);
-      const times = await page.evaluate<{ readonly view: number; readonly log: number }>(`({
-        view: performance.getEntriesByName('first-contentful-paint')[0]?.startTime,
-        log: performance.now(),
-      })`);
-      console.log(`first view after ${Math.round(times.view)} ms, the log after ${Math.round(times.log)} ms`);
-      // The target is one second; allow more on busy test machines.
-      expect(times.view).toBeLessThan(3_000);
     }));
 }

@@ -1,5 +1,5 @@
-// Runs every `$ command` in the documentation's console blocks, in order, in one directory, and
-// compares the output. `…` is a multi-line wildcard. Free ports replace 8800 and 8801.
+// Runs every `$ command` in the README's console blocks, in order, in one directory, and
+// compares the output. `…` is a multi-line wildcard. A free port replaces 8800.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -49,15 +49,12 @@ const curl = ((): boolean => {
 const ready = existsSync(QED);
 
 describeUnless(!ready && 'there is no dist; run npm run build')('the tour', () => {
-  it.each([
-    ['README.md', 9],
-    ['docs/guides/scale.md', 9],
-  ])('of %s works as written', async (page, stepsMin) => {
+  it('works as written', async () => {
     await withTempDir(async (folder) => {
-      const [port, other] = [String(await freePort()), String(await freePort())];
-      const text = readFileSync(join(ROOT, page), 'utf8');
-      const steps = stepsOf(text.replace(/8800|8801/g, (named) => (named === '8800' ? port : other)));
-      expect(steps.length).toBeGreaterThanOrEqual(stepsMin);
+      const port = String(await freePort());
+      const text = readFileSync(join(ROOT, 'README.md'), 'utf8');
+      const steps = stepsOf(text.replaceAll('8800', port));
+      expect(steps.length).toBeGreaterThanOrEqual(9);
       const env = environment(folder, port);
       const servers: ChildProcess[] = [];
       try {

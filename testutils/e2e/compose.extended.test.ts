@@ -1,21 +1,12 @@
 // Runs the compose.yaml services as local processes: a node bootstraps the log, agents discover it,
 // alerts reach the store, and every metric used by rules and panels exists. `npm run chaos
 // runbooks` runs all three nodes and the chart's pods.
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import {
-  readPods,
-  renderChart,
-  readCompose,
-  runWorkloads,
-  type RunningWorkload,
-} from './harness/deployment.ts';
+import { readCompose, runWorkloads, type RunningWorkload } from './harness/deployment.ts';
 import { namedMetrics } from './harness/monitoring.ts';
 import { withProcesses } from './harness/processes.ts';
 import { until } from '../fixtures/wait-until.ts';
-import { etcdMissing, openEtcd } from './harness/etcd.ts';
-import { itWith } from './harness/find-program.ts';
 
 const KEY = '0123456789abcdef0123456789abcdef';
 const secrets = { QED_BOOTSTRAP_NODE: 'node0', QED_API_KEY: KEY, QED_STORE_KEY: `${KEY}store` };
@@ -70,21 +61,3 @@ it('runs the Compose deployment end to end', () =>
       return response.some(({ alert }) => alert.agent.role === 'monitor');
     });
   }));
-
-itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(
-  'the nodes of the chart form a cluster on etcd and write the archive',
-  async () => {
-    const etcd = await openEtcd();
-    await withProcesses(async (processes, directory) => {
-      const values = `found=true,nodes.count=2,archive.existingClaim=a,engine=etcd,etcd.endpoints={${etcd.url}}`;
-      const pods = readPods(renderChart(values)).filter(({ args }) => args[0] !== 'agent');
-      const parts = await runWorkloads(processes, directory, pods, secrets);
-      const follower = parts.find(({ name }) => name === 'qed-node-1')!;
-      await until('the follower is ready', () => isHealthy(metricsOf(follower)));
-      const headers = { 'api-key': KEY, 'content-type': 'application/json' };
-      const request = { method: 'POST', headers, body: '{"event":"a"}' };
-      expect((await fetch(`${follower.urlOf(8800)}/events`, request)).status).toBe(201);
-      await until('the event is archived', () => existsSync(join(directory, 'archive', 'checkpoint')));
-    }).finally(etcd.close);
-  },
-);

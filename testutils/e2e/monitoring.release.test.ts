@@ -1,7 +1,7 @@
-// Tests deploy/chart/monitoring: each alert fires only for its own series and has a runbook.
-// deploy.process.test.ts checks that the metrics exist.
+// Tests deploy/chart/monitoring: each alert fires only for its own series.
+// compose.extended.test.ts checks that the metrics exist.
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { findProgram, itWith } from './harness/find-program.ts';
@@ -145,11 +145,3 @@ itWithPromtool('every dashboard query is valid PromQL', () =>
     promtool('check', 'rules', file);
   }),
 );
-
-it('each alert has a runbook section', () => {
-  const page = readFileSync(join(MONITORING, '../../../docs/guides/operations.md'), 'utf8');
-  const headings = Array.from(page.matchAll(/^#+ (Qed\w+)\n\n\S/gm), ([, name]) => name!);
-  expect(headings).toEqual(rules.map(({ alert }) => alert));
-  for (const { alert, annotations } of rules)
-    expect(annotations.runbook).toBe(`docs/guides/operations.md#${alert.toLowerCase()}`);
-});

@@ -115,9 +115,7 @@ describe('the client library, bundled for a browser', () => {
         /-node\.ts$|^src\/(server|storage(?!\/archive-files\.ts$)|state|consensus|gossip)\//.test(path),
       ),
     ).toEqual([]);
-    const [size, zipped] = [made.code.length, gzipSync(made.code).length];
-    console.log(`the browser bundle has ${size} bytes, ${zipped} gzipped`);
-    expect(zipped).toBeLessThan(101 * 1024);
+    expect(gzipSync(made.code).length).toBeLessThan(101 * 1024);
   });
 
   const title = 'verifies in a real browser';

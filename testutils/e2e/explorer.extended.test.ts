@@ -78,7 +78,7 @@ describeInBrowser((browserPath) => {
     parentUrl = `http://127.0.0.1:${(parent.address() as AddressInfo).port}`;
     const options = {
       storeEvents: true,
-      console: await builtConsole(),
+      console: builtConsole(),
       now: Date.now,
       embedOrigins: [parentUrl],
       access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: true }),
@@ -128,7 +128,7 @@ describeInBrowser((browserPath) => {
   it('finds, opens, exports and verifies events offline in ten interactions', async () => {
     const count = countOf('actor:benjamin', 'service:iam');
     const [file, verifier] = [join(log.directory, 'export'), join(log.directory, 'verifier.html')];
-    await writeFile(verifier, (await builtConsole()).get('/verifier.html')!.bytes);
+    await writeFile(verifier, builtConsole().get('/verifier.html')!.bytes);
     await openSignedIn();
     let key = '';
     const interactions = [

@@ -1,6 +1,8 @@
 // Runs the cluster and gateway tutorials as written, apart from the ports.
+import { itUnless } from '../fixtures/prerequisites.ts';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { findProgram } from './harness/find-program.ts';
+import { noObjectStore, startObjectStore } from './harness/object-store.ts';
 import { readTutorial, runTutorial } from './harness/tutorial.ts';
 
 const PORT = /\b[89]\d{3}\b/g;
@@ -38,3 +40,21 @@ itWithCurl('appends through gateways (needs curl)', async () => {
   expect(stdout.match(/"offset":0/g)).toHaveLength(2);
   expect(stdout).toMatch(/alice pays bob 10\n1 event, complete/);
 });
+
+itUnless(noObjectStore)('archives to object storage, and starts a new node from there', () =>
+  withTempDir(async (path) => {
+    const { env, directory, close } = await startObjectStore(path);
+    const setup = Object.entries(env).map(([name, value]) => `export ${name}=${value}`);
+    const commands = `
+      qed generate keypair -o key.pem
+      qed start -k my-key -y key.pem -p node0 --raft-addr :8500 --mgmt-addr :8700 --archive s3://bucket/log &
+      qed client add -k my-key --event archived
+      until [ -s ${directory}/log/checkpoint ]; do kill -0 $!; sleep 0.1; done
+      qed start -k my-key -y key.pem -p node1 --node-id node1 --http-addr :8081 --raft-addr :9001 \\
+        --join-addr :8700 --bootstrap-from s3://bucket/log 2>&1 &
+      qed client membership --event archived --endpoint http://localhost:8081`;
+    const stdout = await run(commands, setup.join('\n')).finally(close);
+    console.log(stdout);
+    expect(stdout).toContain('Exists: true');
+  }),
+);

@@ -1,27 +1,21 @@
 // End-to-end lab tests: a cluster in the tabs of a real browser.
 import { type Browser, type BrowserContext, type Page } from 'playwright-core';
-import { buildLab, readLab } from '../../src/tools/lab-relay/serve.ts';
-import { createLogger } from '../../cmd/cli/daemon.ts';
+import { readLab } from '../../src/tools/lab-relay/serve.ts';
 import { found } from '../fixtures/wait-until.ts';
 import { startBrowser } from './browser.ts';
+import { qedProcesses } from './harness/processes.ts';
 import {
   describeInBrowser,
   findA11yViolations,
   collectPageErrors,
   waitForText,
-  withBuiltPages,
+  compressedSize,
 } from './pages.ts';
 
 const KILOBYTE = 1_000;
 
-const pages = withBuiltPages((folder, output) => {
-  console.log(output);
-  return readLab(folder)!;
-});
-
-it('is under 200 kB compressed', async () => {
-  const bytes = [...(await pages).values()].reduce((sum, { zipped }) => sum + zipped.length, 0);
-  expect(bytes).toBeLessThan(200 * KILOBYTE);
+it('is under 200 kB compressed', () => {
+  expect(compressedSize(readLab()!.values())).toBeLessThan(200 * KILOBYTE);
 });
 
 describeInBrowser(inBrowser);
@@ -30,20 +24,20 @@ const TABS = [0, 1, 2];
 
 function inBrowser(browserPath: string): void {
   let browser: Browser;
-  let app: Awaited<ReturnType<typeof buildLab>>;
+  const processes = qedProcesses();
   let url: string;
   /** Cross-origin requests and browser errors. */
   let errors: string[];
   beforeAll(async () => {
     browser = await startBrowser(browserPath);
-    app = await buildLab({ pages: await pages, logger: createLogger('warn') });
-    url = await app.listen({ host: '127.0.0.1', port: 0 });
+    const lab = processes.start('lab --http-addr 127.0.0.1:0');
+    url = (await lab.waitForOutput(/serves the lab at (\S+)\/\n/))[0]!;
   });
   beforeEach(() => (errors = []));
   afterEach(() => Promise.all(browser.contexts().map((context) => context.close())));
   afterAll(async () => {
     await browser.close();
-    await app.close();
+    await processes.killAll();
   });
 
   async function open(context: BrowserContext, place: string): Promise<Page> {

@@ -2,17 +2,16 @@
 import { readFile } from 'node:fs/promises';
 import { createClient } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
-import { readConsole } from '../../src/server/console-routes.ts';
 import { demoEvents } from '../../src/tools/demo/events.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 import { withholdPayloads, withPageAt } from './browser.ts';
-import { describeInBrowser, findA11yViolations, waitForText, withBuiltPages } from './pages.ts';
+import { describeInBrowser, findA11yViolations, waitForText, builtConsole } from './pages.ts';
 
 const [START, HOUR] = [Date.UTC(2026, 2, 1), 3_600_000];
 
 describeInBrowser((browserPath) => {
   it('does not show an event whose label names are missing as unlabelled', async () => {
-    const options = { storeEvents: true, console: await withBuiltPages((folder) => readConsole(folder)) };
+    const options = { storeEvents: true, console: builtConsole() };
     await withTestServer(async ({ url, vkey }) => {
       await withPageAt(browserPath, 'about:blank', async (page) => {
         const rules = ['a', 'b'].map((name) => ({ name, pointer: '/n', type: 'value' }));
@@ -46,7 +45,7 @@ describeInBrowser((browserPath) => {
     const options = {
       storeEvents: true,
       now: () => now,
-      console: await withBuiltPages((folder) => readConsole(folder)),
+      console: builtConsole(),
     };
     await withTestServer(async ({ url, vkey }) => {
       const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });

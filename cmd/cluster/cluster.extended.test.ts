@@ -1,0 +1,182 @@
+// qed cluster on real node processes. The commands themselves run in this process, which is faster.
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { WebSocket } from 'ws';
+import { programPath } from '../../testutils/e2e/harness/programs.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { parseTrace, type TraceEvent } from '../../src/consensus/trace/format.ts';
+import { verifyLoad } from '../../src/tools/local-cluster/verify-load.ts';
+import { missingEtcd } from '../../src/tools/local-cluster/etcd.ts';
+import { dataPath, openCluster, pidPath, tracePath, urlOf } from '../../src/tools/local-cluster/layout.ts';
+import { findLocalNode, inspectProcess } from '../../src/tools/local-cluster/processes.ts';
+import { fetchSnapshot } from '../../src/tools/local-cluster/node-status.ts';
+import { fileTraceSource, liveTraceSource } from './watch.ts';
+import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
+import { useClusterDirectory } from './cluster.suite.ts';
+
+const { parent, directory, cluster, ok } = useClusterDirectory();
+
+// Nodes are started with the program of this process, which is Jest otherwise.
+const [, program = ''] = process.argv;
+beforeAll(() => void (process.argv[1] = programPath('qed')));
+afterAll(() => void (process.argv[1] = program));
+
+interface Status {
+  readonly nodes: readonly { readonly role?: string }[];
+}
+
+it('starts, reports status, survives failover, ignores reused pids and cleans up', async () => {
+  await ok('create');
+  expect(await ok('run')).toMatchObject({ leaderId: 'node1' });
+  const again = await cluster('run');
+  expect(again).toMatchObject({ exitCode: 2, err: expect.stringContaining('already running') as string });
+  const status = (await ok('status')) as Status;
+  expect(status.nodes.map(({ role }) => role).sort()).toEqual(['follower', 'follower', 'leader']);
+  expect((await cluster('status')).out.split('\n')[0]).toMatch(
+    /^node +state +role +term +version +lag +round trips +pid/,
+  );
+
+  await checkSinks();
+  checkLocalNode();
+
+  expect(await ok('delay', 'add', '1ms')).toEqual({ delayMs: 1, nodes: ['node1', 'node2', 'node3'] });
+  expect(await ok('delay', 'remove')).toMatchObject({ delayMs: 0 });
+  const failover = await cluster('failover', '--kill', '--rounds', '1');
+  expect(failover).toMatchObject({ exitCode: 0 });
+  expect(failover.out).toMatch(/^round 1: killed the leader node1; node[23] leads after [\d.]+ s/);
+  expect(failover.out).toContain('\n0 acknowledged events lost');
+  await checkTheJudge();
+  await checkTraces();
+  await checkStrangers();
+
+  const running = openCluster(directory);
+  const pids = [...running.nodes, running.publisher].map((node) => inspectProcess(running, node).pid ?? 0);
+  await ok('stop');
+  expect(findLocalNode(directory, urlOf(running.nodes[0]!))).toBeUndefined();
+  await until('all nodes are gone', () => pids.every(isGone));
+  expect(readdirSync(join(directory, 'pids'))).toEqual([]);
+  expect(await ok('stop')).toMatchObject({
+    nodes: [{ ending: 'was not running' }, {}, {}, { nodeId: 'publisher' }],
+  });
+  await ok('clean');
+  expect(existsSync(directory)).toBe(false);
+});
+
+/** False until this process, which is the parent of the nodes, has reaped the process. */
+function isGone(pid: number): boolean {
+  try {
+    return !process.kill(pid, 0);
+  } catch {
+    return true;
+  }
+}
+
+/** The snapshot of an append reaches the WebSocket, the file and the database. */
+async function checkSinks(): Promise<void> {
+  const running = openCluster(directory);
+  const socket = new WebSocket(`ws://127.0.0.1:${running.publisher.ports.ws}/?from=0`);
+  const received = once(socket, 'message');
+  const headers = { 'api-key': running.apiKey, 'content-type': 'application/json' };
+  await fetch(`${urlOf(running.nodes[0]!)}/events`, { method: 'POST', headers, body: '{"event":"a"}' });
+  const { checkpoint } = JSON.parse(String((await received)[0])) as { checkpoint: string };
+  socket.close();
+  expect(checkpoint).toContain(`— ${running.origin}/node`);
+  for (const name of ['snapshots.jsonl', 'snapshots.db']) {
+    const path = join(dataPath(running, running.publisher), name);
+    await until(`${name} has it`, () => existsSync(path) && readFileSync(path).includes('historyDigest'));
+  }
+}
+
+/** The API key is used only for the address of a running node. */
+function checkLocalNode(): void {
+  const { nodes, apiKey } = openCluster(directory);
+  const { http, mgmt } = nodes[1]!.ports;
+  expect(findLocalNode(directory, `http://localhost:${http}`)).toEqual({ url: urlOf(nodes[1]!), apiKey });
+  for (const other of [`http://example.org:${http}`, `http://localhost:${mgmt}`])
+    expect(findLocalNode(directory, other)).toBeUndefined();
+  expect(findLocalNode(parent, urlOf(nodes[1]!))).toBeUndefined();
+}
+
+/** `verifyLoad` detects events that are missing or not at their acknowledged version. */
+async function checkTheJudge(): Promise<void> {
+  const running = openCluster(directory);
+  const none = { acknowledged: new Map<string, number>(), snapshots: new Map<number, never>(), problems: [] };
+  expect(await verifyLoad(running, none, 0)).toMatchObject({ problems: [], lost: 0 });
+  const invented = new Map([['ab'.repeat(32), 0]]);
+  expect(await verifyLoad(running, { ...none, acknowledged: invented }, 0)).toMatchObject({ lost: 1 });
+  const latest = await fetch(`${urlOf(running.nodes[0]!)}/snapshots/latest`);
+  const { snapshot } = (await latest.json()) as { snapshot: { eventDigest: string; version: number } };
+  const misplaced = new Map([[snapshot.eventDigest, snapshot.version + 1]]);
+  const verdict = await verifyLoad(running, { ...none, acknowledged: misplaced }, 0);
+  expect(verdict.problems.join()).toContain(
+    `acknowledged at version ${snapshot.version + 1} but is at ${snapshot.version}`,
+  );
+  expect(await fetchSnapshot(running, running.nodes[0]!, 'latest')).toMatchObject({
+    version: snapshot.version,
+  });
+}
+
+/** The nodes have traced the failover. */
+async function checkTraces(): Promise<void> {
+  const running = openCluster(directory);
+  const live = liveTraceSource(running);
+  expect(parseTrace(await live(undefined, '0')).head.nodes).toEqual(['node1', 'node2', 'node3']);
+  const { head } = parseTrace(await live('node2', '0'));
+  expect(head).toMatchObject({ by: 'node2', nodes: ['node1', 'node2', 'node3'] });
+
+  const files = running.nodes.map((node) => tracePath(running, node));
+  const merged = parseTrace(await fileTraceSource(files)(undefined, '0'));
+  const leaders = merged.events.flatMap((event) =>
+    event.kind === 'state' && event.role === 'leader' ? [event.node] : [],
+  );
+  expect(leaders[0]).toBe('node1');
+  expect(new Set(leaders).size).toBeGreaterThan(1);
+  const isCrash = (event: TraceEvent): boolean =>
+    event.kind === 'life' && event.is === 'down' && event.node === 'node1';
+  expect(merged.events.some(isCrash)).toBe(true);
+  expect(merged.events.some(({ kind }) => kind === 'add')).toBe(true);
+}
+
+/** A process gets no signal if the pid file names it by mistake. Here it names this process. */
+async function checkStrangers(): Promise<void> {
+  expect(await ok('stop-node', 'node2')).toEqual({ nodeId: 'node2', done: 'stopped' });
+  const running = openCluster(directory);
+  const node = running.nodes[1]!;
+  writeFileSync(pidPath(running, node), JSON.stringify({ pid: process.pid, began: 'at another time' }));
+  expect(inspectProcess(running, node)).toEqual({ state: 'stopped', pid: undefined, isStale: true });
+  const { exitCode, out } = await cluster('status');
+  expect(exitCode).toBe(1);
+  expect(out).toMatch(/node2 +stopped .* stale pid file/);
+  expect(await cluster('pause-node', 'node2')).toMatchObject({ exitCode: 2 });
+  expect(await ok('start-node', 'node2')).toMatchObject({ nodeId: 'node2' });
+  expect((await cluster('start-node', 'node2')).err).toContain('node2 is already running');
+  expect(await cluster('start-node', 'node4')).toMatchObject({ exitCode: 64 });
+  expect(await ok('pause-node', 'node2')).toEqual({ nodeId: 'node2', done: 'is paused' });
+  expect(inspectProcess(running, node).state).toBe('paused');
+  expect(await ok('resume-node', 'node2')).toEqual({ nodeId: 'node2', done: 'resumed' });
+  expect(inspectProcess(running, node).state).toBe('running');
+  expect(readFileSync(join(dataPath(running, node), 'node.json'), 'utf8')).toContain('"node2"');
+}
+
+itUnless(missingEtcd())('runs a log on etcd, with delays and a paused leader', async () => {
+  await ok('create', '--engine', 'etcd');
+  expect(await ok('run')).toMatchObject({ leaderId: 'node1' });
+  const { nodes, etcd } = (await ok('status')) as Status & {
+    readonly etcd: readonly { isLeader: boolean }[];
+  };
+  expect(nodes.map(({ role }) => role).sort()).toEqual(['follower', 'follower', 'leader']);
+  expect(etcd.map(({ isLeader }) => isLeader).sort()).toEqual([false, false, true]);
+  expect((await cluster('status')).out).toMatch(/^etcd +state +role +pid/m);
+  await ok('delay', 'add', '50ms');
+  expect(await cluster('failover', '--pause', '--rounds', '1')).toMatchObject({
+    exitCode: 0,
+    out: expect.stringContaining('\n0 acknowledged events lost') as string,
+  });
+  await ok('pause-node', 'etcd2');
+  await ok('resume-node', 'etcd2');
+  expect((await cluster('rebuild-node', 'etcd2')).exitCode).toBe(64);
+  await ok('stop');
+  await ok('clean');
+  expect(existsSync(directory)).toBe(false);
+});

@@ -1,0 +1,34 @@
+// Runs `qed cluster` in this process, in a directory that is emptied after each test.
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
+import { addCluster } from '../cluster.ts';
+import { openCluster } from '../../src/tools/local-cluster/layout.ts';
+import { stopAll } from '../../src/tools/local-cluster/start-stop.ts';
+
+export function useClusterDirectory() {
+  const parent = join(tmpdir(), `qed-cluster-${randomUUID()}`);
+  const directory = join(parent, 'cluster');
+  beforeEach(() => mkdirSync(parent, { mode: 0o700 }));
+  afterEach(async () => {
+    if (existsSync(join(directory, 'cluster.json'))) {
+      const cluster = openCluster(directory);
+      await stopAll(cluster, 0);
+    }
+    rmSync(parent, { recursive: true, force: true });
+  });
+
+  function cluster(...args: readonly string[]): Promise<RunResult> {
+    return runCommand(addCluster, ['cluster', ...args, '--dir', directory]);
+  }
+
+  async function ok(...args: readonly string[]): Promise<unknown> {
+    const { out, err, exitCode } = await cluster(...args, '--json');
+    if (exitCode !== 0) throw new Error(`exit code ${exitCode}: ${out.replace(/\s+/g, ' ')}\n${err}`);
+    return JSON.parse(out);
+  }
+
+  return { parent, directory, cluster, ok };
+}

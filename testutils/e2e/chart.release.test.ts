@@ -1,0 +1,109 @@
+// Renders, validates and runs the Helm chart.
+import { execFileSync } from 'node:child_process';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { z } from 'zod';
+import { readManifests, readPods, renderChart, runWorkloads } from './harness/deployment.ts';
+import { findProgram, itWith } from './harness/find-program.ts';
+import { withTempDir } from '../fixtures/temp.ts';
+import { until } from '../fixtures/wait-until.ts';
+import { etcdMissing, openEtcd } from './harness/etcd.ts';
+import { waitForResponse, withProcesses } from './harness/processes.ts';
+import { ROOT } from '../project/sources.ts';
+import { read, testDeployment } from './deploy.suite.ts';
+
+const HELM = 'go install helm.sh/helm/v3/cmd/helm@latest';
+const KEY = '0123456789abcdef0123456789abcdef';
+const secrets = { QED_API_KEY: KEY, QED_STORE_KEY: `${KEY}store` };
+
+testDeployment(itWith('helm', HELM), () => readPods(renderChart('found=true')));
+
+const everything = [
+  'found=true',
+  'monitoring.operator=true',
+  'monitoring.dashboard=true',
+  'engine=etcd,etcd.endpoints={https://etcd:2379},etcd.tlsSecret=tls,etcd.clientCertificate=true',
+  'engine=etcd,etcd.endpoints={http://etcd:2379},etcd.allowHttp=true',
+  'etcd.authSecret=auth,archive.existingClaim=archive,nodes.serviceAccountName=qed',
+  'secrets.logKeyEncrypted=true',
+];
+
+itWith('helm', HELM)('the chart passes lint, includes alert rules, and enforces required values', () => {
+  const flags = ['--set', 'origin=example.org/audit,vkey=v,monitoring.operator=true'];
+  const output = execFileSync(findProgram('helm')!, [
+    'lint',
+    '--strict',
+    join(ROOT, 'deploy', 'chart'),
+    ...flags,
+  ]);
+  expect(output.toString()).toMatch('0 chart(s) failed');
+  const rules = readManifests(renderChart(...everything)).find(
+    (one) => z.object({ kind: z.literal('PrometheusRule') }).safeParse(one).success,
+  );
+  expect(rules).toMatchObject({ spec: parse(read('chart/monitoring/rules.yaml')) as object });
+  expect(() => renderChart('vkey=')).toThrow(/vkey: give the line/);
+});
+
+itWith('helm', HELM)(
+  'the chart forms a cluster before any node is ready, and restarts only on liveness',
+  () => {
+    const probe = (path: string) => ({ httpGet: { path, port: 'metrics' } });
+    const probes = {
+      startupProbe: probe('/livez'),
+      livenessProbe: probe('/livez'),
+      readinessProbe: probe('/readyz'),
+    };
+    const manifest = z.looseObject({ kind: z.string(), metadata: z.object({ name: z.string() }) });
+    const all = readManifests(renderChart('found=true')).map((one) => manifest.parse(one));
+    const ofNodes = (expected: string) =>
+      all.find(({ kind, metadata }) => kind === expected && metadata.name.endsWith('-node'));
+    expect(ofNodes('StatefulSet')).toMatchObject({ spec: { podManagementPolicy: 'Parallel' } });
+    expect(ofNodes('Service')).toMatchObject({ spec: { publishNotReadyAddresses: true } });
+    for (const set of all.filter(({ kind }) => kind === 'StatefulSet'))
+      expect(set).toMatchObject({ spec: { template: { spec: { containers: [probes] } } } });
+  },
+);
+
+itWith(findProgram('helm') ? 'kubernetes-validate' : 'helm', 'install helm and kubernetes-validate')(
+  'the rendered chart matches the Kubernetes schemas',
+  () =>
+    withTempDir(async (directory) => {
+      await Promise.resolve();
+      const file = join(directory, 'all.yaml');
+      // The validator has no schemas for the Prometheus operator's resources.
+      const known = renderChart(...everything)
+        .split(/^---$/m)
+        .filter((one) => /^kind:/m.test(one) && !one.includes('monitoring.coreos.com'));
+      expect(known.length).toBeGreaterThan(10);
+      writeFileSync(file, known.join('---\n'));
+      const validate = findProgram('kubernetes-validate')!;
+      execFileSync(validate, ['--strict', '--quiet', file], { encoding: 'utf8' });
+    }),
+);
+
+itWith('helm', HELM)('the chart sizes the auditor like a node and rejects inconsistent values', () => {
+  expect(renderChart('nodes.storage.size=77Gi').match(/storage: 77Gi/g)).toHaveLength(2);
+  expect(renderChart('agents.auditor.storage.size=77Gi').match(/storage: 77Gi/g)).toHaveLength(1);
+  expect(() => renderChart('engine=etcd')).toThrow('etcd.endpoints: required');
+  expect(() => renderChart('archive.url=/tmp')).toThrow('must begin with s3://');
+  expect(() => renderChart('archive.url=s3://a,archive.existingClaim=b')).toThrow('mutually exclusive');
+});
+
+itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(
+  'the nodes of the chart form a cluster on etcd and write the archive',
+  async () => {
+    const etcd = await openEtcd();
+    await withProcesses(async (processes, directory) => {
+      const values = `found=true,nodes.count=2,archive.existingClaim=a,engine=etcd,etcd.endpoints={${etcd.url}}`;
+      const pods = readPods(renderChart(values)).filter(({ args }) => args[0] !== 'agent');
+      const parts = await runWorkloads(processes, directory, pods, secrets);
+      const follower = parts.find(({ name }) => name === 'qed-node-1')!;
+      await waitForResponse(`${follower.urlOf(8600)}/healthcheck`);
+      const headers = { 'api-key': KEY, 'content-type': 'application/json' };
+      const request = { method: 'POST', headers, body: '{"event":"a"}' };
+      expect((await fetch(`${follower.urlOf(8800)}/events`, request)).status).toBe(201);
+      await until('the event is archived', () => existsSync(join(directory, 'archive', 'checkpoint')));
+    }).finally(etcd.close);
+  },
+);

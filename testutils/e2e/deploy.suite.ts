@@ -1,0 +1,58 @@
+// Checks for every deployment: each command and flag must exist, and each secret must reach only
+// the services that need it.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { run } from '../../cmd/main.ts';
+import { type Workload } from './harness/deployment.ts';
+import { captureOutput } from '../fixtures/capture-output.ts';
+import { type Test } from '../fixtures/prerequisites.ts';
+import { ROOT } from '../project/sources.ts';
+
+export function read(name: string): string {
+  return readFileSync(join(ROOT, 'deploy', name), 'utf8');
+}
+
+/** The options of a command, read from its help. */
+export async function optionsOf(command: string): Promise<ReadonlySet<string>> {
+  const help = await captureOutput(async () =>
+    expect(await run([...command.split(' '), '--help'])).toBeUndefined(),
+  );
+  expect(help).toMatch(`qed ${command}\n`);
+  return new Set(Array.from(help.matchAll(/--([\w-]+)/g), ([, name]) => name!));
+}
+
+const commandOf = ({ args }: Workload): string => args.slice(0, args[0] === 'agent' ? 2 : 1).join(' ');
+
+export function testDeployment(its: Test, parts: () => readonly Workload[]): void {
+  its('runs three nodes, a store and the three agents, with options that exist', async () => {
+    const found = parts();
+    expect(found.map(commandOf).sort()).toEqual([
+      ...['agent auditor', 'agent monitor', 'agent publisher'],
+      ...['start', 'start', 'start', 'store'],
+    ]);
+    const known = new Map<string, ReadonlySet<string>>();
+    for (const one of found) {
+      const command = commandOf(one);
+      if (!known.has(command)) known.set(command, await optionsOf(command));
+      const flags = one.args.filter((word) => word.startsWith('--')).map((word) => word.slice(2));
+      const variables = Object.keys(one.env).map((name) => name.slice(4).toLowerCase().replaceAll('_', '-'));
+      const unknown = [...flags, ...variables].filter((name) => !known.get(command)!.has(name));
+      expect([one.name, unknown]).toEqual([one.name, []]);
+      expect(flags.length).toBeGreaterThan(2);
+    }
+  });
+
+  its('exposes log secrets only to nodes, and the store key only to other services', () => {
+    for (const one of parts()) {
+      const secrets = Object.values(one.env).filter((value) => /^\$QED_\w+_KEY$/.test(value));
+      const isNode = commandOf(one) === 'start';
+      const readKey = commandOf(one) === 'agent auditor' ? ['$QED_AUDITOR_KEY'] : [];
+      expect([one.name, secrets]).toEqual([
+        one.name,
+        [isNode ? '$QED_API_KEY' : '$QED_STORE_KEY', ...readKey],
+      ]);
+      const isPrivate = (file: string): boolean => !file.endsWith('.pub');
+      expect([one.name, one.keyFiles.filter(isPrivate).length]).toEqual([one.name, isNode ? 1 : 0]);
+    }
+  });
+}

@@ -1,0 +1,145 @@
+// Runs the offline verifier from file:// in a real browser, on honest and doctored files.
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { createClient, type Client } from '../../src/client/client.ts';
+import { type ExportOptions } from '../../src/client/export.ts';
+import { formatMembershipBundle } from '../../src/client/saved-proof.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { ROOT } from '../project/sources.ts';
+import { signedLog } from '../fixtures/signed-log.ts';
+import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
+import { digestOf } from '../reference/balloon.ts';
+import { withPageAt } from './browser.ts';
+import { collectPageErrors, describeInBrowser, findA11yViolations, builtConsole } from './pages.ts';
+
+const HOSTILE = '<img src=x onerror=alert(1)>';
+const FAILED = 'Verification failed: do not trust this file';
+
+async function exported(client: Client, options: ExportOptions): Promise<string> {
+  let text = '';
+  for await (const part of client.export(options)) text += part;
+  return text;
+}
+
+describeInBrowser((browserPath) => {
+  it('verifies files without a network, against only the key of the user', () =>
+    withTestServer(
+      async ({ url, vkey }) => {
+        const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+        await client.add('plain');
+        await client.addBulk(['alice pays 10', 'bob pays 20', 'alice pays 30', HOSTILE], {
+          tenant: 'acme',
+          labels: [['alice', 'pay'], ['bob', 'pay'], ['alice', 'pay'], [HOSTILE]],
+        });
+        const selection = { tenant: 'acme', label: [['alice'], ['pay']], from: new Date(1e12) };
+        const honest = await exported(client, selection);
+        const limited = client.find(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
+        for await (const event of limited) expect(event.text).toBe(HOSTILE);
+        const proof = JSON.stringify(formatMembershipBundle(await client.membership('plain'), vkey));
+        await client.add('\ufffd', { labels: ['odd'] });
+        const replacement = client.find('odd', { keepProof: true });
+        for await (const event of replacement) expect(event.text).toBe('\ufffd');
+        const address = pathToFileURL(join(ROOT, 'dist/web/verifier.html')).href;
+
+        await withPageAt(browserPath, 'about:blank', async (page) => {
+          const errors = collectPageErrors(page, address);
+          await page.goto(address);
+          const result = page.locator('[aria-live]');
+          let files = 0;
+          async function choose(text: string | Buffer): Promise<void> {
+            const name = `file-${++files}`;
+            await page
+              .getByLabel(/file here, or choose one$/)
+              .setInputFiles({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
+            await page.getByText(name).first().waitFor();
+          }
+          async function expectTitle(title: string): Promise<string> {
+            await result.locator('strong', { hasText: title }).waitFor();
+            expect(await page.locator('.note.good').count()).toBe(title.startsWith('Verified') ? 1 : 0);
+            return result.innerText();
+          }
+          async function compare(fields: Readonly<Record<string, string>>): Promise<void> {
+            for (const [name, value] of Object.entries(fields))
+              await page.locator(`[name=${name}]`).fill(value);
+            await page.getByRole('button', { name: 'Compare' }).click();
+          }
+          const key = page.getByLabel('Log key or policy');
+
+          await choose(honest);
+          await expectTitle('Not verified yet');
+          expect(await page.locator('body').innerText()).not.toContain(vkey);
+          await key.fill(signedLog([[digestOf('a')]], { seed: 2, origin: 'example.org/log' }).signer.vkey);
+          await expectTitle(FAILED);
+          expect(await findA11yViolations(page)).toEqual([]);
+          await key.fill(vkey);
+          expect(await expectTitle('Verified: 2 events')).toMatch(
+            /Query\s+"alice" AND "pay"\s+Tenant\s+ID \w+\. The file calls it "acme"[^]*at or after 2001-09-09 01:46:40.000 UTC/,
+          );
+          await page.getByText('Compare with the query').click();
+          expect(await findA11yViolations(page)).toEqual([]);
+
+          const tenantKey = encodeHex((await client.tenantKey('acme')).key);
+          await compare({ labels: 'bob\npay', tenant: 'acme', tenantKey });
+          await expectTitle(FAILED);
+          await compare({ labels: 'alice\npay' });
+          expect(await expectTitle('Verified: 2 events')).toContain('confirmed by your tenant key');
+          await page.getByRole('button', { name: 'Clear' }).click();
+
+          const odd = JSON.stringify(await replacement.proof());
+          await choose(odd);
+          await expectTitle('Verified: 1 event');
+          const bytes = Buffer.from(odd).toString('latin1');
+          await choose(Buffer.from(bytes.replaceAll('\xef\xbf\xbd', '\xe9'), 'latin1'));
+          await expectTitle(FAILED);
+
+          const doctored = [
+            honest.replace('pays 10', 'pays 11'),
+            honest.slice(honest.indexOf('\n') + 1),
+            honest.slice(0, honest.indexOf('\n') + 1),
+            honest.replace('"labels":[["alice"],["pay"]]', '"labels":[["pay"]]'),
+            proof.replaceAll('"version":0', '"version":1'),
+          ];
+          for (const text of doctored) {
+            expect([honest, proof]).not.toContain(text);
+            await choose(text);
+            await expectTitle(FAILED);
+          }
+          const saved = JSON.stringify(await limited.proof());
+          await choose(saved);
+          expect(await expectTitle('Verified: 1 event')).toMatch(/Only the newest 1[^]*<img src=x/);
+          const withheld = JSON.parse(saved) as { pages: { response: { events: object[] } }[] };
+          const { response } = withheld.pages[0]!;
+          response.events = [
+            { ...response.events[0], event: undefined, labels: undefined, tenant: undefined },
+          ];
+          await choose(JSON.stringify(withheld));
+          await expectTitle('Verification is incomplete');
+          await choose('Version,Time\r\n');
+          await expectTitle('The file could not be verified');
+
+          await choose(await exported(client, { format: 'csv' }));
+          expect(await expectTitle('Verified: 7 events')).toContain('Every entry of the log');
+          await choose(proof);
+          await expectTitle('Verified: Logged at version 0');
+          await compare({ event: 'other' });
+          await expectTitle(FAILED);
+          await compare({ event: 'plain' });
+          await expectTitle('Verified: Logged at version 0');
+          await key.fill(`log ${vkey}\nquorum none\n`);
+          await expectTitle('Verified: Logged at version 0');
+          await key.fill('quorum none\n');
+          await expectTitle('Not verified yet');
+          expect(errors).toEqual([]);
+
+          // The policy in the file also applies when a node serves it.
+          for (const place of [address, `${url}/verifier.html`]) {
+            await page.goto(place);
+            await key.waitFor();
+            const probe = `fetch('${url}/info', { mode: 'no-cors' }).then(() => 'sent', () => 'blocked')`;
+            expect(await page.evaluate(probe)).toBe('blocked');
+          }
+        });
+      },
+      { storeEvents: true, now: Date.now, console: builtConsole() },
+    ));
+});
