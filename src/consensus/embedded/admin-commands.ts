@@ -65,7 +65,8 @@ const TIMEOUT_ELECTIONS = 4;
 export function createAdminCommands(options: AdminCommandsOptions): AdminCommands {
   const { driver, memberState, electionTicks, isConnected } = options;
   const timeoutTicks = TIMEOUT_ELECTIONS * electionTicks;
-  let promotedAt = 0;
+  /** The last proposed promotion. It blocks others until it is applied or times out. */
+  let promotion = { id: 0, timesOutAt: 0 };
 
   // --- forwarding
 
@@ -260,8 +261,9 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   function promote(): void {
-    if (!driver.isLeader || driver.ticks < promotedAt) return;
+    if (!driver.isLeader) return;
     const { membership, progress, hardState } = driver.status;
+    if (membership.learners.includes(promotion.id) && driver.ticks < promotion.timesOutAt) return;
     const ready = membership.learners.find((id) => {
       const member = progress.get(id);
       return (
@@ -271,7 +273,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
       );
     });
     if (ready === undefined) return;
-    promotedAt = driver.ticks + electionTicks;
+    promotion = { id: ready, timesOutAt: driver.ticks + electionTicks };
     driver.proposeChange({ transition: 'auto', changes: [{ type: 'voter', id: ready }], context: noBytes });
   }
 

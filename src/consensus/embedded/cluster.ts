@@ -60,6 +60,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   /** The newest member table that a peer has reported. */
   let reported = emptyTable;
   let closing: Promise<void> | undefined;
+  /** Ends the leadership transfer of a closing node once no peer is left to take over. */
+  const alone = new AbortController();
 
   const log = await openLog({
     ...options,
@@ -77,6 +79,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       isConnected,
     },
     onTick() {
+      if (closing && !known().some(({ id }) => isConnected(id))) alone.abort();
       commands.promote();
       announce();
       if (driver.ticks % pingTicks !== 0) return;
@@ -200,7 +203,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   async function close(): Promise<void> {
     // Transfer leadership first to avoid downtime. On failure, the peers hold an election.
-    await resign().catch(() => undefined);
+    await resign(alone.signal).catch(() => undefined);
     await log.close();
     await transport?.close();
   }

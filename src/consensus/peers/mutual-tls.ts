@@ -2,7 +2,13 @@
 // node key. There is no CA: TLS proves possession of the key, which is compared with the pinned
 // one.
 import { type KeyObject } from 'node:crypto';
-import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import {
+  connect,
+  createSecureContext,
+  type ConnectionOptions,
+  type SecureContext,
+  type TLSSocket,
+} from 'node:tls';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { QedError } from '../../base/errors.ts';
@@ -16,14 +22,17 @@ export const FORMAT_MISMATCH = `the peer does not support format ${FORMAT_VERSIO
 export interface Credentials {
   readonly cert: string;
   readonly key: string;
+  /** Shared by outgoing connections, because parsing the key costs more than a handshake. */
+  readonly secureContext: SecureContext;
 }
 
 /** The certificate never expires. A key becomes invalid when its node leaves the membership. */
 export function createCredentials(nodeKey: KeyObject): Credentials {
-  return {
+  const pem = {
     cert: selfSigned(nodeKey, `qed node ${encodeHex(publicKeyOf(nodeKey)).slice(0, 16)}`),
     key: nodeKey.export({ format: 'pem', type: 'pkcs8' }).toString(),
   };
+  return { ...pem, secureContext: createSecureContext(tlsOptions(pem)) };
 }
 
 /** The peer's authenticated Ed25519 key, or undefined if it presented none. */
@@ -44,7 +53,7 @@ export interface Target {
  * TLS settings for both sides. The certificate chain is not checked, because there is none:
  * `keyOfPeer` takes its place.
  */
-export function tlsOptions({ cert, key }: Credentials) {
+export function tlsOptions({ cert, key }: Pick<Credentials, 'cert' | 'key'>) {
   return {
     cert,
     key,
@@ -61,7 +70,8 @@ export function connectTo(
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<TLSSocket> {
   const { host, port } = parseAddress(raftAddr);
-  const options: ConnectionOptions = { host, port, ...tlsOptions(credentials) };
+  const { secureContext } = credentials;
+  const options: ConnectionOptions = { host, port, secureContext, ...tlsOptions(credentials) };
   return new Promise((resolve, reject) => {
     const socket = connect(options);
     const fail = (reason: string, cause?: unknown): void => {
