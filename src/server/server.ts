@@ -48,6 +48,8 @@ export interface ServerOptions extends Omit<
   readonly gossip?: GossipConfig | undefined;
   /** Outside witnesses. A quorum of them must cosign a checkpoint before it is published. */
   readonly witnesses?: WitnessConfig | undefined;
+  /** A fixed interval between publications. By default it adapts to the load. */
+  readonly publishIntervalMs?: number | undefined;
   /** Stores and mirrors queried for newer checkpoints before the node signs anything. */
   readonly mirrors?: readonly Mirror[] | undefined;
   /** The archive. It is also queried before the node signs anything. */

@@ -55,8 +55,9 @@ export interface OutboxOptions {
   readonly onFailure: (error: unknown) => void;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Initial interval between publications. Grows under sustained load. */
+  /** Initial interval between publications. Grows to `busyCadenceMs` under sustained load. */
   readonly cadenceMs?: number | undefined;
+  readonly busyCadenceMs?: number | undefined;
   /** After this time without a publication, the last one is repeated. */
   readonly repeatMs?: number;
   /** Time to wait after a failure. */
@@ -192,7 +193,7 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
   /** Doubles the interval after each consecutive new publication. */
   function nextBackoff(): Pause {
     const pause = fixedPause(pauseMs);
-    pauseMs = Math.max(cadenceMs, Math.min(2 * pauseMs, BUSY_CADENCE_MS));
+    pauseMs = Math.max(cadenceMs, Math.min(2 * pauseMs, options.busyCadenceMs ?? BUSY_CADENCE_MS));
     return pause;
   }
 

@@ -50,6 +50,8 @@ export interface PublishingOptions {
   readonly witnesses?: WitnessConfig | undefined;
   /** The gossip that `join` will be called for later. */
   readonly gossip?: GossipConfig | undefined;
+  /** A fixed interval between publications. By default it adapts to the load. */
+  readonly publishIntervalMs?: number | undefined;
   /** Stores and mirrors to query before signing. */
   readonly mirrors?: readonly Mirror[] | undefined;
 }
@@ -174,7 +176,8 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     fetchPublished,
     onFailure: throttle((error) => logger.error({ err: error }, 'cannot publish a snapshot; retrying')),
     now: () => performance.now(),
-    cadenceMs: hasExternalWitnesses ? WITNESSED_CADENCE_MS : undefined,
+    cadenceMs: options.publishIntervalMs ?? (hasExternalWitnesses ? WITNESSED_CADENCE_MS : undefined),
+    busyCadenceMs: options.publishIntervalMs,
   });
   registerOutboxMetrics(metrics.registry, outbox);
   node.checkpoints.startHandshakes(publishedBy(node, outbox));

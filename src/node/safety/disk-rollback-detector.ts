@@ -45,9 +45,9 @@ export interface HandshakeProgress {
  */
 export const TIMEOUT_MS = 3_000;
 
-export function mayParticipate({ peers, met, waitedMs }: HandshakeProgress): boolean {
+export function mayParticipate({ peers, met, waitedMs }: HandshakeProgress, timeoutMs = TIMEOUT_MS): boolean {
   if (met === peers) return true;
-  return waitedMs >= TIMEOUT_MS && (met + 1) * 2 > peers + 1;
+  return waitedMs >= timeoutMs && (met + 1) * 2 > peers + 1;
 }
 
 /** Persistent handshake counters. */
@@ -78,6 +78,7 @@ export interface RollbackDetectorOptions {
   readonly onLacking: (nodeId: string) => void;
   readonly onRollback: (error: QedError) => void;
   readonly everyMs?: number | undefined;
+  readonly timeoutMs?: number | undefined;
 }
 
 export interface RollbackDetector {
@@ -100,7 +101,7 @@ const COMPARE_MS = 500;
 const LIMITS = { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true } as const;
 
 export function createRollbackDetector(options: RollbackDetectorOptions): RollbackDetector {
-  const { log, book = memoryCounters(), isNew = true, everyMs = EVERY_MS } = options;
+  const { log, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
   const { sent, received } = book;
   const stop = new AbortController();
   // Each handshake listens until its timeout.
@@ -195,7 +196,8 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
       // Time out so that an unresponsive peer does not block the others.
       await Promise.race([Promise.all(round), pause(RETRY_MS)]);
       const waitedMs = performance.now() - from;
-      isAdmitted = !isOver() && mayParticipate({ peers: peers.length, met: responded.size, waitedMs });
+      isAdmitted =
+        !isOver() && mayParticipate({ peers: peers.length, met: responded.size, waitedMs }, timeoutMs);
       if (!isAdmitted) await pause(RETRY_MS);
     }
   }

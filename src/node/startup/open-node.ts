@@ -84,6 +84,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly tracePath?: string | undefined;
   /** Interval between rollback handshakes with each peer. */
   readonly handshakeIntervalMs?: number | undefined;
+  /** How long a restarted node waits for the handshakes of peers that are down. */
+  readonly handshakeTimeoutMs?: number | undefined;
 }
 
 /** Loaded only when it is needed, because most nodes start faster without it. */
@@ -167,6 +169,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       book: await openHandshakeCounters(opener.folder, nodeDisk),
       isNew: opener.isNew,
       everyMs: options.handshakeIntervalMs,
+      timeoutMs: options.handshakeTimeoutMs,
     };
     const tracing =
       options.tracePath === undefined
