@@ -5,14 +5,15 @@ import { addAuditor } from './agent/auditor.ts';
 import { addMonitor } from './agent/monitor.ts';
 import { addPublisher } from './agent/publisher.ts';
 import { addStatus } from './agent/status.ts';
+import { type ProcessContext } from './cli/process-context.ts';
 
-export function addAgent(main: Argv): Argv {
+export function addAgent(main: Argv, context: ProcessContext): Argv {
   return main.command('agent', 'Run a verification agent, or show its status', (agent) => {
     agent.options(alertsOption);
     addMonitor(agent);
     addPublisher(agent);
     addAuditor(agent);
-    addStatus(agent);
+    addStatus(agent, context);
     return agent.demandCommand(1);
   });
 }

@@ -498,10 +498,10 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
     expect(coverage.size).toBe(FROM);
   });
 
-  it('is proven for a log that signs once in 30,000 events', async () => {
-    const counts = [3, 5, 10_000, 10_000, 9_992];
+  it('is proven for a log that signs once in more than a segment', async () => {
+    const counts = [3, 5, 8_200, 8_200];
     const lying = signedLog(batches(counts), { tree: new ForgedHyperTree(forgeries.omission(3)) });
-    const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) }, size: 30_000 });
+    const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) }, size: 16_408 });
     await start(at);
     expect(conclusive(await raised(at, 'tampering'))).toBe('false-batch');
   });

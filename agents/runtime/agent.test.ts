@@ -11,7 +11,6 @@ import { singleKey } from '../../src/http/auth.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { startMembership } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
-import { qedProcesses } from '../../testutils/e2e/harness/processes.ts';
 import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
 import { type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -23,12 +22,12 @@ import { openAgent, type Agent, type AgentOptions } from './agent.ts';
 import { type AlertInput } from './alerts/alerts.ts';
 import { openEvidence } from './alerts/evidence-files.ts';
 import { serveStore } from '../store/serve.ts';
+import { addAgent } from '../../cmd/agent.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
 
 const log = logOf(1).trust.log;
-const { start, killAll } = qedProcesses();
 const opened: (() => Promise<void> | void)[] = [];
 async function closeAll(): Promise<void> {
-  await killAll();
   for (const close of opened.splice(0).reverse()) await close();
 }
 afterEach(closeAll);
@@ -178,11 +177,8 @@ async function listener(directory: string): Promise<void> {
   const evidence = join(directory, 'evidence');
   const health = async ({ metricsAddr }: Agent): Promise<number> =>
     (await fetch(`http://${metricsAddr}/healthcheck`)).status;
-  async function exitCode({ metricsAddr }: Agent): Promise<number | undefined> {
-    const status = start(`agent status --agent-endpoint ${metricsAddr}`);
-    await until('the status', () => !status.isRunning());
-    return status.exitCode();
-  }
+  const exitCode = async ({ metricsAddr }: Agent): Promise<number> =>
+    (await runCommand(addAgent, ['agent', 'status', '--agent-endpoint', metricsAddr])).exitCode;
 
   const unknowing = await agentOf({});
   expect([await health(unknowing), await exitCode(unknowing)]).toEqual([503, 2]);

@@ -7,6 +7,7 @@ import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
 
 /** Default metrics addresses of the auditor, monitor and publisher. */
 const DEFAULT_ENDPOINTS = ['127.0.0.1:18100', '127.0.0.1:18200', '127.0.0.1:18300'];
@@ -34,7 +35,7 @@ function build(command: Argv) {
     );
 }
 
-export function addStatus(agent: Argv): Argv {
+export function addStatus(agent: Argv, context: ProcessContext): Argv {
   return agent.command('status', 'Show the verification progress and lag of agents', build, async (flags) => {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
@@ -44,21 +45,21 @@ export function addStatus(agent: Argv): Argv {
       try {
         const response = await httpRequest(`${url}/status`, { timeoutMs: REQUEST_TIMEOUT_MS });
         const status: unknown = JSON.parse(decodeUtf8(response.bytes) ?? '');
-        console.log(flags.json === true ? JSON.stringify(status, undefined, 2) : describe(url, status));
+        context.out(flags.json === true ? JSON.stringify(status, undefined, 2) : describe(url, status));
         found.push(textOf(entriesOf(status).get('health')));
       } catch (error) {
         const cause = error instanceof QedError ? (error.cause ?? error) : error;
         // An agent that listens but does not respond may hold evidence.
         if (given.length === 0 && fieldOf(cause, 'code') === 'ECONNREFUSED') continue;
         found.push('silent');
-        console.error(`${url}: cannot reach an agent: ${reasonOf(cause)}`);
+        context.err(`${url}: cannot reach an agent: ${reasonOf(cause)}`);
       }
     }
     if (found.length === 0)
-      console.error(
+      context.err(
         `cannot reach an agent at ${DEFAULT_ENDPOINTS.join(', ')}; specify one with --agent-endpoint`,
       );
-    process.exitCode = exitCodeOf(found);
+    context.exit(exitCodeOf(found));
   });
 }
 

@@ -62,9 +62,10 @@ it('neither loses nor duplicates snapshots when killed', () =>
 it('delivers each append to the store within a second when started out of order', () =>
   withTempDir(async (directory) => {
     const ports = new Set<number>();
-    while (ports.size < 10) ports.add(await freePort());
+    while (ports.size < 11) ports.add(await freePort());
     const addresses = Array.from(ports, (port) => `127.0.0.1:${port}`);
-    const [http, mgmt, metrics, gossip, store, storeMetrics, bind, hub, hubMetrics, agentMetrics] = addresses;
+    const [http, mgmt, metrics, gossip, store, storeMetrics, bind, hub, hubMetrics, agentMetrics, raft] =
+      addresses;
     start(`agent --alertsUrls http://${store} publisher -k my-key --bind ${bind} --join ${hub}
       --endpoints http://${store} --node publisher0 -l info --metrics-addr ${agentMetrics}`);
     // Another agent stands in for the auditor. It joins itself and alone has the log's URL.
@@ -73,7 +74,7 @@ it('delivers each append to the store within a second when started out of order'
     );
     start(`notifierstore --http-addr ${store} --metrics-addr ${storeMetrics}`);
     start(`start -k my-key -p ${directory}/data --raftpath ${directory}/raft -l error
-      --http-addr ${http} --mgmt-addr ${mgmt} --metrics-addr ${metrics} --gossip-addr ${gossip}`);
+      --http-addr ${http} --mgmt-addr ${mgmt} --metrics-addr ${metrics} --gossip-addr ${gossip} --raft-addr ${raft}`);
     const isReady = ({ log, gossip: { peers } }: Status): boolean =>
       log?.how === 'first heard from a joined member' && peers.length === 2;
     await waitForResponse(`http://${agentMetrics}/status`, isStatus(isReady));
