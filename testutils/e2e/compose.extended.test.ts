@@ -1,7 +1,6 @@
 // Runs the compose.yaml services as local processes: a node bootstraps the log, agents discover it,
 // alerts reach the store, and every metric used by rules and panels exists. `npm run chaos
 // runbooks` runs all three nodes and the chart's pods.
-import { join } from 'node:path';
 import { z } from 'zod';
 import { readCompose, runWorkloads, type RunningWorkload } from './harness/deployment.ts';
 import { namedMetrics } from './harness/monitoring.ts';

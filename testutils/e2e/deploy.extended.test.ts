@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { run } from '../../cmd/main.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { ROOT } from '../project/sources.ts';
 

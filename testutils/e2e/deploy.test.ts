@@ -1,7 +1,6 @@
 // Validates the files in deploy/, as far as that needs no other program.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parse } from 'yaml';
 import { readCompose } from './harness/deployment.ts';
 import { readRules } from './harness/monitoring.ts';
 import { ROOT } from '../project/sources.ts';

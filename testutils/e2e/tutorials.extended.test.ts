@@ -47,7 +47,8 @@ itUnless(noObjectStore)('archives to object storage, and starts a new node from 
     const setup = Object.entries(env).map(([name, value]) => `export ${name}=${value}`);
     const commands = `
       qed generate keypair -o key.pem
-      qed start -k my-key -y key.pem -p node0 --raft-addr :8500 --mgmt-addr :8700 --archive s3://bucket/log &
+      qed start -k my-key -y key.pem -p node0 --raft-addr :8500 --mgmt-addr :8700 \\
+        --archive s3://bucket/log --archive-every 0.1 &
       qed client add -k my-key --event archived
       until [ -s ${directory}/log/checkpoint ]; do kill -0 $!; sleep 0.1; done
       qed start -k my-key -y key.pem -p node1 --node-id node1 --http-addr :8081 --raft-addr :9001 \\
