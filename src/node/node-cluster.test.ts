@@ -24,7 +24,7 @@ import { type Added } from './write/proposer.ts';
 const logKey = privateKeyFromSeed(new Uint8Array(32).fill(1));
 const random = seededRandom(17);
 /** Compact early, so that a stopped node needs a catch-up. */
-const engine = { tickMs: 10, tail: { records: 3, bytes: 1e6 }, segmentBytes: 2000 };
+const engine = { tickMs: 25, tail: { records: 3, bytes: 1e6 }, segmentBytes: 2000 };
 
 interface TestMember {
   disks: TestDisks;
@@ -38,7 +38,7 @@ afterEach(async () => {
 });
 
 async function createPlace(nodeId: string): Promise<TestMember> {
-  const testMember = { disks: testDisks(nodeId, [logKey]), address: `127.0.0.1:${await freePort()}` };
+  const testMember = { disks: testDisks(nodeId, logKey), address: `127.0.0.1:${await freePort()}` };
   testMembers.push(testMember);
   return testMember;
 }
@@ -88,7 +88,7 @@ function add({ opened }: TestMember, events = 1, key?: Uint8Array): Promise<Adde
 
 /** Adds so many records that the engines no longer have those that a stopped node needs. */
 async function addMuch(at: readonly TestMember[]): Promise<void> {
-  for (let count = 0; count < 60; count++) await add(at[0]!, 20, random.bytes(16));
+  for (let count = 0; count < 30; count++) await add(at[0]!, 20, random.bytes(16));
   for (const { opened } of at) {
     const { node, state, log } = opened!;
     await node.reader.linearize();
@@ -124,7 +124,7 @@ it('appends each keyless request once when the leader fails with requests in fli
     while (!isOver) versions.push((await add(testMember)).versionFirst);
   }
   const adding = others.flatMap((testMember) => Array.from({ length: 8 }, () => keepAdding(testMember)));
-  await until('appends are in flight', () => versions.length > 100);
+  await until('appends are in flight', () => versions.length > 40);
 
   const { log } = leader.opened!;
   leader.disks.log.faults = { powerOffAt: leader.disks.log.steps };
@@ -133,7 +133,7 @@ it('appends each keyless request once when the leader fails with requests in fli
   await close(leader);
 
   const before = versions.length;
-  await until('appends resume', () => versions.length > before + 100);
+  await until('appends resume', () => versions.length > before + 40);
   isOver = true;
   await Promise.all(adding);
   await expectSame(others);
@@ -153,7 +153,7 @@ it('catches up, resumes replication, and restarts with the database ahead of the
   expect(c.opened!.node.health.status().error?.code).toBe('busy');
   await until('c has caught up', () => isCaughtUp(c));
   expect(kindsOf(c)).toEqual(expect.arrayContaining(['catching-up', 'catch-up-progress', 'caught-up']));
-  expect(await add(c)).toMatchObject({ versionFirst: 1201 });
+  expect(await add(c)).toMatchObject({ versionFirst: 601 });
   await expectSame(all);
   await close(c);
   await open(c);

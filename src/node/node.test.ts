@@ -26,7 +26,6 @@ import { type Node } from './node.ts';
 import { openNode, type OpenNodeOptions } from './startup/open-node.ts';
 import { FEATURES } from '../features/index.ts';
 import { TABLES } from '../features/tables.ts';
-import { itUnless, optional } from '../../testutils/fixtures/prerequisites.ts';
 
 const trustIn = (node: Node) => ({ log: parseVkey(node.identity.signer.vkey) });
 
@@ -427,15 +426,11 @@ describe('on a real directory', () => {
       await withNode(path, {}, (node) => checkReceipts(node, [receipt]));
     }));
 
-  // The test makes no sense for root, who may write everywhere.
-  itUnless(process.getuid?.() === 0 && optional('root ignores permissions'))(
-    'reports a missing write permission',
-    () =>
-      withTempDir(async (path) => {
-        mkdirSync(join(path, 'data'), { mode: 0o500 });
-        expect(await codeOfPromise(open(join(path, 'data')))).toBe('store-failed');
-      }),
-  );
+  it('reports a data directory that cannot be created', () =>
+    withTempDir(async (path) => {
+      await writeFile(join(path, 'file'), '');
+      expect(await codeOfPromise(open(join(path, 'file', 'data')))).toBe('store-failed');
+    }));
 
   it('does not bootstrap again after an earlier run or a join attempt', () =>
     withTempDir(async (path) => {

@@ -1,8 +1,11 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
 import { cpSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { z } from 'zod';
 import {
   add,
+  codeOf,
+  probes,
   has,
   isReady,
   OPERATOR_KEY,
@@ -24,7 +27,7 @@ import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 
 function withEtcd(work: (cluster: TestCluster, etcd: TestEtcd, on: Partial<ServerOptions>) => Promise<void>) {
   return withTestCluster(async (cluster) => {
-    const etcd = await openEtcd();
+    const etcd = await openEtcd('--heartbeat-interval=20', '--election-timeout=200');
     try {
       await work(cluster, etcd, { engine: 'etcd', etcd: { endpoints: [etcd.url], prefix: 'qed' } });
     } finally {
@@ -300,5 +303,26 @@ itHere('rejects a recovered node once the recovery of another has replaced its c
     expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
     await untilAdded(await cluster.start('a', lost), 'two');
     expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
+  }),
+);
+
+itHere('an idle node is not ready while etcd is full, and recovers without a restart', () =>
+  withEtcd(async (cluster, etcd, options) => {
+    const { header } = z
+      .object({ header: z.object({ member_id: z.string() }) })
+      .parse(await etcd.call('maintenance/status', {}));
+    const alarm = (action: string) =>
+      etcd.call('maintenance/alarm', { action, alarm: 'NOSPACE', memberID: header.member_id });
+    const a = await cluster.start('a', options);
+    await until('a is ready', () => isReady(a));
+
+    await alarm('ACTIVATE');
+    await until('a detects the alarm', () => codeOf(a) === 'store-full');
+    expect(await probes(a)).toEqual({ livez: 200, readyz: 503, healthcheck: 503, metric: 0 });
+    expect(await add(a, 'rejected')).toEqual({ status: 503, code: 'store-full' });
+
+    await alarm('DEACTIVATE');
+    await until('a recovers', () => isReady(a));
+    expect(await add(a, 'accepted')).toEqual({ status: 201 });
   }),
 );

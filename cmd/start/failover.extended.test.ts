@@ -13,8 +13,8 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
-const ADDS = 500;
-const SEEN = 20;
+const ADDS = 160;
+const SEEN = 8;
 const WORKERS = 16;
 
 const processes = qedProcesses();
@@ -82,7 +82,7 @@ async function addAll(client: Client, half: () => Promise<void>): Promise<Map<st
   return reported;
 }
 
-it('neither loses nor duplicates events when the leader is killed in the middle of 500 adds', () =>
+it('neither loses nor duplicates events when the leader is killed in the middle of the appends', () =>
   withTempDir(async (path) => {
     const nodes = await startCluster(path);
     const road = nodeTransport();

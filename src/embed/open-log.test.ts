@@ -1,4 +1,4 @@
-// The guide's program and recovery from kill -9 are in testutils/e2e/package.extended.test.ts.
+// testutils/e2e/package.extended.test.ts runs the guide's program, and kills it.
 import http from 'node:http';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openLog } from './open-log.ts';
