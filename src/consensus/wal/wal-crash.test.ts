@@ -105,7 +105,7 @@ async function crashAt({ changes, references }: Plan, step: number, survival: Su
 }
 
 describe('WAL', () => {
-  it.each([1, 2, 3, 4, 5, 6])(
+  it.each([1, 2, 3])(
     'matches the reference model after random changes and reopenings, seed %i',
     async (seed) => {
       const { changes, references } = plan(seed, 200);

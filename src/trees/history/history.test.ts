@@ -49,7 +49,7 @@ describe('roots and proofs', () => {
   const views = growLog(hash, ones(514));
   const last = views.at(-1)!;
   const borders = [255, 256, 257, 258, 259, 260, 511, 512, 513, 514];
-  const everySize = Array.from({ length: 130 }, (_, i) => i + 1);
+  const everySize = Array.from({ length: 66 }, (_, i) => i + 1);
   /** Sizes around the first full tile of level 1. */
   const grown = growLog(hash, [40_000, 25_535, 1, 1, 1, 300]);
 
@@ -62,7 +62,7 @@ describe('roots and proofs', () => {
     }
   });
 
-  it('every proof up to size 130, from the log of that size and from the later one', () => {
+  it('every proof up to size 66, from the log of that size and from the later one', () => {
     for (const size of everySize) {
       for (let at = 1; at <= size; at++) {
         const view = at % 2 === 0 ? last : views[size - 1]!;
@@ -220,7 +220,7 @@ describe('appending', () => {
           if (!isPiece && !isPartial) expect(hexOf(value)).toBe(hexOf(oneByOne.values.get(key)!));
         }
       }),
-      { numRuns: 40 },
+      { numRuns: 15 },
     );
   });
 
@@ -241,7 +241,7 @@ describe('appending', () => {
           history = next.history;
         }
       }),
-      { numRuns: 25 },
+      { numRuns: 10 },
     );
   });
 

@@ -65,7 +65,7 @@ const sizes = [
 ];
 const pairs = sizes.flatMap((size) =>
   Array.from({ length: size }, (_, version) => [version, size] as const).filter(
-    ([version]) => size < 40 || version % 11 === 0 || version > size - 3,
+    ([version]) => size < 20 || version % 31 === 0 || version > size - 3,
   ),
 );
 

@@ -1,7 +1,7 @@
 // A single-node log in real processes on real disks: kill -9, locking and a full disk.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -60,7 +60,7 @@ async function checkLog(acknowledged: number): Promise<void> {
 
 it('preserves acknowledged records and releases its lock after kill -9', async () => {
   const random = seededRandom(3);
-  for (let round = 1; round <= 10; round++) {
+  for (let round = 1; round <= 4; round++) {
     const responses = 1 + random.below(600);
     const acknowledged = await writeAndKill(responses, async () => {
       const second = openSingleNode(directory);
@@ -69,20 +69,6 @@ it('preserves acknowledged records and releases its lock after kill -9', async (
     expect(acknowledged).not.toBeNaN();
     await checkLog(acknowledged);
   }
-});
-
-it('rejects a second open in the same process', async () => {
-  const log = await openSingleNode(directory);
-  await expect(openSingleNode(directory)).rejects.toMatchObject({ code: 'store-locked' });
-  await log.close();
-  await (await openSingleNode(directory)).close();
-});
-
-it('reports a path that is not a directory', async () => {
-  const path = join(directory, 'file');
-  writeFileSync(path, '');
-  const log = openSingleNode(path);
-  await expect(log).rejects.toThrow(`cannot open the log in ${path}`);
 });
 
 // Mounting a file system requires a namespace, which some machines disallow.

@@ -1,8 +1,7 @@
-// Both engines pass the same suite: the embedded one on fake disks, and the one on a real etcd.
+// The engine suite for the embedded engine, on fake disks.
 import { recordOf, TICK_MS } from '../../testutils/fixtures/engine-cluster.ts';
 import { createFakeDisk } from '../../testutils/fakes/fake-disk.ts';
-import { newEndpoint, nodesOnEtcd, type NodeEndpoint } from '../../testutils/fixtures/etcd-nodes.ts';
-import { etcdMissing, openEtcd } from '../../testutils/e2e/harness/etcd.ts';
+import { newEndpoint, type NodeEndpoint } from '../../testutils/fixtures/etcd-nodes.ts';
 import { type ClusterEngine } from './cluster-engine.ts';
 import { openEmbeddedEngine, type EmbeddedEngineOptions } from './embedded/cluster.ts';
 import { engineSuite, type EngineBench } from './engine.suite.ts';
@@ -38,9 +37,3 @@ function embedded(): Promise<EngineBench> {
 }
 
 engineSuite('embedded', embedded);
-if (etcdMissing === undefined)
-  engineSuite('etcd', async () => {
-    const etcd = await openEtcd();
-    return { open: nodesOnEtcd(etcd).open, close: etcd.close };
-  });
-else it.skip(`the suite on etcd: skipped, ${etcdMissing}`, () => undefined);

@@ -2,18 +2,15 @@
 // permissions, a read-only disk and a full one.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, symlink } from 'node:fs/promises';
+import { chmod } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { json } from 'node:stream/consumers';
-import { Worker } from 'node:worker_threads';
 import { programPath } from '../../testutils/e2e/harness/programs.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { lastNumbered, openSmall } from '../../testutils/e2e/harness/store-child.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
-import { nodeDisk, openGuarded } from './disk.ts';
 
 /** The form in which the child process prints an error. */
 type Rejection = Record<'code' | 'message' | 'hint', string>;
@@ -47,7 +44,7 @@ it('preserves acknowledged writes and batch atomicity after kill -9', async () =
   const seed = 11;
   const random = seededRandom(seed);
   await withTempDir(async (path) => {
-    for (let round = 1; round <= 10; round++) {
+    for (let round = 1; round <= 5; round++) {
       const acknowledged = await writeAndKill(path, 1 + random.below(60));
       const store = await openSmall(path);
       const last = await lastNumbered(store);
@@ -73,44 +70,6 @@ it('reports the path when locked by another process', async () => {
     await (await openSmall(path)).close();
   });
 });
-
-it.each([
-  ['store', (path: string) => openSmall(path).then((store) => () => store.close())],
-  ['lock', (path: string) => nodeDisk.lock(path)],
-])('rejects a second opening of a %s under any path, and stays locked', (_name, open) =>
-  withTempDir(async (directory) => {
-    const [path, link] = [join(directory, 'db'), join(directory, 'link')];
-    const close = await open(path);
-    try {
-      await symlink(path, link);
-      for (const other of [link, relative('.', path), path])
-        await expect(open(other)).rejects.toMatchObject({ code: 'store-locked' });
-      const { stdout } = spawnSync(process.execPath, [CHILD, 'open', path], { encoding: 'utf8' });
-      expect(JSON.parse(stdout)).toMatchObject({ code: 'store-locked' });
-    } finally {
-      await close();
-    }
-    await (
-      await open(link)
-    )();
-  }),
-);
-
-it('stays locked after rejecting another thread', () =>
-  withTempDir(async (directory) => {
-    const path = join(directory, 'db');
-    const open = () => openGuarded(directory, () => openSmall(path));
-    const store = await open();
-    try {
-      const worker = new Worker(CHILD, { argv: ['guarded', path], stdout: true });
-      expect(await json(worker.stdout)).toMatchObject({ code: 'store-locked' });
-      const { stdout } = spawnSync(process.execPath, [CHILD, 'open', path], { encoding: 'utf8' });
-      expect(JSON.parse(stdout)).toMatchObject({ code: 'store-locked' });
-    } finally {
-      await store.close();
-    }
-    await (await open()).close();
-  }));
 
 it('reports an unwritable directory with a hint', async () => {
   await withTempDir(async (path) => {

@@ -1,0 +1,79 @@
+// Random faults under load. Unlike the simulator, this uses the real transport and timers.
+import {
+  append,
+  crashNode,
+  heal,
+  isolate,
+  leaderOf,
+  startCluster,
+  startNode,
+  stopAll,
+  TICK_MS,
+  toBytes,
+  until,
+  waitForLeader,
+  type TestNode,
+} from '../../../testutils/fixtures/engine-cluster.ts';
+import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
+import { type EmbeddedEngineOptions } from './cluster.ts';
+
+describe('under faults', () => {
+  // Each client waits for its previous record to commit, so the log must preserve that order.
+  // Retries go to any node.
+  it.each([1, 2, 3])('preserves committed records and their order (seed %i)', async (seed) => {
+    const random = seededRandom(seed);
+    const more = { tail: { records: 20, bytes: 1e6 }, segmentBytes: 4000 };
+    const nodes = await startCluster(['a', 'b', 'c'], more);
+    const seen: string[] = [];
+    let isOver = false;
+
+    async function client(name: string): Promise<void> {
+      for (let at = 0; !isOver; at++) {
+        const text = `${name}${at}`;
+        while (!nodes.some(({ records }) => records.includes(text))) {
+          random.pick(nodes).log?.submit(toBytes(text));
+          await new Promise((resolve) => setTimeout(resolve, 2 * TICK_MS));
+        }
+        seen.push(text);
+      }
+    }
+
+    const clients = Promise.all(['x', 'y', 'z'].map(client));
+    for (let round = 0; round < 6; round++) {
+      const count = seen.length;
+      await disturb(nodes, random, more);
+      await until(() => seen.length > count + 12, 'progress');
+      for (const { log, position } of nodes) await log?.compact(position).catch(() => undefined);
+    }
+    isOver = true;
+    heal(nodes);
+    await clients;
+    await append(await waitForLeader(nodes), 'end');
+    await until(() => nodes.every(({ records }) => records.includes('end')));
+    const { records } = nodes[0]!;
+    for (const node of nodes) expect(node.records).toEqual(records);
+    expect([...records].sort()).toEqual([...seen, 'end'].sort());
+    for (const name of ['x', 'y', 'z']) {
+      const own = records.filter((text) => text.startsWith(name)).map((text) => Number(text.slice(1)));
+      expect(own).toEqual([...own.keys()]);
+    }
+    await stopAll(nodes);
+  });
+
+  async function disturb(
+    nodes: readonly TestNode[],
+    random: Random,
+    more: Partial<EmbeddedEngineOptions>,
+  ): Promise<void> {
+    heal(nodes);
+    const node = random.chance(0.6) ? (leaderOf(nodes) ?? random.pick(nodes)) : random.pick(nodes);
+    const kind = random.below(5);
+    if (kind === 0) {
+      await crashNode(node, random);
+      await startNode(node, 'found', more);
+    } else if (kind === 1) isolate(nodes, node);
+    else if (kind === 2) isolate(nodes, node, { cutTo: true, cutFrom: false });
+    else if (kind === 3) isolate(nodes, node, { cutTo: false, cutFrom: true });
+    else await leaderOf(nodes)?.log?.resign();
+  }
+});

@@ -1,0 +1,40 @@
+// Simulates clusters under faults. No seed may violate an invariant, and every mutant must.
+import { find, isDetectedBy, mutants } from './mutants.ts';
+import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
+
+const BATCH = 15;
+const BATCHES = 2;
+/** Every mutant is detected within this many seeds. `npm run chaos sim` runs thousands. */
+const MUTANT_SEEDS = 600;
+
+const outcomes: Outcome[] = [];
+
+describe('a simulated cluster', () => {
+  const firsts = Array.from({ length: BATCHES }, (_, batch) => 1 + batch * BATCH);
+  it.each(firsts)(`preserves its invariants for ${BATCH} seeds from %d`, async (first) => {
+    for (let seed = first; seed < first + BATCH; seed += 1) {
+      const outcome = await simulate(seed);
+      outcomes.push(outcome);
+      if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
+    }
+  });
+
+  it('exercises every kind of event', () => {
+    const sum = sumUp(outcomes);
+    const often = ['elections', 'acknowledged', 'partition', 'cutOneWay', 'skewClock', 'transferLeadership'];
+    const atAll = ['caught up', 'unsynced writes lost', 'store-failed', 'outcome-unknown', 'repeated'];
+    const missing = [
+      ...often.filter((what) => (sum.get(what) ?? 0) < outcomes.length),
+      ...atAll.filter((what) => !sum.has(what)),
+    ];
+    expect(missing).toEqual([]);
+  });
+});
+
+describe('the simulator finds a member that', () => {
+  it.each(mutants.map((mutant) => [mutant.name, mutant] as const))('%s', async (_, mutant) => {
+    expect(
+      (await isDetectedBy(mutant, mutant.seed)) || (await find(mutant, MUTANT_SEEDS)) !== undefined,
+    ).toBe(true);
+  });
+});
