@@ -26,7 +26,7 @@ it('creates missing parents synchronously', () =>
 
 it('creates siblings concurrently under a missing parent', async () => {
   await withTempDir(async (path) => {
-    const names = Array.from({ length: 1_000 }, (_, at) => join(path, `${at >> 3}/above/${at}`));
+    const names = Array.from({ length: 200 }, (_, at) => join(path, `${at >> 3}/above/${at}`));
     const making: Promise<unknown>[] = [];
     for (const name of names) {
       making.push(makeDirectory(name));

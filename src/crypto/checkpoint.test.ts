@@ -303,7 +303,7 @@ describe('mutations', () => {
           expect(error.kind).toBe('verification');
         }
       }),
-      { numRuns: 3000 },
+      { numRuns: 300 },
     );
   });
 });

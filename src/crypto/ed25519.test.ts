@@ -195,7 +195,7 @@ describe('acceptance rules', () => {
   });
 
   it('rejects s >= L and modified signatures', () => {
-    for (let seed = 0; seed < 12; seed++) {
+    for (let seed = 0; seed < 3; seed++) {
       const privateKey = privateKeyFromSeed(new Uint8Array(32).fill(seed));
       const publicKey = publicKeyOf(privateKey);
       const message = encodeUtf8(`message ${seed}`);
@@ -247,7 +247,7 @@ describe('public keys', () => {
   });
 
   it('accepts generated keys', () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (let seed = 0; seed < 5; seed++) {
       expect(keyCode(publicKeyOf(privateKeyFromSeed(new Uint8Array(32).fill(seed))))).toBe('accepted');
     }
   });

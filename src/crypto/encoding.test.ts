@@ -190,7 +190,6 @@ describe('u64', () => {
 });
 
 it('joins more parts than fit on the stack', () => {
-  expect(concatAll(Array.from({ length: 500_000 }, () => bytesOf(7)))).toEqual(
-    new Uint8Array(500_000).fill(7),
-  );
+  const joined = concatAll(new Array<Uint8Array>(500_000).fill(bytesOf(7)));
+  expect(Buffer.alloc(500_000, 7).equals(joined)).toBe(true);
 });

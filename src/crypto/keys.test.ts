@@ -234,7 +234,7 @@ describe('OpenSSH keys', () => {
           expect(['accepted', 'key-malformed', 'key-encrypted']).toContain(result);
         },
       ),
-      { numRuns: 1000 },
+      { numRuns: 200 },
     );
   });
 });

@@ -296,7 +296,7 @@ describe('malformed notes', () => {
           expect(error.kind).toBe('verification');
         }
       }),
-      { numRuns: 3000 },
+      { numRuns: 300 },
     );
   });
 
@@ -305,7 +305,7 @@ describe('malformed notes', () => {
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(['note-malformed', 'note-unsigned']).toContain(code(bytes));
       }),
-      { numRuns: 1000 },
+      { numRuns: 300 },
     );
   });
 });

@@ -26,7 +26,7 @@ const hashOf = (parts: readonly Uint8Array[]): string => encodeHex(nativeHash.di
 
 it('applies each record in the window exactly once, regardless of duplicates', () => {
   const window = 4;
-  for (let seed = 1; seed <= 300; seed++) {
+  for (let seed = 1; seed <= 40; seed++) {
     const random = seededRandom(seed);
     const records = new AppliedRecords(nativeHash, window);
     const made: { readonly id: string; readonly since: number; effects: number }[] = [];

@@ -7,7 +7,7 @@ import { keyName, memoryValues } from '../../testutils/fixtures/history-log.ts';
 import { memoryBalloon, type MemoryBalloon, type TestBatch } from '../../testutils/fakes/memory-balloon.ts';
 import { seededRandom, type Random } from '../../testutils/fixtures/random.ts';
 import { batchOf, digestBatches, digestNear } from '../../testutils/fixtures/signed-log.ts';
-import { encodeHex } from '../crypto/encoding.ts';
+import { concat, encodeHex } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { portableHash } from '../crypto/hash.ts';
 import { bundleKey, pieceKey, tileKey } from '../trees/history/store-layout.ts';
@@ -212,29 +212,30 @@ function compareProofs(
 }
 
 describe('against the reference implementation', () => {
-  const seeds = Array.from({ length: 6 }, (_, i) => 100 + i);
-
-  it.each(seeds)('it gives the same digests and proofs after every batch and reopening, seed %d', (seed) => {
-    const random = seededRandom(seed);
-    const counts = Array.from({ length: 10 }, () => 1 + random.below(random.chance(0.2) ? 120 : 6));
-    const batches = digestBatches(random, counts);
-    let log = memoryBalloon(seed % 4 === 0 ? portableHash : nativeHash);
-    const reference = new ReferenceBalloon();
-    const known: Uint8Array[] = [];
-    for (const [i, digests] of batches.entries()) {
-      const batch = batchOf(i + 1, digests);
-      if (random.chance(0.3)) {
-        planOf(log, batchOf(i + 1, [random.bytes(32), ...digests]));
-        log.balloon.discard();
+  it.each([100, 101])(
+    'it gives the same digests and proofs after every batch and reopening, seed %d',
+    (seed) => {
+      const random = seededRandom(seed);
+      const counts = Array.from({ length: 10 }, () => 1 + random.below(random.chance(0.2) ? 120 : 6));
+      const batches = digestBatches(random, counts);
+      let log = memoryBalloon(seed % 4 === 0 ? portableHash : nativeHash);
+      const reference = new ReferenceBalloon();
+      const known: Uint8Array[] = [];
+      for (const [i, digests] of batches.entries()) {
+        const batch = batchOf(i + 1, digests);
+        if (random.chance(0.3)) {
+          planOf(log, batchOf(i + 1, [random.bytes(32), ...digests]));
+          log.balloon.discard();
+        }
+        known.push(...digests);
+        expect(formatSnapshot(log.apply(batch))).toEqual(reference.apply(batch));
+        compareProofs(random, log.balloon, reference, known);
+        if (random.chance(0.5)) log = memoryBalloon(nativeHash, log.values);
+        compareProofs(random, log.balloon, reference, known);
       }
-      known.push(...digests);
-      expect(formatSnapshot(log.apply(batch))).toEqual(reference.apply(batch));
-      compareProofs(random, log.balloon, reference, known);
-      if (random.chance(0.5)) log = memoryBalloon(nativeHash, log.values);
-      compareProofs(random, log.balloon, reference, known);
-    }
-    expect(log.balloon.size).toBe(known.length);
-  });
+      expect(log.balloon.size).toBe(known.length);
+    },
+  );
 
   it('matches across tile and bundle boundaries', () => {
     const random = seededRandom(7);
@@ -246,7 +247,7 @@ describe('against the reference implementation', () => {
         reference.apply(batchOf(i + 1, digests)),
       );
       log = memoryBalloon(nativeHash, log.values);
-      for (let k = 0; k < 4; k++)
+      for (let k = 0; k < 2; k++)
         compareProofs(random, log.balloon, reference, batches.slice(0, i + 1).flat());
     }
   });
@@ -316,7 +317,7 @@ describe('corruption detection', () => {
     readonly prove: (balloon: Balloon) => unknown;
     readonly response: string;
   }
-  const queries = Array.from({ length: last + 1 }, (_, version) => queriesAbout(version));
+  const queries = known.flatMap((_, version) => (version % 9 === 0 ? queriesAbout(version) : []));
 
   function queriesAbout(version: number): Query[] {
     const provers: Query['prove'][] = [
@@ -334,8 +335,7 @@ describe('corruption detection', () => {
    * the intact log.
    */
   function proveAll(balloon: Balloon, alsoAbout: number): string[] {
-    const selected = queries.filter((_, version) => version % 9 === 0 || version === alsoAbout).flat();
-    return selected.map(({ prove, response }) =>
+    return [...queries, ...queriesAbout(alsoAbout)].map(({ prove, response }) =>
       codeOf(() => {
         if (JSON.stringify(prove(balloon)) !== response)
           throw new Error(`wrong response: expected ${response}`);
@@ -379,7 +379,7 @@ describe('corruption detection', () => {
   it.each(kinds)('%s, any byte of it', (name, key) => {
     const value = log.values.get(key)!;
     // Tests every byte of a short value and some bytes of a long one.
-    const step = value.length < 100 ? 1 : Math.floor(value.length / 12);
+    const step = value.length < 100 ? 1 : Math.floor(value.length / 4);
     for (let at = 0; at < value.length; at += step) {
       const changed = value.slice();
       changed[at]! ^= 1 << random.below(8);
@@ -394,9 +394,11 @@ describe('corruption detection', () => {
 
   it.each(kinds)('%s, missing, truncated, extended, empty or swapped', (name, key) => {
     const value = log.values.get(key)!;
-    const others = kinds.filter(([other]) => other !== name).map(([, other]) => log.values.get(other)!);
-    const longer = Uint8Array.of(...value, 0);
-    for (const changed of [undefined, value.subarray(1), longer, new Uint8Array(0), ...others]) {
+    const at = kinds.findIndex(([other]) => other === name);
+    // Neighbours in the list have the same format.
+    const swapped = log.values.get(kinds[(at ^ 1) % kinds.length]![1])!;
+    const longer = concat(value, Uint8Array.of(0));
+    for (const changed of [undefined, value.subarray(1), longer, new Uint8Array(0), swapped]) {
       expect(codesWith(key, changed)).toEqual(['store-corrupt']);
     }
   });

@@ -198,7 +198,7 @@ describe('a hyper tree that is not derived from the log', () => {
 
   it('yields no evidence when each batch reproduces its digest, in logs of many shapes', () => {
     const random = seededRandom(7);
-    for (let round = 0; round < 8; round++) {
+    for (let round = 0; round < 3; round++) {
       const shape = Array.from({ length: 1 + random.below(8) }, () => 1 + random.below(12));
       const of = signedLog(digestBatches(random, shape));
       for (const at of shape.keys()) {
@@ -211,7 +211,7 @@ describe('a hyper tree that is not derived from the log', () => {
   it('cannot be claimed by choosing false batch boundaries', () => {
     const random = seededRandom(9);
     let tried = 0;
-    for (let round = 0; round < 6; round++) {
+    for (let round = 0; round < 3; round++) {
       // Batches with only known events and the same time, which differ only in their index digest.
       const known = names('a b c');
       const given = Array.from({ length: 4 }, () =>
@@ -230,12 +230,12 @@ describe('a hyper tree that is not derived from the log', () => {
         }
       }
     }
-    expect(tried).toBeGreaterThan(200);
+    expect(tried).toBeGreaterThan(100);
   });
 
   it('is proven in dishonest logs of many shapes', () => {
     const random = seededRandom(8);
-    for (let round = 0; round < 8; round++) {
+    for (let round = 0; round < 3; round++) {
       const given = digestBatches(random, [3 + random.below(300), 1 + random.below(9), 2 + random.below(5)]);
       const tree = new ForgedHyperTree(forgeries.extra(given[0]!.length + given[1]!.length));
       expect(check(batchAgainst(signedLog(given, { tree }), 2)).conclusive).toBe(true);

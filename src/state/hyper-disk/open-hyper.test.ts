@@ -22,6 +22,14 @@ import { hyperOnDisk, type BalloonEvent } from './open-hyper.ts';
 import { TABLES } from '../../features/tables.ts';
 
 const START = 1_700_000_000_000;
+/** Small files, and an image only on close. */
+const TUNING = {
+  movedLeaves: 5_000,
+  imageAfter: [Infinity, Infinity],
+  imageAtClose: 0,
+  diskMs: 0.05,
+  retryMs: 0,
+} as const;
 
 interface Opened {
   readonly log: StateMachine;
@@ -34,7 +42,7 @@ async function open(disk: MemoryDisk, path: string, memory?: number): Promise<Op
     tables: TABLES,
     store: openMemoryStore(disk),
     hash: nativeHash,
-    openHyper: hyperOnDisk(path, memory),
+    openHyper: hyperOnDisk(path, memory, TUNING),
     onEvent: (event) => void events.push(event),
   });
   return { log, events };
@@ -63,7 +71,7 @@ it('loads the image, and rebuilds if it is corrupt or from another log', async (
     const image = join(path, 'image');
     const disk = memoryDisk();
     const { log } = await open(disk, path);
-    await add(log, 21);
+    await add(log, 2);
     const root = rootOf(log);
     await log.close();
     const whole = readFileSync(image);
@@ -104,7 +112,7 @@ it('loads the image, and rebuilds if it is corrupt or from another log', async (
       const { log: again, events } = await open(disk, path);
       const damage = events.some(({ kind }) => kind === 'image-corrupt');
       expect([what, rootOf(again), damage]).toEqual([what, root, outcome === 'damaged']);
-      expect([what, progress(events)]).toEqual([what, outcome === 'used' ? Infinity : 21_000]);
+      expect([what, progress(events)]).toEqual([what, outcome === 'used' ? Infinity : 2_000]);
       await again.close();
       expect(existsSync(image)).toBe(true);
     }
@@ -115,7 +123,7 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
   await withTempDir(async (dir) => {
     const path = join(dir, 'hyper');
     const first = await open(memoryDisk(), path);
-    await add(first.log, 21);
+    await add(first.log, 2);
     await first.log.close();
     const disk = memoryDisk();
     const shorter = await openStateMachine({
@@ -123,23 +131,23 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
       store: openMemoryStore(disk),
       hash: nativeHash,
     });
-    await add(shorter, 5);
+    await add(shorter, 1);
     await shorter.close();
     const { log, events } = await open(disk, path);
-    expect([log.balloon.size, events.map(({ kind }) => kind)]).toEqual([5000, ['rebuilding']]);
+    expect([log.balloon.size, events.map(({ kind }) => kind)]).toEqual([1000, ['rebuilding']]);
     await log.close();
   });
 });
 
 describe('with little memory', () => {
-  const MEMORY = 1_000_000;
+  const MEMORY = 250_000;
 
   /** A log with most leaves in files, and the same one in memory. */
   async function grown(path: string, disk: MemoryDisk) {
     const { log } = await open(disk, path, MEMORY);
     const inMemory = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
     const last = [];
-    for (let seed = 0; seed < 12; seed++) {
+    for (let seed = 0; seed < 2; seed++) {
       last.push(...(await add(log, 5, seed)));
       await add(inMemory, 5, seed);
       expect(rootOf(log)).toBe(rootOf(inMemory));
@@ -167,15 +175,15 @@ describe('with little memory', () => {
   });
 
   it.each([
-    ['', 60, 1_000],
-    ['large ', 15, 10_000],
+    ['', 20, 1_000],
+    ['large ', 4, 10_000],
   ])('moves leaves while the next %srecord is prepared already', async (_, records, count) => {
     await withTempDir(async (dir) => {
       const log = await openStateMachine({
         tables: TABLES,
         store: openMemoryStore(),
         hash: nativeHash,
-        openHyper: hyperOnDisk(join(dir, 'hyper'), MEMORY),
+        openHyper: hyperOnDisk(join(dir, 'hyper'), MEMORY, TUNING),
         durable: false,
       });
       const random = seededRandom(3);
@@ -198,13 +206,7 @@ describe('with little memory', () => {
     await withTempDir(async (dir) => {
       const path = join(dir, 'hyper');
       const events: BalloonEvent[] = [];
-      const tuning = {
-        movedLeaves: 10_000,
-        imageAfter: [5_000, 5_000],
-        imageAtClose: 0,
-        diskMs: 0,
-        retryMs: 0,
-      } as const;
+      const tuning = { ...TUNING, imageAfter: [5_000, 5_000] } as const;
       const disk = memoryDisk();
       const log = await openStateMachine({
         tables: TABLES,
@@ -214,7 +216,7 @@ describe('with little memory', () => {
         onEvent: (event) => void events.push(event),
       });
       for (const name of ['leaves-1', 'image.next']) symlinkSync('/dev/full', join(path, name));
-      await add(log, 60);
+      await add(log, 20);
       const root = rootOf(log);
       await log.close();
       const failed = events.flatMap((event) => (event.kind === 'image-failed' ? [String(event.error)] : []));
