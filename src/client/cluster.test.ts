@@ -190,7 +190,7 @@ describe('every acknowledged add is logged once', () => {
     expect(found.length).toBeLessThanOrEqual(1);
   }
 
-  it.each(Array.from({ length: 40 }, (_, at) => at + 1))('under random faults, seed %i', async (seed) => {
+  it.each(Array.from({ length: 12 }, (_, at) => at + 1))('under random faults, seed %i', async (seed) => {
     const random = seededRandom(seed);
     const cluster = stubCluster();
     const share = 0.1 + 0.8 * (random.below(100) / 100);

@@ -1,8 +1,7 @@
 // Reads of one tenant against an in-memory node.
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
-import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
+import { keyOfSeed, NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { sleep } from '../base/sleep.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
