@@ -5,6 +5,7 @@ import {
   join,
   leaderOf,
   others,
+  recordOf,
   startCluster,
   startNode,
   stopAll,

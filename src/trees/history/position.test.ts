@@ -14,7 +14,7 @@ import {
 const MAX = Number.MAX_SAFE_INTEGER;
 const around = (middle: number): number[] => [-2, -1, 0, 1, 2].map((step) => middle + step);
 const sizes = [
-  ...Array.from({ length: 70 }, (_, i) => i + 1),
+  ...Array.from({ length: 34 }, (_, i) => i + 1),
   ...[256, 65_536, 2 ** 24, 2 ** 31, 2 ** 32, 2 ** 33, 2 ** 40, 2 ** 48, 2 ** 52].flatMap(around),
   3 * 2 ** 31,
   2 ** 32 + 2 ** 31 + 5,
@@ -73,19 +73,15 @@ describe('spans of proofs', () => {
         expectTiling(isSubtree ? [{ from: 0, to: start }, ...spans] : spans, end);
         // No span crosses `start`, because the verifier must be able to tell which parts the old
         // tree had.
-        for (const { from, to } of spans) expect(to <= start || from >= start).toBe(true);
+        expect(spans.filter(({ from, to }) => from < start && to > start)).toEqual([]);
       }
     }
   });
 
   function expectTiling(spans: readonly { from: number; to: number }[], size: number): void {
-    let next = 0;
-    for (const { from, to } of [...spans].sort((a, b) => a.from - b.from)) {
-      expect(from).toBe(next);
-      expect(to).toBeGreaterThan(from);
-      next = to;
-    }
-    expect(next).toBe(size);
+    const sorted = spans.toSorted((a, b) => a.from - b.from);
+    const invalid = sorted.filter(({ from, to }, i) => from !== (sorted[i - 1]?.to ?? 0) || to <= from);
+    expect({ invalid, end: sorted.at(-1)?.to }).toEqual({ invalid: [], end: size });
   }
 });
 

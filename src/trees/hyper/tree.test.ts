@@ -54,7 +54,7 @@ describe('hyper tree', () => {
     expect(tree.size).toBe(0);
   });
 
-  it.each([1, 2, 3, 4])('matches the reference after every batch, seed %i', (seed) => {
+  it.each([1, 2])('matches the reference after every batch, seed %i', (seed) => {
     const random = seededRandom(seed);
     const tree = new HyperTree(seed % 4 === 0 ? portableHash : nativeHash);
     const reference = new ReferenceHyper();

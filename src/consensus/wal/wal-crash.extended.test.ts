@@ -1,0 +1,3 @@
+import { walCrashSuite } from './wal-crash.suite.ts';
+
+walCrashSuite(1);
