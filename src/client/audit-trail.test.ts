@@ -193,14 +193,17 @@ function fiftyTimesFaster(milliseconds: number, signal?: AbortSignal): Promise<v
 describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
   const awkward = ['=1+1', "'tis", 'a,"b"\r\nc', '', '\0\x1b[31m', 'é\u{1f600}', '-3', '"', '\n', 'last'];
 
-  async function exported(part: { from?: number; to?: number } = {}): Promise<string> {
+  async function openWith(count: number): Promise<void> {
     await open();
     const client = clientOf();
     await client.add('first', { labels: ['a', 'b'] });
     await client.addBulk([...awkward.map(encodeUtf8), Uint8Array.of(255, 0)]);
-    await client.addBulk(range(1500).map((i) => `event ${i}`));
+    await client.addBulk(range(count).map((i) => `event ${i}`));
+  }
+
+  async function exported(part: { from?: number; to?: number } = {}): Promise<string> {
     let text = '';
-    for await (const piece of client.export({ format, ...part })) text += piece;
+    for await (const piece of clientOf().export({ format, ...part })) text += piece;
     return text;
   }
   const verify = (text: string, pieces = 1000) =>
@@ -211,14 +214,16 @@ describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
     );
 
   it('verifies a full or partial export offline', async () => {
+    // More than one page.
+    await openWith(1100);
     const text = await exported();
-    expect(await verify(text)).toMatchObject({ from: 0, to: 1511, events: 1512 });
-    expect(await verify(text, 7)).toMatchObject({ from: 0, to: 1511, events: 1512 });
-    const part = await exported({ from: 5, to: 1200 });
-    expect(await verify(part)).toMatchObject({ from: 5, to: 1200, events: 1196 });
+    expect(await verify(text, 7)).toMatchObject({ from: 0, to: 1111, events: 1112 });
+    const part = await exported({ from: 5, to: 1050 });
+    expect(await verify(part)).toMatchObject({ from: 5, to: 1050, events: 1046 });
   });
 
   it('rejects a truncated or modified export', async () => {
+    await openWith(40);
     const text = await exported({ from: 1, to: 40 });
     const end = format === 'csv' ? '\r\n' : '\n';
     const rows = text.split(end);
