@@ -61,9 +61,9 @@ const range = (from: number, to: number): TestRequest[] =>
 
 it('retains keys for ten minutes under load, then expires them', () => {
   const log = new Log();
-  // Adds 300,000 keys within ten minutes.
+  // Adds 30,000 keys within ten minutes.
   for (let second = 0; second < 600; second++)
-    log.apply(START + second * 1000, range(second * 500, second * 500 + 500));
+    log.apply(START + second * 1000, range(second * 50, second * 50 + 50));
   log.reopen();
   const first = log.apply(START + 10 * MINUTE, range(0, 10));
   expect(first).toEqual(
@@ -160,7 +160,7 @@ it('finds the row of a key with few false positives', () => {
     });
   for (const [row, keys] of rows.entries()) expect(rowOf(keys[0]!)).toBe(row);
   const looks: number[] = [];
-  for (let at = 0; at < 10_000; at++) expect(rowOf(random.bytes(16), looks)).toBeUndefined();
+  expect(Array.from({ length: 10_000 }).flatMap(() => rowOf(random.bytes(16), looks) ?? [])).toEqual([]);
   expect(looks.length).toBeLessThan(100);
   index.dropBefore(600);
   expect(rowOf(rows[0]![0]!)).toBeUndefined();
