@@ -52,7 +52,7 @@ function batches(counts: readonly number[], { seed = 1, shared = 0 } = {}): Uint
   );
 }
 
-const COUNTS = [1, 1, 2, 4, 3, 5, 300, 1, 20, 7, 64, 1, 1, 600, 2];
+const COUNTS = [1, 1, 2, 4, 3, 5, 40, 1, 20, 7, 64, 1, 1, 120, 2];
 const log = signedLog(batches(COUNTS, { shared: 99 }));
 const ends = log.snapshots.map(({ version }) => version);
 const last = ends.at(-1)!;
@@ -158,12 +158,13 @@ interface Options {
   readonly sample?: boolean;
   readonly path?: string;
   readonly keepsFiles?: boolean;
+  readonly segmentEntries?: number;
   readonly archived?: ArchivedEntries;
 }
 
 async function start(
   at: World,
-  { sample = false, path, keepsFiles = true, archived }: Options = {},
+  { sample = false, path, keepsFiles = true, segmentEntries, archived }: Options = {},
 ): Promise<Started> {
   const client: LogClient = clientOf(at);
   const now = (): number => performance.now() + at.skewMs;
@@ -197,6 +198,7 @@ async function start(
         replica: await openReplica({ path, hash: nativeHash, onEvent: () => undefined }),
         signal: new AbortController().signal,
         keepsFiles,
+        segmentEntries,
         archived,
       });
   const audit = startAudit({
@@ -246,6 +248,9 @@ async function looksOn(at: World): Promise<void> {
 
 const kinds = (at: World): string[] =>
   at.alerts.map(({ kind, subject, code }) => `${kind} ${subject} ${code}`);
+
+const isOutage = (at: World, subject: string): boolean =>
+  at.alerts.some((one) => one.kind === 'outage' && one.subject === subject);
 
 /** Verifies evidence as a third party, using only the vkey. */
 function verdict({ evidence }: AlertInput) {
@@ -307,14 +312,14 @@ describe('an honest log', () => {
 
   it('resumes from disk after a restart', () =>
     withDisk(async (path) => {
-      const at = world({ size: ends[6]! + 1 });
+      const at = world({ size: ends.at(-2)! + 1 });
       const first = await start(at, { path });
       await reaches(first.coverage, at.size);
       await stop(at);
       at.tiles.splice(0);
       at.size = last + 1;
       const second = await start(at, { path });
-      expect(second.coverage.size).toBe(ends[6]! + 1);
+      expect(second.coverage.size).toBe(ends.at(-2)! + 1);
       await reaches(second.coverage, last + 1);
       expect(at.tiles.filter((name) => name === 'entries/0')).toEqual([]);
       expect(kinds(at)).toEqual([]);
@@ -499,10 +504,10 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
   });
 
   it('is proven for a log that signs once in more than a segment', async () => {
-    const counts = [3, 5, 8_200, 8_200];
+    const counts = [3, 5, 140, 140];
     const lying = signedLog(batches(counts), { tree: new ForgedHyperTree(forgeries.omission(3)) });
-    const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) }, size: 16_408 });
-    await start(at);
+    const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) }, size: 288 });
+    await start(at, { segmentEntries: 256 });
     expect(conclusive(await raised(at, 'tampering'))).toBe('false-batch');
   });
 
@@ -611,7 +616,7 @@ describe('invalid responses (threats 7 and 22)', () => {
     const at = world();
     at.lies = { tile: () => Promise.resolve(new Uint8Array(100)) };
     await start(at);
-    await until('a retry', () => (at.skewMs += 500) > 16_000);
+    await until('a retry', () => (at.skewMs += 2_000) > 0 && isOutage(at, 'log: entries'));
     expect(await raised(at, 'outage')).toMatchObject({ subject: 'log: entries', code: 'server-failed' });
   });
 
@@ -627,7 +632,7 @@ describe('invalid responses (threats 7 and 22)', () => {
     audit.offer(snapshotOf(last), 'gossip');
     await until('the failure', () => coverage.size > 0 || audit.stats().waiting > 0);
     expect(kinds(at)).toEqual([]);
-    await until('a retry', () => (at.skewMs += 500) > 16_000);
+    await until('a retry', () => (at.skewMs += 2_000) > 0 && isOutage(at, subject));
     expect(await raised(at, 'outage', subject)).toMatchObject({ code });
     isBroken = false;
     await reaches(coverage, last + 1);
@@ -705,7 +710,7 @@ describe('--sample', () => {
     audit.offer(snapshotOf(2, forkOf(0, [3])), 'gossip');
     await until(
       'an outage',
-      () => (at.skewMs += 500) > 0 && kinds(at).includes('outage log: pending proofs busy'),
+      () => (at.skewMs += 2_000) > 0 && kinds(at).includes('outage log: pending proofs busy'),
     );
     at.rejection = () => undefined;
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
@@ -734,11 +739,11 @@ it('compares the valid snapshots of a list that has an unsigned one', async () =
 });
 
 it('compares the snapshot that the log returns as the end of a segment', async () => {
-  const [real, fork] = [1, 2].map((seed) => signedLog(batches([8_200, 8_200], { seed })));
-  const at = world({ log: real!, size: 16_400 });
-  at.lies = { covering: () => Promise.resolve(snapshotOf(16_399, fork)) };
-  const { coverage } = await start(at);
-  await reaches(coverage, 16_400);
+  const [real, fork] = [1, 2].map((seed) => signedLog(batches([140, 140], { seed })));
+  const at = world({ log: real!, size: 280 });
+  at.lies = { covering: () => Promise.resolve(snapshotOf(279, fork)) };
+  const { coverage } = await start(at, { segmentEntries: 256 });
+  await reaches(coverage, 280);
   conclusive(await raised(at, 'tampering'));
 });
 
@@ -956,8 +961,9 @@ describe('membership probes', () => {
 
 describe('a backlog', () => {
   const long = logOf(1_100);
+  const signed = long.snapshots.map(({ version }) => snapshotOf(version, long));
   const offerAll = (audit: Audit, from: number, to: number): void => {
-    for (let version = from; version < to; version++) audit.offer(snapshotOf(version, long), 'gossip');
+    for (const one of signed.slice(from, to)) audit.offer(one, 'gossip');
   };
   const isRaised = (at: World, what: string): boolean =>
     at.alerts.some(({ kind, subject }) => `${kind} ${subject}` === what);

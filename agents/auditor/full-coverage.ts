@@ -41,6 +41,8 @@ export interface FullOptions extends Omit<WatchContext, 'now'>, PrivateDataOptio
    * a large batch takes megabytes.
    */
   readonly keepsFiles: boolean;
+  /** The number of entries to replay in one step. */
+  readonly segmentEntries?: number | undefined;
 }
 
 /** Upper bound on a segment for logs that rarely sign snapshots. */
@@ -148,7 +150,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
       entries: (from, to) => fetchEntries(client, limiter, from, to),
     };
     const events = replay(source, replica, {
-      segmentEntries: AUDIT_ENTRIES,
+      segmentEntries: options.segmentEntries ?? AUDIT_ENTRIES,
       archived: options.archived,
       // Otherwise a log could hide false derived labels by withholding their payloads.
       requiresPayloads: true,

@@ -114,7 +114,10 @@ function world(
   };
 }
 
-const snapshot = (version: number, of = log): SignedSnapshotJson => of.signedSnapshot(version);
+/** Cached, because every poll would otherwise sign again. */
+const signedByLog = log.snapshots.map(({ version }) => log.signedSnapshot(version));
+const snapshot = (version: number, of = log): SignedSnapshotJson =>
+  of === log ? signedByLog[version]! : of.signedSnapshot(version);
 const range = (from: number, to: number, of = log): SignedSnapshotJson[] =>
   Array.from({ length: to - from }, (_, i) => snapshot(from + i, of));
 

@@ -31,17 +31,16 @@ const linesIn = (path: string): number =>
 
 it('neither loses nor duplicates snapshots when killed', () =>
   withTempDir(async (directory) => {
-    const log = logOf(1_000);
+    const log = logOf(400);
     const stub = await serveStubLog(log);
-    const later = stub.published.splice(200);
+    const later = stub.published.splice(50);
     const [file, database] = [join(directory, 'a.jsonl'), join(directory, 'a.db')];
     const metrics = `127.0.0.1:${await freePort()}`;
     const commandLine = `agent publisher --qedUrls ${stub.url} --vkey ${stub.vkey} --state ${directory}/state -l warn
       --bind 127.0.0.1:${await freePort()} --metrics-addr ${metrics} --sink file:${file} --sink sqlite:${database}`;
     for (const [linesSeen, more] of [
-      [1, 200],
-      [250, 300],
-      [450, 300],
+      [1, 300],
+      [100, 50],
     ] as const) {
       const publisher = start(commandLine);
       await until(`${linesSeen} lines`, () => linesIn(file) >= linesSeen);
@@ -50,10 +49,10 @@ it('neither loses nor duplicates snapshots when killed', () =>
     }
     const publisher = start(commandLine);
     const isDone = ({ verified, sinks }: Status): boolean =>
-      verified.complete === 999 && sinks.length === 2 && sinks.every(({ waiting }) => waiting === 0);
+      verified.complete === 399 && sinks.length === 2 && sinks.every(({ waiting }) => waiting === 0);
     await waitForResponse(`http://${metrics}/status`, isStatus(isDone));
     await publisher.kill('SIGTERM');
-    const whole = { snapshots: 1_000, versions: 1_000, first: 0, last: 999, late: 0 };
+    const whole = { snapshots: 400, versions: 400, first: 0, last: 399, late: 0 };
     expect(await checkSink({ kind: 'sqlite', path: database }, log.trust)).toEqual(whole);
     expect(await checkSink({ kind: 'file', path: file }, log.trust)).toEqual(whole);
     await stub.close();

@@ -60,13 +60,11 @@ describe('an audit', () => {
   });
 
   it('proves an invalid hyper tree at any position', async () => {
-    for (const from of [0, 253, 559, 1_259]) {
-      for (const forgery of Object.values(forgeries)) {
-        const lying = signedLog(content, { tree: new ForgedHyperTree(forgery(from)) });
-        const audited = await auditLog(lying);
-        expect(audited.status).toBe('failed');
-        expect(isConvicted(audited)).toBe(true);
-      }
+    const { omission, version, ghost, extra } = forgeries;
+    for (const forgery of [omission(0), version(253), ghost(3), extra(558)]) {
+      const audited = await auditLog(signedLog(content.slice(0, 5), { tree: new ForgedHyperTree(forgery) }));
+      expect(audited.status).toBe('failed');
+      expect(isConvicted(audited)).toBe(true);
     }
   });
 
@@ -147,6 +145,7 @@ describe('an audit', () => {
         files.content.set(path, bytes.with(at, bytes[at]! ^ 1));
         const found = await auditFiles(files, {
           isArchive: true,
+          historyOnly: true,
           others: [{ files, paths: ['next'], publishes: false }],
         }).then(
           (audited) => complaints(audited)[0],

@@ -63,11 +63,11 @@ it('verifies, publishes and cosigns a log across a failover, and proves a fork',
             await waitForStatus((json) => fieldOf(fieldOf(json, 'verified'), 'version') === version);
           await waitForResponse(`${storeUrl}/snapshot?v=${version}`);
         };
-        await untilVerified(first.node.reader.version);
+        await untilVerified(first.node.reader.version!);
 
         await cluster.stopGracefully(first);
         await until('a new leader', async () => (await add(second, 'after')).status === 201);
-        const version = Math.max(second.node.reader.version, third.node.reader.version);
+        const version = Math.max(second.node.reader.version!, third.node.reader.version!);
         await untilVerified(version);
         // The stopped node may be reported as an outage.
         const accusations = async () =>
