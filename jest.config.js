@@ -1,16 +1,6 @@
 // Tests run directly from the TypeScript sources, as ES modules.
 import { availableParallelism } from 'node:os';
 
-const ROOT = import.meta.dirname;
-
-/** Tests of assembled nodes, agents and commands. All other test files are unit tests. */
-const E2E = [
-  `${ROOT}/{agents,cmd}/**/*.test.ts`,
-  `${ROOT}/src/{features,gateway,node,pino,server,tools}/**/*.test.ts`,
-  `${ROOT}/testutils/{adversarial,chaos,compatibility,e2e,model,sim,vectors}/**/*.test.ts`,
-  '**/*{.e2e,.process,cluster,crash}.test.ts',
-];
-
 const shared = {
   roots: ['<rootDir>/cmd', '<rootDir>/src', '<rootDir>/agents', '<rootDir>/testutils'],
   testEnvironment: '<rootDir>/testutils/jest/environment.js',
@@ -19,9 +9,11 @@ const shared = {
 };
 
 export default {
+  // The file name selects the tier. See CONTRIBUTING.md.
   projects: [
-    { ...shared, displayName: 'unit', testMatch: ['**/*.test.ts', ...E2E.map((glob) => `!${glob}`)] },
-    { ...shared, displayName: 'e2e', testMatch: E2E },
+    { ...shared, displayName: 'fast', testMatch: ['**/*.test.ts', '!**/*.{extended,release}.test.ts'] },
+    { ...shared, displayName: 'extended', testMatch: ['**/*.extended.test.ts'] },
+    { ...shared, displayName: 'release', testMatch: ['**/*.release.test.ts'] },
   ],
   globalSetup: './testutils/jest/global-setup.js',
   testSequencer: './testutils/jest/slowest-first.js',

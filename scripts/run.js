@@ -34,6 +34,12 @@ const TOOLS = {
   },
 };
 
+/** `chaos all` repeats these on the other engine. */
+const ON_ETCD = [
+  ['faults', '--etcd'],
+  ['model', '--etcd'],
+];
+
 /** These do not use dist/. */
 const NO_BUILD = ['chart', 'crash-balloon', 'fuzz', 'model', 'sim', 'sim-mutants', 'scenarios', 'vectors'];
 
@@ -46,13 +52,20 @@ function run(program, args) {
   if (status !== 0) process.exit(status ?? 1);
 }
 
+const runTool = (path, options) =>
+  run(process.execPath, ['--import', 'tsx', join('testutils', path), ...options]);
+
 const [group, name, ...options] = process.argv.slice(2);
 const tools = TOOLS[group];
-if (!Object.hasOwn(tools, name)) {
-  process.stderr.write(
-    `Usage: npm run ${group} <name> [-- options]\nNames: ${Object.keys(tools).join(', ')}\n`,
-  );
+const names = [...Object.keys(tools), ...(group === 'chaos' ? ['all'] : [])];
+if (!names.includes(name)) {
+  process.stderr.write(`Usage: npm run ${group} <name> [-- options]\nNames: ${names.join(', ')}\n`);
   process.exit(2);
 }
 if (!NO_BUILD.includes(name)) run('npm', ['run', '--silent', 'build']);
-run(process.execPath, ['--import', 'tsx', join('testutils', tools[name]), ...options]);
+if (name === 'all') {
+  for (const [one, ...flags] of [...Object.keys(tools).map((tool) => [tool]), ...ON_ETCD]) {
+    process.stderr.write(`\nnpm run chaos -- ${[one, ...flags].join(' ')}\n`);
+    runTool(tools[one], flags);
+  }
+} else runTool(tools[name], options);

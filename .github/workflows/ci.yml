@@ -5,6 +5,8 @@ on:
     branches: [main]
     tags: ['v*']
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
 
 permissions:
   contents: read
@@ -16,14 +18,15 @@ jobs:
     container:
       image: debian:bookworm
       options: --privileged --init
-    timeout-minutes: 90
+    timeout-minutes: 240
     strategy:
       fail-fast: false
       matrix:
         node: ['20', 'lts/*']
     env:
-      # A release must not skip tests.
-      REQUIRE_PREREQUISITES: ${{ github.ref_type == 'tag' && '1' || '' }}
+      # Nightly and release builds run every tier, and must not skip tests.
+      TIER: ${{ (github.ref_type == 'tag' || github.event_name == 'schedule') && 'release' || 'all' }}
+      REQUIRE_PREREQUISITES: ${{ (github.ref_type == 'tag' || github.event_name == 'schedule') && '1' || '' }}
     steps:
       - name: Install system tools
         run: |
@@ -48,4 +51,4 @@ jobs:
       - name: Run all checks
         run: |
           git config --global --add safe.directory "$PWD"
-          .ci/run
+          .ci/run "$TIER"
