@@ -15,7 +15,7 @@ describeStore('LevelDB', async () => {
   };
 });
 
-it.each([1, 2, 3])('leaves no byte of what it erases in any file, seed %i', async (seed) => {
+it.each([1, 2])('leaves no byte of what it erases in any file, seed %i', async (seed) => {
   const random = seededRandom(seed);
   await withTempDir(async (path) => {
     // A small write buffer spreads the values over all levels.

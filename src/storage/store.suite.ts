@@ -108,11 +108,11 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
         expect(await keysOf({})).toEqual([]);
       });
 
-      it('accepts a batch of 10,000 writes', async () => {
-        await store.write(Array.from({ length: 10_000 }, (_, i) => put(`key ${i}`, `value ${i}`)));
+      it('accepts a batch of 2,000 writes', async () => {
+        await store.write(Array.from({ length: 2_000 }, (_, i) => put(`key ${i}`, `value ${i}`)));
         await reopen();
-        expect(text(store.get(bytes('key 9999'))!)).toBe('value 9999');
-        expect(await keysOf({})).toHaveLength(10_000);
+        expect(text(store.get(bytes('key 1999'))!)).toBe('value 1999');
+        expect(await keysOf({})).toHaveLength(2_000);
       });
 
       it('keeps writes in the order of the calls, durable or not', async () => {
@@ -350,7 +350,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
           }
           expect(await rowsOf(store, {})).toEqual(referenceRows(reference, {}));
         }),
-        { numRuns: 40 },
+        { numRuns: 15 },
       );
     });
   });

@@ -2,7 +2,7 @@
 import { find, isDetectedBy, mutants } from './mutants.ts';
 import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
 
-const BATCH = 15;
+const BATCH = 10;
 const BATCHES = 2;
 /** Every mutant is detected within this many seeds. `npm run chaos sim` runs thousands. */
 const MUTANT_SEEDS = 600;

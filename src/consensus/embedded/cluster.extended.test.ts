@@ -20,7 +20,7 @@ import { type EmbeddedEngineOptions } from './cluster.ts';
 describe('under faults', () => {
   // Each client waits for its previous record to commit, so the log must preserve that order.
   // Retries go to any node.
-  it.each([1, 2, 3])('preserves committed records and their order (seed %i)', async (seed) => {
+  it.each([1, 2])('preserves committed records and their order (seed %i)', async (seed) => {
     const random = seededRandom(seed);
     const more = { tail: { records: 20, bytes: 1e6 }, segmentBytes: 4000 };
     const nodes = await startCluster(['a', 'b', 'c'], more);

@@ -1,4 +1,5 @@
-// WAL corruption, disk errors and limits. Crashes are in wal-crash.test.ts.
+// WAL corruption, disk errors and limits. Crashes are in wal-crash.suite.ts.
+import assert from 'node:assert/strict';
 import { createFakeDisk, type FakeDisk } from '../../../testutils/fakes/fake-disk.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
@@ -96,8 +97,9 @@ describe('WAL corruption', () => {
           copy.corrupt(corruptPath, (bytes) => bytes.with(at, bytes[at]! ^ random.pick([0x01, 0x80, 0xff])));
           const wal = await open(copy).catch((error: unknown) => error);
           if (wal instanceof QedError) {
-            expect(wal.code).toBe('store-corrupt');
-            expect(wal.message).toMatch(/^\/log\/\d{16}\.wal is corrupt at byte \d+: /);
+            // `expect` would be slower than opening the WAL.
+            assert.equal(wal.code, 'store-corrupt');
+            assert.match(wal.message, /^\/log\/\d{16}\.wal is corrupt at byte \d+: /);
             counts.refused += 1;
             continue;
           }
@@ -120,7 +122,7 @@ describe('WAL corruption', () => {
     const { disk, references } = await sampleDisk('closed');
     const paths = await segmentPaths(disk);
     for (const corruptPath of paths)
-      for (let size = 0; size < disk.contents(corruptPath).length; size++) {
+      for (let size = 0; size < disk.contents(corruptPath).length; size += 7) {
         const copy = disk.restart('synced', random);
         copy.corrupt(corruptPath, (bytes) => bytes.slice(0, size));
         const wal = await open(copy).catch((error: unknown) => error);

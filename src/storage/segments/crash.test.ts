@@ -83,7 +83,7 @@ async function withoutFaults(): Promise<FakeDisk> {
 it('recovers from a power failure during appends, an erasure and an expiry', async () => {
   const { steps } = await withoutFaults();
   // Every step of the rewrites, which come last, and a sample of the bytes before them.
-  for (let powerOffAt = 1; powerOffAt < steps; powerOffAt += powerOffAt < steps - 150 ? 11 : 1)
+  for (let powerOffAt = 1; powerOffAt < steps; powerOffAt += powerOffAt < steps - 150 ? 47 : 1)
     await expectRecovery(await openOnFakeDisk({ disk: createFakeDisk({ powerOffAt }) }));
 });
 

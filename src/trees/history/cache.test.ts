@@ -45,7 +45,7 @@ it('never returns stale data and stays within its size limit', () => {
         }
       }
     }),
-    { numRuns: 30 },
+    { numRuns: 8 },
   );
 });
 

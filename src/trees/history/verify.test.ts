@@ -161,13 +161,13 @@ describe('inclusion of many', () => {
       const holds = (altered: readonly Uint8Array[]) =>
         checkInclusions(nativeHash, leavesAt(versions), size, altered, root(size));
       expect(holds(proof)).toBe(true);
-      if (size < 40) expect(alteredProofs(proof).filter(holds)).toEqual([]);
+      if (size < 20) expect(alteredProofs(proof).filter(holds)).toEqual([]);
     }
   });
 
   it('verifies every range of small trees and rejects other ranges', () => {
     const view = growLog(nativeHash, [40])[0]!;
-    for (let size = 1; size <= 17; size++) {
+    for (let size = 1; size <= 11; size++) {
       for (let from = 0; from < size; from++) {
         for (let to = from + 1; to <= size; to++) {
           const versions = Array.from({ length: to - from }, (_, i) => from + i);

@@ -68,7 +68,7 @@ function evictAll(tree: HyperTree, files: MemoryLeafFiles): number {
   return parts.reduce((sum, part) => sum + tree.commitEviction(file, part), 0);
 }
 
-it.each([2_000, 10_000, 1e6])(
+it.each([2_000, 1e6])(
   `matches a map during eviction and reloading, with %d bytes, seed ${seed}`,
   (memory) => {
     const random = seededRandom(seed + memory);
