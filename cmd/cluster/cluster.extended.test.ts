@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
 import { programPath } from '../../testutils/e2e/harness/programs.ts';
+import { runTutorial } from '../../testutils/e2e/harness/tutorial.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { parseTrace, type TraceEvent } from '../../src/consensus/trace/format.ts';
 import { verifyLoad } from '../../src/tools/local-cluster/verify-load.ts';
@@ -39,6 +40,7 @@ it('starts, reports status, survives failover, ignores reused pids and cleans up
 
   await checkSinks();
   checkLocalNode();
+  await checkConsole();
 
   expect(await ok('delay', 'add', '1ms')).toEqual({ delayMs: 1, nodes: ['node1', 'node2', 'node3'] });
   expect(await ok('delay', 'remove')).toMatchObject({ delayMs: 0 });
@@ -86,6 +88,13 @@ async function checkSinks(): Promise<void> {
     const path = join(dataPath(running, running.publisher), name);
     await until(`${name} has it`, () => existsSync(path) && readFileSync(path).includes('historyDigest'));
   }
+}
+
+/** The console works on a follower, and finds the API key in the cluster's directory. */
+async function checkConsole(): Promise<void> {
+  const url = urlOf(openCluster(directory).nodes[1]!);
+  const commands = `printf '%s\\n' 'add_log super test' info 'get_log 1' | qed console --endpoint ${url}`;
+  expect((await runTutorial(parent, commands)).stdout).toContain('{"key":"super","value":"test"}');
 }
 
 /** The API key is used only for the address of a running node. */

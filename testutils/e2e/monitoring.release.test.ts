@@ -1,5 +1,5 @@
 // Tests deploy/chart/monitoring: each alert fires only for its own series.
-// compose.extended.test.ts checks that the metrics exist.
+// compose.release.test.ts checks that the metrics exist.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePort } from '../../fixtures/temp.ts';
+import { freePort, withTempDir } from '../../fixtures/temp.ts';
 import { programArgs } from './programs.ts';
 
 const SETUP = `set -eu; trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT`;
@@ -33,4 +33,16 @@ export async function runTutorial(
 export function readTutorial(name: string): string {
   const page = readFileSync(new URL(`../../../docs/tutorials/${name}`, import.meta.url), 'utf8');
   return Array.from(page.matchAll(/^```bash\n(.*?)\n```$/gms), ([, block]) => block).join('\n');
+}
+
+const PORT = /\b[89]\d{3}\b/g;
+
+/** Returns the standard output of a tutorial, with a free port in place of each documented one. */
+export async function runOnFreePorts(page: string, setup = ''): Promise<string> {
+  const defaults = 'export QED_HTTP_ADDR=127.0.0.1:8800 QED_ENDPOINT=http://127.0.0.1:8800';
+  const script = [defaults, setup, page].join('\n');
+  const ports = new Map<string, number>();
+  for (const port of new Set(script.match(PORT))) ports.set(port, await freePort());
+  const commands = script.replace(PORT, (port) => String(ports.get(port)));
+  return withTempDir(async (cwd) => (await runTutorial(cwd, commands)).stdout);
 }

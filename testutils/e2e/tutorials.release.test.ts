@@ -1,0 +1,19 @@
+// Runs the cluster tutorials as written, apart from the ports. The faster tiers run the same steps
+// with fewer processes.
+import { readTutorial, runOnFreePorts } from './harness/tutorial.ts';
+
+it('runs a cluster with agents', async () => {
+  const stdout = await runOnFreePorts(readTutorial('cluster-and-agents.md'));
+  expect(stdout).toContain('Exists: true');
+  expect(stdout).toMatch(/super.*test/);
+});
+
+it('runs a failure drill on a local cluster', async () => {
+  // The nodes are detached, so they would outlive a failed script.
+  const setup = `trap 'qed cluster stop || true' EXIT`;
+  // The first node gets another port if 8081 is in use.
+  const port = `$(${process.execPath} -p "require('./cluster/cluster.json').nodes[0].ports.http")`;
+  const stdout = await runOnFreePorts(readTutorial('local-cluster.md').replace('8081', port), setup);
+  expect(stdout).toContain('{"key":"super","value":"test"}');
+  expect(stdout).toMatch(/^0 acknowledged events lost$/m);
+});
