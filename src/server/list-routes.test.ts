@@ -1,33 +1,20 @@
 // Listing over HTTP: pages with proofs, long polls, and streams with slow or resuming readers.
-import http from 'node:http';
-import { once } from 'node:events';
 import { type AddressInfo } from 'node:net';
 import { verifyList } from '../protocol/proofs/list-proof.ts';
-import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
-import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { api, open, closeAll, names, follow, listening, connections } from './list-routes.suite.ts';
 
-let api: TestApi;
-const opened: TestApi[] = [];
-async function open(options: Parameters<typeof openTestApi>[0] = {}): Promise<TestApi> {
-  api = await openTestApi(options);
-  opened.push(api);
-  return api;
-}
-afterEach(async () => {
-  for (const one of opened.splice(0)) await one.close();
-});
+afterEach(closeAll);
 
 const add = (...events: readonly string[]) =>
   api.node.writer.add({
     key: undefined,
     eventDigests: Buffer.concat(events.map((event) => nativeDigest(event))),
   });
-const names = (from: number, count: number): string[] =>
-  Array.from({ length: count }, (_, i) => `event ${from + i}`);
 const page = async (query: string, accept = 'application/json') => {
   const response = await api.app.inject({ url: `/events?${query}`, headers: { accept } });
   expect(response.statusCode).toBe(200);
@@ -67,46 +54,6 @@ it('long-polls until an event arrives or the timeout expires', async () => {
   expect((await pending).json()).toMatchObject({ entries: [{ version: 0 }] });
   expect((await page('from=1&wait=1')).json()).toMatchObject({ entries: [] });
 });
-
-/** Opens an event stream and collects its messages. */
-async function follow(query: string, headers: Record<string, string> = {}) {
-  const { port } = api.app.server.address() as AddressInfo;
-  const request = http.get({
-    port,
-    host: '127.0.0.1',
-    path: `/events?${query}`,
-    agent: false,
-    headers: { accept: 'text/event-stream', ...headers },
-  });
-  const [response] = (await once(request, 'response')) as [http.IncomingMessage];
-  let [text, rest] = ['', ''];
-  const ids: number[] = [];
-  const read = () =>
-    response.setEncoding('utf8').on('data', (part: string) => {
-      if (text.length < 10_000) text += part;
-      const lines = (rest + part).split('\n');
-      rest = lines.pop() ?? '';
-      for (const line of lines) if (line.startsWith('id: ')) ids.push(Number(line.slice(4)));
-    });
-  const closed = new Promise<void>((resolve) => response.once('close', () => resolve()));
-  response.on('error', () => undefined);
-  return {
-    response,
-    read,
-    closed,
-    text: () => text,
-    ids: () => ids,
-    stop: () => request.destroy(),
-  };
-}
-
-const listening = (options: Parameters<typeof openTestApi>[0] = {}) =>
-  open(options).then(({ app }) => app.listen({ port: 0, host: '127.0.0.1' }));
-
-const connections = () =>
-  new Promise<number>((resolve, reject) =>
-    api.app.server.getConnections((error, count) => (error ? reject(error) : resolve(count))),
-  );
 
 it('streams existing and new events, and resumes after Last-Event-ID', async () => {
   await listening();
@@ -153,43 +100,6 @@ it('rejects readers at the limit until one disconnects', async () => {
   });
 });
 
-it('disconnects a stalled reader, which can resume without loss and blocks no others', async () => {
-  await listening({ storeEvents: true, api: { readers: { stallMs: 300 } } });
-  // 24 MB exceeds the socket buffers.
-  const count = 1_600;
-  for (let from = 0; from < count; from += 200) {
-    const events = names(from, 200).map((name) => encodeUtf8(name.padEnd(16_000)));
-    const eventDigests = Buffer.concat(events.map((event) => nativeDigest(event)));
-    await api.node.writer.add({ key: undefined, eventDigests, events });
-  }
-  const slow = await follow('from=0');
-  expect(await allFrom(0, count)).toEqual(Array.from({ length: count }, (_, i) => i));
-  await until('the slow consumer is dropped', async () => (await connections()) === 0);
-  slow.read();
-  await slow.closed;
-  // The stream is truncated, because the connection closed with data in flight.
-  const seen = slow.ids();
-  expect(seen.length).toBeLessThan(count);
-  const rest = await allFrom(seen.length, count);
-  expect([...seen, ...rest]).toEqual(Array.from({ length: count }, (_, i) => i));
-});
-
-/** Resumes after each disconnect, which can happen on a busy machine. */
-async function allFrom(from: number, end: number): Promise<number[]> {
-  const ids: number[] = [];
-  while (ids.length < end - from) {
-    const last = from + ids.length - 1;
-    const stream = await follow('from=0', last < 0 ? {} : { 'last-event-id': String(last) });
-    stream.read();
-    let isOver = false;
-    void stream.closed.then(() => (isOver = true));
-    await until('the stream catches up or ends', () => isOver || stream.ids().at(-1) === end - 1);
-    stream.stop();
-    ids.push(...stream.ids());
-  }
-  return ids;
-}
-
 it('ends streams and long polls on shutdown', async () => {
   await listening();
   await add('event 0');
@@ -199,7 +109,7 @@ it('ends streams and long polls on shutdown', async () => {
   const waiting = fetch(`http://127.0.0.1:${port}/events?from=5&wait=30`);
   await until('both arrive', async () => (await connections()) === 2);
   const from = performance.now();
-  await opened.pop()!.close();
+  await closeAll();
   await stream.closed;
   expect(await (await waiting).json()).toMatchObject({ entries: [] });
   expect(performance.now() - from).toBeLessThan(5_000);

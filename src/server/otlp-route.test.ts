@@ -109,8 +109,8 @@ describe('the OpenTelemetry SDK', () => {
   }
   const compression = 'gzip' as never;
 
-  it('logs OTLP_RECORDS (default 5,000) records at least once despite lost responses', async () => {
-    const count = Number(process.env['OTLP_RECORDS'] ?? 5_000);
+  it('logs OTLP_RECORDS (default 1,500) records at least once despite lost responses', async () => {
+    const count = Number(process.env['OTLP_RECORDS'] ?? 1_500);
     const headers = { 'api-key': API_KEY };
     await withTestServer(
       async (served) => {

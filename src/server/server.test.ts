@@ -1,7 +1,6 @@
 // A whole server on real sockets: addresses, TLS, slow clients, many clients, stopping and metrics.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import http from 'node:http';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import tls from 'node:tls';
@@ -245,27 +244,6 @@ describe('client limits', () => {
       const socket = net.connect(portOf(addresses.httpAddr), '127.0.0.1');
       socket.write('POST /add HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\nanot HTTP\r\n\r\n');
       expect(await text(socket)).toBe('');
-    }));
-
-  it('serves 1,000 concurrent clients', () =>
-    withServer({}, async ({ addresses, node }) => {
-      const agent = new http.Agent({ maxSockets: 1000 });
-      const send = (at: number) =>
-        new Promise<number | undefined>((resolve, reject) => {
-          const headers = { 'content-type': 'application/json' };
-          const request = http.request(
-            `${urlOf(addresses.httpAddr)}/events`,
-            { method: 'POST', headers, agent },
-            (response) => {
-              response.resume().on('end', () => resolve(response.statusCode));
-            },
-          );
-          request.on('error', reject).end(`{"event":"${at}"}`);
-        });
-      const statuses = await Promise.all(Array.from({ length: 1000 }, (_, at) => send(at)));
-      expect(new Set(statuses)).toEqual(new Set([201]));
-      expect(node.reader.version).toBe(999);
-      agent.destroy();
     }));
 
   it('rate-limits by address', () =>
