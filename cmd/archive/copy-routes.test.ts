@@ -19,8 +19,7 @@ const success = (payloads: object) => ({ exitCode: 0, verified: true, payloads }
 const incomplete = (code: string) => ({ exitCode: 2, verified: false, error: { code } });
 
 async function startLog({ path, start }: TestCluster, storeEvents = true) {
-  const archive = { files: openDirectory(join(path, 'own')), everyMs: 50 };
-  const server = await start('log', { storeEvents, archive });
+  const server = await start('log', { storeEvents });
   const url = `http://${server.addresses.httpAddr}`;
   const published = () =>
     found('the checkpoint is published', async () => {
@@ -79,7 +78,7 @@ it('needs a vkey unless the source is a node on this machine', () =>
       0,
       expect.stringContaining(server.node.identity.signer.vkey),
     ]);
-    for (const from of ['http://example.org', `${url},http://example.org`, join(context.path, 'own')])
+    for (const from of ['http://example.org', `${url},http://example.org`, join(context.path, 'copy')])
       expect(await sync(from)).toMatchObject({ exitCode: 64 });
   }));
 

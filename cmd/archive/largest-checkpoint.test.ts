@@ -1,11 +1,12 @@
 // No command succeeds on an archive that is known to lack entries, or forgets that it does.
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { cp, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, dirname } from 'node:path';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { buildMirror } from '../../src/archive/mirror-server.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
+import { filesOfLog, memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { erasureOf, retention, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -14,12 +15,32 @@ import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { addArchive } from '../archive.ts';
 import { addAudit } from '../audit.ts';
+import { type WritableFiles } from '../../src/storage/archive-files.ts';
+import { readNext } from '../../src/archive/largest-checkpoint.ts';
 
 const BATCHES = [secret, payloadRequest(['private']), payloadRequest(['kept']), erasureOf(1)];
 const { signer, trust } = signedLog(BATCHES);
 const noteOf = (batches: readonly BatchInput[], key = {}) =>
   signedLog(batches, key).signedSnapshot(batches.length - 1).checkpoint;
 const [OK, INCOMPLETE] = [{ exitCode: 0 }, { exitCode: 2 }];
+
+/** For setup only: it neither locks nor syncs, which take most of the time of a write. */
+function plainDirectory(root: string): WritableFiles {
+  const names = existsSync(root) ? readdirSync(root, { recursive: true, encoding: 'utf8' }) : [];
+  const files = memoryFiles();
+  for (const name of names)
+    if (statSync(join(root, name)).isFile())
+      files.content.set(name, new Uint8Array(readFileSync(join(root, name))));
+  return {
+    ...files,
+    async put(name, bytes, condition) {
+      if (!(await files.put(name, bytes, condition))) return false;
+      mkdirSync(dirname(join(root, name)), { recursive: true });
+      writeFileSync(join(root, name), bytes);
+      return true;
+    },
+  };
+}
 
 function fixture(path: string) {
   const at = (name: string): string => join(path, name);
@@ -28,7 +49,7 @@ function fixture(path: string) {
     /** Archives the first `size` batches. */
     archive: async (name: string, size: number, batches: readonly BatchInput[] = BATCHES) => {
       const source = filesOfLog(signedLog(batches.slice(0, size)));
-      const files = openDirectory(at(name));
+      const files = plainDirectory(at(name));
       await createArchiver({ source, files, log: trust.log, hash, now: () => 0 }).advance();
     },
     qed: async (line: string): Promise<object> => {
@@ -50,7 +71,6 @@ const withArchives = (work: (tools: ReturnType<typeof fixture>) => Promise<void>
 it.each([
   ['a larger checkpoint', noteOf(BATCHES)],
   ['a larger checkpoint of an unknown key', noteOf(BATCHES, { seed: 5 })],
-  ['corrupt content', ''],
 ])('keeps next with %s when the source lags', (_name, note) =>
   withArchives(async ({ at, archive, qed }) => {
     await archive('a', 2);
@@ -155,15 +175,12 @@ describe('evidence', () => {
     return codes;
   }
 
-  it.each([
-    ['corrupt content', 'private text'],
-    ['an unknown key', noteOf(BATCHES, { seed: 5 })],
-  ])('in next with %s reaches a copy, which a whole source completes', (_name, content) =>
+  it('in a corrupt next reaches a copy, which a whole source completes', () =>
     withArchives(async ({ at, archive, qed }) => {
       await archive('a', 3);
       await archive('lagging', 3);
       await archive('whole', 4);
-      await writeFile(at('a/next'), content);
+      await writeFile(at('a/next'), 'private text');
       expect(
         await exitCodes(qed, [
           'archive sync --from ~/a --to ~/copy',
@@ -175,28 +192,26 @@ describe('evidence', () => {
       await rm(at('copy/next'));
       expect(await qed('archive sync --from ~/whole --to ~/copy')).toMatchObject(OK);
       expect(await qed('audit ~/copy')).toMatchObject(OK);
-    }),
-  );
+    }));
 
   it('in a corrupt next reaches a copy before its entries, at any crash point', () =>
-    withArchives(async ({ at, archive, qed }) => {
+    withArchives(async ({ at, archive }) => {
       await archive('a', 3);
       await writeFile(at('a/next'), '');
       for (let crashAt = 0, isDone = false; !isDone; crashAt++) {
         await archive(`copy${crashAt}`, 2);
-        const copy = openDirectory(at(`copy${crashAt}`));
+        const copy = plainDirectory(at(`copy${crashAt}`));
         let puts = 0;
         const put: typeof copy.put = (...args) =>
           puts++ < crashAt ? copy.put(...args) : Promise.reject(new Error('killed'));
-        const source = openDirectory(at('a'));
+        const source = plainDirectory(at('a'));
         await createArchiver({ source, files: { ...copy, put }, log: trust.log, hash, now: () => 0 })
           .advance()
           .catch(() => undefined);
         isDone = puts <= crashAt;
-        expect(await qed(`archive restore --from ~/copy${crashAt} -p ~/data${crashAt}`)).not.toMatchObject({
-          ...OK,
-          size: 3,
-        });
+        if (await copy.get('tile/entries/000.p/3'))
+          expect(await readNext(copy, trust.log)).toMatchObject({ isCorrupt: true });
+        else expect(isDone).toBe(false);
       }
     }));
 

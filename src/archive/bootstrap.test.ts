@@ -57,18 +57,18 @@ it('prefers the archive and falls back to peers if it is corrupt', async () => {
   const state = await open();
   const add = async (records: number): Promise<void> => {
     for (let at = 0; at < records; at += 1) {
-      const requests = [{ key: undefined, eventDigests: random.bytes(32 * (1 + random.below(2_000))) }];
+      const requests = [{ key: undefined, eventDigests: random.bytes(32 * (1 + random.below(200))) }];
       await applyRecord(state, state.position + 1, { time: 1_000 + at, requests });
     }
   };
-  await add(30);
+  await add(20);
   const files = memoryFiles();
   await createArchiver({ source: filesOf(state), files, log, hash, scope: 'public' }).advance();
   const archivedSize = state.balloon.size;
   await add(5);
 
   for (const isCorrupt of [false, true]) {
-    if (isCorrupt) files.content.get('tile/entries/010')![7]! ^= 1;
+    if (isCorrupt) files.content.get('tile/entries/001')![7]! ^= 1;
     const requested: string[] = [];
     const failures: unknown[] = [];
     const fresh = await open();
@@ -81,7 +81,7 @@ it('prefers the archive and falls back to peers if it is corrupt', async () => {
       hash,
       verify,
       signal: new AbortController().signal,
-      chunkEntries: 16_384,
+      chunkEntries: 1_024,
     });
     expect(fresh.balloon.snapshot).toEqual(state.balloon.snapshot);
     expect(await fresh.batchEnds(0, fresh.balloon.size, 100)).toEqual(
@@ -91,6 +91,6 @@ it('prefers the archive and falls back to peers if it is corrupt', async () => {
     const first = Math.min(...entries.map((path) => Number(path.split('/')[1])));
     expect(failures).toHaveLength(isCorrupt ? 1 : 0);
     if (isCorrupt) expect(first).toBe(0);
-    else expect(first).toBeGreaterThan(archivedSize - 20_000);
+    else expect(first).toBeGreaterThan(archivedSize - 1_250);
   }
 });

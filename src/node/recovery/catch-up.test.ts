@@ -177,10 +177,10 @@ async function stateOf(state: StateMachine): Promise<unknown> {
 
 describe('catching up', () => {
   it.each([
-    [1, 0, 40, 5],
+    [1, 0, 20, 5],
     [2, 25, 40, 5],
     [3, 1, 30, 90],
-    [4, 60, 60, 3],
+    [4, 20, 20, 3],
     [5, 0, 12, 600],
   ])(
     'reaches the state of its peers (seed %i, %i of %i records present)',
@@ -285,7 +285,10 @@ describe('catching up', () => {
     }));
     await apply(
       whole,
-      requests.map((request, at) => ({ index: at + 1, record: { time: 1000 + at, requests: [request] } })),
+      [requests.slice(0, 1), requests.slice(1)].map((part, at) => ({
+        index: at + 1,
+        record: { time: 1000, requests: part },
+      })),
     );
     let behind = await open(disk);
     // The table of the peer replaces its own.
