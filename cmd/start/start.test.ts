@@ -5,7 +5,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openIdentity } from '../../src/node/startup/identity.ts';
-import { directory, useStartFixture, start, runHere } from './start.suite.ts';
+import { directory, useStartFixture, runHere } from './start.suite.ts';
 
 useStartFixture();
 

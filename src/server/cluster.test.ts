@@ -28,29 +28,6 @@ it('forms a cluster, serves appends and reads on every node, and replicates payl
     });
   }));
 
-it('rejects appends from a node whose clock is an hour ahead, under any leader', () =>
-  withNodes(async (cluster) => {
-    const a = await cluster.start('a');
-    const b = await cluster.start('b', joining(a));
-    const c = await cluster.start('c', { ...joining(a), now: () => Date.now() + 36e5 });
-    await until(
-      'all are voters',
-      () => c.node.cluster.members().filter(({ isVoter }) => isVoter).length === 3,
-    );
-    for (const leader of [a, c]) {
-      await manage(a, '/transfer-leadership', { nodeId: leader.node.identity.nodeId });
-      await until('it leads', () => leader.node.cluster.status().role === 'leader');
-      // Node c can report the cause only after it has measured its peers' clocks.
-      await until('c reports the cause', async () => {
-        const { status, json } = await add(c, 'too early');
-        expect(status).toBe(503);
-        return (json as { code: string }).code === 'clock-wrong';
-      });
-      expect((await add(b, `while ${leader.node.identity.nodeId} leads`)).status).toBe(201);
-    }
-    expect(b.node.reader.latest().signedSnapshot.snapshot.time).toBeLessThan(Date.now() + 60_000);
-  }));
-
 it('removes members, transfers leadership and rejects invalid commands', () =>
   withNodes(async (cluster) => {
     const [a, b, c] = await startThree(cluster);

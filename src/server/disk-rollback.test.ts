@@ -1,5 +1,4 @@
 // Rolls data directories back. The log must not fork while any party has seen a later state.
-import { join } from 'node:path';
 import {
   add,
   anyPort,

@@ -20,6 +20,8 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { restore } from '../node/recovery/restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { openLevelStore } from '../storage/level.ts';
+import { inspectEtcd, replaceEpoch } from '../consensus/etcd/registration.ts';
+import { etcdTarget } from '../node/startup/open-etcd.ts';
 import { recover } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { TABLES } from '../features/tables.ts';
@@ -236,7 +238,9 @@ itHere('stops serving reads on a removed node, and on one of a replaced cluster'
     await a.node.cluster.admin.remove('b');
     await expectNoReads(b, 'node-removed');
     await cluster.stop(a);
-    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
+    // As a recovery does that cannot reach c.
+    const target = etcdTarget(on.etcd!, a.node.identity);
+    await replaceEpoch(target, await inspectEtcd(target), a.node.cluster.status().committed);
     await expectNoReads(c, 'engine-mismatch');
   }),
 );

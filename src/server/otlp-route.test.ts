@@ -98,7 +98,7 @@ async function withLossyProxy(
 
 describe('the OpenTelemetry SDK', () => {
   async function log(exporter: LogRecordExporter, count: number): Promise<void> {
-    const options = { exporter, maxQueueSize: count, maxExportBatchSize: Math.min(count, 2_000) };
+    const options = { exporter, maxQueueSize: count, maxExportBatchSize: Math.min(count, 500) };
     const provider = new LoggerProvider({ processors: [new BatchLogRecordProcessor(options)] });
     const logger = provider.getLogger('payments');
     for (let number = 0; number < count; number++) {
