@@ -5,7 +5,8 @@ import { engineSuite } from './engine.suite.ts';
 
 if (etcdMissing === undefined)
   engineSuite('etcd', async () => {
-    const etcd = await openEtcd();
+    // On a busy disk, an fsync can exceed the client's timeout. This suite never restarts etcd.
+    const etcd = await openEtcd('--unsafe-no-fsync');
     return { open: nodesOnEtcd(etcd).open, close: etcd.close };
   });
 else it.skip(`the suite on etcd: skipped, ${etcdMissing}`, () => undefined);

@@ -212,7 +212,16 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
         code: 'not-found',
       });
       const [peer] = c.log.peers();
-      await a.log.remove('c');
+      // A removal is idempotent, and its caller must retry after a timeout.
+      await until('the node is removed', () =>
+        a.log.remove('c').then(
+          () => true,
+          (error: unknown) => {
+            if (error instanceof QedError && error.kind === 'unavailable') return false;
+            throw error;
+          },
+        ),
+      );
       await until('the node sees the change', () => c.log.status().failure?.code === 'node-removed');
       // With etcd, nodes detect the removal independently, in any order.
       const peersOfA = (): string =>
