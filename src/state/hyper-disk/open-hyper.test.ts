@@ -1,69 +1,13 @@
-import {
-  cpSync,
-  existsSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
-import { applyRecord, recordBytes } from '../../../testutils/fixtures/records.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
-import { type StateMachine } from '../state-machine.ts';
 import { openStateMachine } from '../open-state-machine.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../storage/memory.ts';
-import { hyperOnDisk, type BalloonEvent } from './open-hyper.ts';
 import { TABLES } from '../../features/tables.ts';
-
-const START = 1_700_000_000_000;
-/** Small files, and an image only on close. */
-const TUNING = {
-  movedLeaves: 5_000,
-  imageAfter: [Infinity, Infinity],
-  imageAtClose: 0,
-  diskMs: 0.05,
-  retryMs: 0,
-} as const;
-
-interface Opened {
-  readonly log: StateMachine;
-  readonly events: readonly BalloonEvent[];
-}
-
-async function open(disk: MemoryDisk, path: string, memory?: number): Promise<Opened> {
-  const events: BalloonEvent[] = [];
-  const log = await openStateMachine({
-    tables: TABLES,
-    store: openMemoryStore(disk),
-    hash: nativeHash,
-    openHyper: hyperOnDisk(path, memory, TUNING),
-    onEvent: (event) => void events.push(event),
-  });
-  return { log, events };
-}
-
-/** Adds records of 1,000 events, and returns the last event of each. */
-async function add(log: StateMachine, records: number, seed = 21): Promise<readonly Uint8Array[]> {
-  const random = seededRandom(seed);
-  const last: Uint8Array[] = [];
-  for (let i = 0; i < records; i++) {
-    const eventDigests = random.bytes(32 * 1000);
-    last.push(eventDigests.slice(-32));
-    await applyRecord(log, log.position + 1, { time: START, requests: [{ key: undefined, eventDigests }] });
-  }
-  return last;
-}
-
-const rootOf = ({ balloon }: StateMachine): string =>
-  Buffer.from(balloon.snapshot?.hyperDigest ?? []).toString('hex');
-const progress = (events: readonly BalloonEvent[]): number =>
-  events.flatMap((event) => (event.kind === 'rebuilding' ? [event.versions] : []))[0] ?? Infinity;
+import { add, leafFiles, MEMORY, open, progress, rootOf } from './open-hyper.suite.ts';
 
 it('loads the image, and rebuilds if it is corrupt or from another log', async () => {
   await withTempDir(async (dir) => {
@@ -140,8 +84,6 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
 });
 
 describe('with little memory', () => {
-  const MEMORY = 250_000;
-
   /** A log with most leaves in files, and the same one in memory. */
   async function grown(path: string, disk: MemoryDisk) {
     const { log } = await open(disk, path, MEMORY);
@@ -154,8 +96,6 @@ describe('with little memory', () => {
     }
     return { log, last, root: rootOf(log) };
   }
-  const leafFiles = (path: string): string[] =>
-    readdirSync(path).filter((name) => name.startsWith('leaves-'));
 
   it('evicts leaves without changing roots or proofs, including after reopening', async () => {
     await withTempDir(async (dir) => {
@@ -174,61 +114,6 @@ describe('with little memory', () => {
     });
   });
 
-  it.each([
-    ['', 20, 1_000],
-    ['large ', 4, 10_000],
-  ])('moves leaves while the next %srecord is prepared already', async (_, records, count) => {
-    await withTempDir(async (dir) => {
-      const log = await openStateMachine({
-        tables: TABLES,
-        store: openMemoryStore(),
-        hash: nativeHash,
-        openHyper: hyperOnDisk(join(dir, 'hyper'), MEMORY, TUNING),
-        durable: false,
-      });
-      const random = seededRandom(3);
-      const payloads = Array.from({ length: records + 1 }, () =>
-        recordBytes({ time: START, requests: [{ key: undefined, eventDigests: random.bytes(32 * count) }] }),
-      );
-      for (let i = 0; i < records; i++) {
-        const applied = log.applyAll([{ index: i + 1, payload: payloads[i]! }]);
-        log.prepare(payloads[i + 1]!);
-        await applied;
-      }
-      expect(log.balloon.size).toBe(records * count);
-      // A second file implies that the first eviction was committed.
-      expect(leafFiles(join(dir, 'hyper')).at(-1)).not.toBe('leaves-1');
-      await log.close();
-    });
-  });
-
-  it('continues on a full disk and retries once space is available', async () => {
-    await withTempDir(async (dir) => {
-      const path = join(dir, 'hyper');
-      const events: BalloonEvent[] = [];
-      const tuning = { ...TUNING, imageAfter: [5_000, 5_000] } as const;
-      const disk = memoryDisk();
-      const log = await openStateMachine({
-        tables: TABLES,
-        store: openMemoryStore(disk),
-        hash: nativeHash,
-        openHyper: hyperOnDisk(path, MEMORY, tuning),
-        onEvent: (event) => void events.push(event),
-      });
-      for (const name of ['leaves-1', 'image.next']) symlinkSync('/dev/full', join(path, name));
-      await add(log, 20);
-      const root = rootOf(log);
-      await log.close();
-      const failed = events.flatMap((event) => (event.kind === 'image-failed' ? [String(event.error)] : []));
-      expect(failed.filter((text) => text.includes('ENOSPC'))).toHaveLength(2);
-      expect(existsSync(join(path, 'leaves-1'))).toBe(false);
-      expect(leafFiles(path).length).toBeGreaterThan(0);
-      const again = await open(disk, path, MEMORY);
-      expect([rootOf(again.log), again.events]).toEqual([root, []]);
-      await again.log.close();
-    });
-  });
-
   it('detects corrupt leaves before use and rebuilds on restart', async () => {
     await withTempDir(async (dir) => {
       const [path, disk] = [join(dir, 'hyper'), memoryDisk()];
@@ -238,9 +123,9 @@ describe('with little memory', () => {
         (file) =>
           writeFileSync(
             file,
-            readFileSync(file).map((byte, at) => (at % 4000 === 17 ? byte ^ 4 : byte)),
+            readFileSync(file).map((byte, at) => (at % 29 === 17 ? byte ^ 4 : byte)),
           ),
-        (file) => truncateSync(file, 4000),
+        (file) => truncateSync(file, 40),
         (file) => rmSync(file),
       ];
       for (const [i, damage] of damages.entries()) {
