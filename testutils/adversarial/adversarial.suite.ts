@@ -13,9 +13,9 @@ import { SDK_SCENARIOS } from './sdk-scenarios.ts';
 import { timeoutOf, type Depth } from './selection.ts';
 import { sweep, type Environment } from './sweep.ts';
 
-const SCENARIOS = [...SDK_SCENARIOS, ...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS];
-
 export function adversarialSuite(depth: Depth): void {
+  // Commands cost several times as much as the SDK calls that they wrap.
+  const commands = depth === 'essential' ? [] : [...COMMAND_SCENARIOS, ...ARCHIVE_SCENARIOS];
   let environment: Environment;
 
   beforeAll(async () => {
@@ -34,7 +34,7 @@ export function adversarialSuite(depth: Depth): void {
     variant === undefined ? operation : `${operation} (${variant})`;
 
   describe('behind an adversarial proxy', () => {
-    for (const scenario of SCENARIOS)
+    for (const scenario of [...SDK_SCENARIOS, ...commands])
       it.each(scenario.profiles)(
         `${nameOf(scenario)}, trust: %s`,
         async (profile) => {

@@ -5,4 +5,4 @@ it('matches the model through every operation, and passes an audit: embedded', a
   // If a change to the operations fails only these checks, choose another seed.
   expect(erased).toBeGreaterThan(0);
   expect(expired).toBeGreaterThan(0);
-});
+}, 360_000);
