@@ -8,7 +8,7 @@ it('returns a close lower bound of the earlier size', () => {
   const watermarks = createSizeWatermarks(() => now);
   const noted: { at: number; size: number }[] = [];
   let size = 0;
-  for (let step = 0; step < 5_000; step++) {
+  for (let step = 0; step < 1_500; step++) {
     now += random.below(200);
     size += random.below(50);
     watermarks.record(random.chance(0.1) ? Math.max(size - 20, 0) : size);

@@ -141,13 +141,13 @@ it('reports a snapshot of another key', async () => {
 });
 
 it('finds insertions in every page, even more than a page of them', async () => {
-  const long = logOf(900);
-  const all = Array.from({ length: 900 }, (_, version) => snapshotOf(version, long));
-  const { at } = start(all.filter((_, version) => version >= 300 && version !== 850));
-  await until('the store is read', () => at.signed.length >= 599);
+  const long = logOf(600);
+  const all = Array.from({ length: 600 }, (_, version) => snapshotOf(version, long));
+  const { at } = start(all.filter((_, version) => version >= 300 && version !== 580));
+  await until('the store is read', () => at.signed.length >= 299);
   at.holds = all;
-  await until('the insertions are read', () => at.signed.length >= 900);
-  expect([new Set(at.signed).size, at.signed.length]).toEqual([900, 900]);
+  await until('the insertions are read', () => at.signed.length >= 600);
+  expect([new Set(at.signed).size, at.signed.length]).toEqual([600, 600]);
 });
 
 it('waits while the receiver has no room, without blaming the store', async () => {

@@ -1,0 +1,3 @@
+import { testViolations } from './replay-matrix.suite.ts';
+
+testViolations('extended');
