@@ -63,7 +63,8 @@ it('replicates, audits, monitors and publishes events, and stops on SIGTERM', ()
       process: processes.start(`notifierstore --http-addr ${storeAddress}`),
     };
     const nodes = await startNodes(processes, path);
-    for (const { url } of [store, ...nodes]) await waitForResponse(`${url}/healthcheck`);
+    await waitForResponse(`${store.url}/count`);
+    for (const { url } of nodes) await waitForResponse(`${url}/healthcheck`);
     const leader = nodes[0]!.url;
     const agents = await startAgents(processes, path, leader, store.url);
 

@@ -24,10 +24,9 @@ itUnless(noObjectStore)('archives to object storage, and starts a new node from 
       qed client add -k my-key --event archived
       until [ -s ${directory}/log/checkpoint ]; do kill -0 $!; sleep 0.1; done
       qed start -k my-key -y key.pem -p node1 --node-id node1 --http-addr :8081 --raft-addr :9001 \\
-        --join-addr :8700 --bootstrap-from s3://bucket/log 2>&1 &
+        --join-addr :8700 --bootstrap-from s3://bucket/log &
       qed client membership --event archived --endpoint http://localhost:8081`;
     const stdout = await runOnFreePorts(commands, setup.join('\n')).finally(close);
-    console.log(stdout);
     expect(stdout).toContain('Exists: true');
   }),
 );
