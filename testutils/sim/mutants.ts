@@ -10,6 +10,7 @@ import { encodeHex, readU64, writeU64 } from '../../src/crypto/encoding.ts';
 import { RaftStorage } from '../../src/consensus/embedded/raft-storage.ts';
 import { type Engine } from '../../src/consensus/engine.ts';
 import { decodeHead, encodeHead } from '../../src/node/recovery/catch-up-protocol.ts';
+import { isTransfer } from '../../src/consensus/raft/campaign.ts';
 import { RaftLog } from '../../src/consensus/raft/log.ts';
 import { noBytes, NONE, message, type Message } from '../../src/consensus/raft/message.ts';
 import { RaftNode } from '../../src/consensus/raft/node.ts';
@@ -59,13 +60,7 @@ export const mutants: readonly Mutant[] = [
       m.type === 'MsgHeartbeat' ? { ...m, commit: member.status?.hardState.commit ?? 0 } : m,
   })),
   bug('needs one acknowledgement less than a majority', () => ({ send: acknowledgeForOneOther })),
-  bug(
-    'counts acknowledgements of an earlier term',
-    () => ({
-      receive: (member, m) => (m.type === 'MsgAppResp' && m.term > 0 ? { ...m, term: termOf(member) } : m),
-    }),
-    1182,
-  ),
+  bug('ignores the term of an acknowledgement', ignoreAckTerm, 12),
   bug('applies before it is committed', () => ({ patch: commitAtOnce }), 15),
   // Membership
   bug('skips joint consensus', () => ({ patch: skipJoint }), 420),
@@ -112,7 +107,7 @@ export const mutants: readonly Mutant[] = [
     () => ({
       mapErrorCode: (code) => (code === 'outcome-unknown' ? 'busy' : code),
     }),
-    22,
+    42,
   ),
   bug('repeats a record so fast that a stalled engine never recovers', () => ({ engine: repeatFast })),
 ];
@@ -138,6 +133,17 @@ function voteTwice(): MutationHooks {
         env.later(1, () => members.get(to)?.receive({ ...m, to }));
       return m;
     },
+  };
+}
+
+/**
+ * The bug shows when one follower's term is ahead, which pre-vote makes rare. So the network loses
+ * the vote requests of leadership transfers, which a correct cluster tolerates.
+ */
+function ignoreAckTerm(): MutationHooks {
+  return {
+    send: (_, m) => (m.type === 'MsgVote' && isTransfer(m) ? { ...m, to: NONE } : m),
+    receive: (member, m) => (m.type === 'MsgAppResp' && m.term > 0 ? { ...m, term: termOf(member) } : m),
   };
 }
 
