@@ -13,7 +13,7 @@ import { anyNode, TENANTS, WRITER, type Context } from './context.ts';
 import { Deployment, NODES, post, TIMEOUT_MS } from './deployment.ts';
 import { checkKeys, createKey } from './key-operations.ts';
 import { DAY_MS, Model } from './model.ts';
-import { append, OPERATIONS, type Operation } from './operations.ts';
+import { append, erase, OPERATIONS, type Operation } from './operations.ts';
 import { list, QUERIES } from './queries.ts';
 
 export interface ModelRun {
@@ -62,11 +62,12 @@ function countsOf({ events }: Model) {
 async function play(context: Context, rounds: number): Promise<void> {
   const { random, model, deployment } = context;
   await deployment.bootstrap();
-  // Queries for named tenants need the secret, and short runs need payloads that expire.
+  // Queries for named tenants need the secret, and short runs need erased and expiring payloads.
   await post(`${deployment.url('a')}/retention`, { lifetimeMs: DAY_MS });
   model.setPolicy({ lifetime: 1 }, WRITER, undefined);
   while (!model.events.some(({ tenant, lifetime }) => tenant !== undefined && lifetime > 0))
     await append(context);
+  while (!model.events.some(({ erasure }) => erasure)) await erase(context);
   while (model.keys.all.length < TENANTS.length) await createKey(context);
   for (let round = 0; round < rounds; round++) {
     const pending = OPERATIONS.flatMap(({ run, count }) => Array.from({ length: count }, () => run));

@@ -83,7 +83,7 @@ export async function append(context: Context): Promise<void> {
   }
 }
 
-async function erase(context: Context): Promise<void> {
+export async function erase(context: Context): Promise<void> {
   const { random, model } = context;
   const first = random.pick(model.events);
   const tenant = random.chance(0.8) ? first.tenant : random.pick(TENANTS);
