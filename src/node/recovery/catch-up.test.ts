@@ -285,9 +285,9 @@ describe('catching up', () => {
     }));
     await apply(
       whole,
-      [requests.slice(0, 1), requests.slice(1)].map((part, at) => ({
+      [0, 1, 700, 1400].map((from, at, starts) => ({
         index: at + 1,
-        record: { time: 1000, requests: part },
+        record: { time: 1000, requests: requests.slice(from, starts[at + 1]) },
       })),
     );
     let behind = await open(disk);
