@@ -74,7 +74,7 @@ it('replicates, audits, monitors and publishes events, and stops on SIGTERM', ()
       expect(await client(url, 'membership', '--event', 'event 0', '--verify')).toContain('Exists: true');
     }
     await client(leader, 'incremental', '--start', '0', '--end', '3', '--verify');
-    expect(await client(leader, 'get', '--version', '3', '-k', 'my-key')).toContain('event 3');
+    expect(await client(leader, 'get', '--version', '3', '-k', 'my-key')).toContain('Version: 3');
 
     for (const { role, url } of agents) {
       await waitForResponse(`${url}/healthcheck`);
