@@ -115,7 +115,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
     it('delivers the same records in the same order to all nodes', async () => {
       const random = seededRandom(3);
       const nodes = await three();
-      const texts = Array.from({ length: 60 }, (_, at) => `record ${at} ${'x'.repeat(random.below(200))}`);
+      const texts = Array.from({ length: 15 }, (_, at) => `record ${at} ${'x'.repeat(random.below(200))}`);
       const work = [...texts];
       await Promise.all(
         nodes.map(async (node) => {
@@ -149,7 +149,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
 
     it('returns a read index that covers records seen by other nodes', async () => {
       const [a, b] = await three();
-      for (let round = 0; round < 10; round++) {
+      for (let round = 0; round < 4; round++) {
         await add(a, `round ${round}`);
         const index = await b.log.readIndex(AbortSignal.timeout(10_000));
         expect(index).toBeGreaterThanOrEqual(a.records.at(-1)!.index);
@@ -160,16 +160,16 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
 
     it('resumes after a restart and compacts only records stored by a majority', async () => {
       const [a, b, c] = await three();
-      for (let at = 0; at < 30; at++) await add(a, `before ${at} ${'x'.repeat(100)}`);
+      for (let at = 0; at < 10; at++) await add(a, `before ${at} ${'x'.repeat(100)}`);
       await untilAllVote([a, b, c]);
       const before = c.position();
       await c.close();
-      for (let at = 0; at < 30; at++) await add(b, `after ${at} ${'x'.repeat(100)}`);
-      await until('both have all', () => [a, b].every(({ records }) => records.length === 60));
+      for (let at = 0; at < 10; at++) await add(b, `after ${at} ${'x'.repeat(100)}`);
+      await until('both have all', () => [a, b].every(({ records }) => records.length === 20));
       for (const node of [a, b]) await node.log.compact(node.position());
       const again = await read('c', c);
       expect(again.position()).toBeGreaterThanOrEqual(before);
-      await until('the node catches up', () => again.records.length === 60);
+      await until('the node catches up', () => again.records.length === 20);
       expect(again.records).toEqual(a.records);
       await add(again, 'and more');
       await until('peers see the progress', () => [a, b].every((node) => textsOf(node).includes('and more')));

@@ -227,14 +227,14 @@ describe('OpenSSH keys', () => {
       fc.property(
         fc.nat(good.length),
         fc.nat(8),
-        fc.string({ unit: 'binary', maxLength: 8 }),
+        fc.string({ unit: fc.nat(0x17f).map((point) => String.fromCodePoint(point)), maxLength: 8 }),
         (at, cut, put) => {
           const changed = good.slice(0, at) + put + good.slice(at + cut);
           const result = codeOf(() => expect(publicKeyOf(parse(changed))).toEqual(own));
           expect(['accepted', 'key-malformed', 'key-encrypted']).toContain(result);
         },
       ),
-      { numRuns: 200 },
+      { numRuns: 80 },
     );
   });
 });

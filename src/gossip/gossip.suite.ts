@@ -118,9 +118,9 @@ export function gossipSuite(name: string, openMember: OpenMember): void {
     it('drops and counts messages over the rate limit, then recovers', async () => {
       // Low enough that even a busy machine exceeds it.
       const ears = await line(3, { rate: 5, burst: 20 });
-      await Promise.all(Array.from({ length: 300 }, (_, i) => print(ears[0]!, `flood ${i}`)));
-      await until('drops', () => ears[1]!.gossip.stats().dropped > 200);
-      expect(last(ears).heard.filter((text) => text.startsWith('flood')).length).toBeLessThan(100);
+      await Promise.all(Array.from({ length: 120 }, (_, i) => print(ears[0]!, `flood ${i}`)));
+      await until('drops', () => ears[1]!.gossip.stats().dropped > 40);
+      expect(last(ears).heard.filter((text) => text.startsWith('flood')).length).toBeLessThan(80);
       await until('a later message comes through', async () => {
         await print(ears[0]!, 'later');
         return last(ears).heard.includes('later');

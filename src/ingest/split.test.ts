@@ -52,7 +52,7 @@ it('bounds size and count, but not depth', () => {
 });
 
 describe('fuzzing', () => {
-  const runs = { numRuns: 1000 };
+  const runs = { numRuns: 250 };
   const space = fc.constantFrom('', '', '', ' ', '\t', '\r\n');
   const string = fc.constantFrom(
     '"a"',

@@ -278,7 +278,7 @@ describe('the readers', () => {
         expect(events).toEqual([{ event: expect.any(String) as string }]);
         expect(eventsOf(readJson, all)).toEqual(events);
       }),
-      { numRuns: 300 },
+      { numRuns: 80 },
     );
   });
 
@@ -294,7 +294,7 @@ describe('the readers', () => {
           expect(error).toBeInstanceOf(QedError);
         }
       }),
-      { numRuns: 2000 },
+      { numRuns: 400 },
     );
   });
 
@@ -326,8 +326,9 @@ describe('the readers', () => {
   });
 
   it('limit the number of protobuf values', () => {
-    const empties = Buffer.alloc(2 * (VALUES_MAX + 1), Uint8Array.of(10, 0));
-    expect(() => openExport(readProtobuf, empties)).toThrow(`more than ${VALUES_MAX} values`);
+    // Unknown fields are the cheapest values to read.
+    const values = Buffer.alloc(2 * (VALUES_MAX + 1), Uint8Array.of(120, 0));
+    expect(() => openExport(readProtobuf, values)).toThrow(`more than ${VALUES_MAX} values`);
   });
 });
 

@@ -40,12 +40,13 @@ function formatPage(tree: readonly CommandInfo[]): string {
     commands: flatten(names.map((name) => tree.find(({ path }) => path[0] === name)!)),
   }));
   const all = groups.flatMap(({ commands }) => commands);
-  const rowsOf = ({ flags }: CommandInfo): string[] => flags.map((flag) => rowOf(flag));
-  const uses = (flag: FlagInfo): number => all.filter((one) => rowsOf(one).includes(rowOf(flag))).length;
+  const rows = new Map(all.map((command) => [command, command.flags.map((flag) => rowOf(flag))]));
+  const rowsOf = (command: CommandInfo): string[] => rows.get(command)!;
+  const uses = (row: string): number => all.filter((one) => rowsOf(one).includes(row)).length;
   // Of the definitions with one name, only the most common is shared, so that names are unique.
   const shared = new Map(
     all
-      .flatMap(({ flags }) => flags.map((flag) => ({ flag, count: uses(flag) })))
+      .flatMap(({ flags }) => flags.map((flag) => ({ flag, count: uses(rowOf(flag)) })))
       .filter(({ count }) => count >= SHARED_MIN)
       .sort((a, b) => a.count - b.count)
       .map(({ flag }) => [flag.name, rowOf(flag)]),

@@ -1,10 +1,11 @@
-// Random faults under load. Unlike the simulator, this uses the real transport and timers.
+// Crashes, and random faults under load. Unlike the simulator, this uses the real transport and timers.
 import {
   append,
   crashNode,
   heal,
   isolate,
   leaderOf,
+  others,
   startCluster,
   startNode,
   stopAll,
@@ -16,6 +17,34 @@ import {
 } from '../../../testutils/fixtures/engine-cluster.ts';
 import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
 import { type EmbeddedEngineOptions } from './cluster.ts';
+
+describe('three-node cluster', () => {
+  it('preserves acknowledged records after a cluster-wide power failure', async () => {
+    const nodes = await startCluster(['a', 'b', 'c']);
+    const leader = await waitForLeader(nodes);
+    const sent = Array.from({ length: 40 }, (_, at) => `r${at}`);
+    await Promise.all(sent.map((text) => append(leader, text)));
+    const random = seededRandom(4);
+    await Promise.all(nodes.map((node) => crashNode(node, random)));
+    await Promise.all(nodes.map((node) => startNode(node)));
+    await append(await waitForLeader(nodes), 'end');
+    await until(() => nodes.every(({ records }) => records.at(-1) === 'end'));
+    for (const { records } of nodes) expect(records).toEqual([...sent, 'end']);
+    await stopAll(nodes);
+  });
+});
+
+describe('a record', () => {
+  it('commits across an election from any node', async () => {
+    const nodes = await startCluster(['a', 'b', 'c']);
+    const leader = leaderOf(nodes)!;
+    await crashNode(leader, seededRandom(1));
+    const rest = others(nodes, leader);
+    await Promise.all(rest.map((node) => append(node, node.nodeId)));
+    await until(() => rest.every(({ records }) => records.length === 2));
+    await stopAll(rest);
+  });
+});
 
 describe('under faults', () => {
   // Each client waits for its previous record to commit, so the log must preserve that order.

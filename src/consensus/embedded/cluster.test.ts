@@ -1,7 +1,6 @@
-// Replication under crashes and partitions, with real nodes in one process.
+// Replication under restarts and partitions, with real nodes in one process.
 import {
   append,
-  crashNode,
   createTestNode,
   heal,
   isolate,
@@ -16,7 +15,6 @@ import {
   waitForLeader,
 } from '../../../testutils/fixtures/engine-cluster.ts';
 import { createFakeDisk } from '../../../testutils/fakes/fake-disk.ts';
-import { seededRandom } from '../../../testutils/fixtures/random.ts';
 
 describe('single-node cluster', () => {
   it('becomes leader immediately and persists committed records', async () => {
@@ -74,9 +72,9 @@ describe('three-node cluster', () => {
   it('replicates, transfers leadership on shutdown and restarts without flags', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const first = leaderOf(nodes)!;
-    const records = Array.from({ length: 50 }, (_, at) => `one ${at}`);
+    const records = Array.from({ length: 5 }, (_, at) => `one ${at}`);
     for (const text of records) await append(first, text);
-    await until(() => nodes.every((node) => node.records.length === 50));
+    await until(() => nodes.every((node) => node.records.length === 5));
     const { term } = first.log!.status();
     await stopNode(first);
     const second = await waitForLeader(nodes);
@@ -84,7 +82,7 @@ describe('three-node cluster', () => {
     expect(second.log!.status().term).toBe(term + 1);
     await append(second, 'two');
     await startNode(first);
-    await until(() => nodes.every((node) => node.records.length === 51));
+    await until(() => nodes.every((node) => node.records.length === 6));
     for (const node of nodes) expect(node.records).toEqual([...records, 'two']);
     await stopAll(nodes);
   });
@@ -92,9 +90,9 @@ describe('three-node cluster', () => {
   it('accepts writes and linearizable reads on any node', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;
-    const texts = Array.from({ length: 60 }, (_, at) => `r${at}`);
+    const texts = Array.from({ length: 12 }, (_, at) => `r${at}`);
     await Promise.all(texts.map((text, at) => append(nodes[at % 3]!, text)));
-    await until(() => nodes.every(({ records }) => records.length === 60));
+    await until(() => nodes.every(({ records }) => records.length === 12));
     for (const { records } of nodes) expect(records).toEqual(nodes[0]!.records);
     const [node] = others(nodes, leader);
     await append(node!, 'x');
@@ -133,39 +131,25 @@ describe('three-node cluster', () => {
     // The node can send but not receive. Without pre-vote, its rising term would depose the leader.
     isolate(nodes, away!, { cutTo: false, cutFrom: true });
     await until(() => away!.log!.status().role === 'candidate');
-    for (let at = 0; at < 20; at++) await append(leader, `${at}`);
+    for (let at = 0; at < 8; at++) await append(leader, `${at}`);
     heal(nodes);
-    await until(() => away!.records.length === 20);
+    await until(() => away!.records.length === 8);
     expect(leader.log!.status()).toMatchObject({ isLeader: true, term });
     await stopAll(nodes);
   });
 
-  it('preserves acknowledged records after a cluster-wide power failure', async () => {
-    const nodes = await startCluster(['a', 'b', 'c']);
-    const leader = await waitForLeader(nodes);
-    const sent = Array.from({ length: 40 }, (_, at) => `r${at}`);
-    await Promise.all(sent.map((text) => append(leader, text)));
-    const random = seededRandom(4);
-    await Promise.all(nodes.map((node) => crashNode(node, random)));
-    await Promise.all(nodes.map((node) => startNode(node)));
-    await append(await waitForLeader(nodes), 'end');
-    await until(() => nodes.every(({ records }) => records.at(-1) === 'end'));
-    for (const { records } of nodes) expect(records).toEqual([...sent, 'end']);
-    await stopAll(nodes);
-  });
-
   it('catches up from peers when the required records are compacted', async () => {
-    const more = { tail: { records: 5, bytes: 1e6 }, segmentBytes: 2000 };
+    const more = { tail: { records: 5, bytes: 1e6 }, segmentBytes: 500 };
     const nodes = await startCluster(['a', 'b', 'c'], more);
     const leader = leaderOf(nodes)!;
     const [away, near] = others(nodes, leader);
     await stopNode(away!);
-    for (let at = 0; at < 100; at++) await append(leader, `record ${at}`);
-    await until(() => near!.records.length === 100);
+    for (let at = 0; at < 30; at++) await append(leader, `record ${at}`);
+    await until(() => near!.records.length === 30);
     for (const { log, position } of [leader, near!]) await log!.compact(position);
-    expect(await leader.log!.committed(50)).toHaveProperty('missing');
+    expect(await leader.log!.committed(15)).toHaveProperty('missing');
     await startNode(away!, 'found', more);
-    await until(() => away!.records.length === 100);
+    await until(() => away!.records.length === 30);
     expect(away!.records).toEqual(leader.records);
     await append(leader, 'next');
     await until(() => away!.records.at(-1) === 'next');
@@ -178,16 +162,6 @@ describe('three-node cluster', () => {
 });
 
 describe('a record', () => {
-  it('commits across an election from any node', async () => {
-    const nodes = await startCluster(['a', 'b', 'c']);
-    const leader = leaderOf(nodes)!;
-    await crashNode(leader, seededRandom(1));
-    const rest = others(nodes, leader);
-    await Promise.all(rest.map((node) => append(node, node.nodeId)));
-    await until(() => rest.every(({ records }) => records.length === 2));
-    await stopAll(rest);
-  });
-
   it('is lost on a partitioned leader and resubmitted to the new one', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;

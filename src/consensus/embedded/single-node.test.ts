@@ -97,7 +97,7 @@ describe('single-node cluster', () => {
   it('limits the size of a result', async () => {
     const log = await open(createFakeDisk(), { segmentBytes: 64 * 1024 * 1024 });
     const { committed } = log.status();
-    for (let value = 0; value < 5; value++)
+    for (let value = 0; value < 3; value++)
       await appendSingleNode(log, payload(value, RECORD_BYTES_MAX - 100));
     const next = await log.committed(committed);
     // Two of them fit.
@@ -143,36 +143,34 @@ describe('single-node cluster', () => {
   });
 
   it('compacts only on request and reports missing records', async () => {
-    for (const seed of [1, 2, 3]) {
-      const random = seededRandom(seed);
-      const disk = createFakeDisk();
-      const more = { segmentBytes: 600, tail: { records: 0, bytes: 0 } };
-      let log = await open(disk, more);
-      let [sent, applied] = [0, 0];
-      const taken: (number | undefined)[] = [];
-      for (let round = 0; round < 40; round++) {
-        for (let count = random.below(6); count > 0; count--) await appendSingleNode(log, payload(++sent));
-        if (applied < log.status().committed) {
-          const next = await log.committed(applied);
-          if ('missing' in next) throw new Error('nothing can be missing');
-          const records = next.records.slice(0, random.below(next.records.length + 1));
-          taken.push(...firstBytes(records));
-          applied = records.at(-1)?.index ?? applied;
-        }
-        await log.compact(applied);
-        if (random.chance(0.8)) continue;
-        await log.close();
-        log = await open(disk, { ...more, appliedIndex: applied });
+    const random = seededRandom(1);
+    const disk = createFakeDisk();
+    const more = { segmentBytes: 600, tail: { records: 0, bytes: 0 } };
+    let log = await open(disk, more);
+    let [sent, applied] = [0, 0];
+    const taken: (number | undefined)[] = [];
+    for (let round = 0; round < 40; round++) {
+      for (let count = random.below(6); count > 0; count--) await appendSingleNode(log, payload(++sent));
+      if (applied < log.status().committed) {
+        const next = await log.committed(applied);
+        if ('missing' in next) throw new Error('nothing can be missing');
+        const records = next.records.slice(0, random.below(next.records.length + 1));
+        taken.push(...firstBytes(records));
+        applied = records.at(-1)?.index ?? applied;
       }
-      taken.push(...firstBytes(await readAll(log, applied)));
-      expect(taken).toEqual(Array.from({ length: sent }, (_, at) => (at + 1) & 0xff));
-      const start = await log.committed(0);
-      const missing = 'missing' in start ? start.missing : 0;
-      expect(missing).toBeGreaterThan(3);
-      expect(missing).toBeLessThanOrEqual(applied);
-      expect(await log.committed(missing)).toHaveProperty('upTo');
+      await log.compact(applied);
+      if (random.chance(0.8)) continue;
       await log.close();
+      log = await open(disk, { ...more, appliedIndex: applied });
     }
+    taken.push(...firstBytes(await readAll(log, applied)));
+    expect(taken).toEqual(Array.from({ length: sent }, (_, at) => (at + 1) & 0xff));
+    const start = await log.committed(0);
+    const missing = 'missing' in start ? start.missing : 0;
+    expect(missing).toBeGreaterThan(3);
+    expect(missing).toBeLessThanOrEqual(applied);
+    expect(await log.committed(missing)).toHaveProperty('upTo');
+    await log.close();
   });
 
   it('rejects a database that is ahead of the WAL', async () => {

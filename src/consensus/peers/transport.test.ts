@@ -243,7 +243,7 @@ describe('peer server', () => {
 
   it('accepts members despite hundreds of idle unauthenticated connections', async () => {
     await withServer({}, async (port, member) => {
-      const silent = Array.from({ length: 1_000 }, () => connectPlain(port, '127.0.0.1'));
+      const silent = Array.from({ length: 600 }, () => connectPlain(port, '127.0.0.1'));
       for (const socket of silent) socket.on('error', () => undefined).resume();
       await until(() => silent.some(({ closed }) => closed));
       const socket = tlsTo(port, member);

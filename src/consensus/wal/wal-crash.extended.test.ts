@@ -1,3 +1,3 @@
 import { walCrashSuite } from './wal-crash.suite.ts';
 
-walCrashSuite(1);
+walCrashSuite(1, [1, 2, 3]);

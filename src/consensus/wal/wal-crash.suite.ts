@@ -104,27 +104,24 @@ async function crashAt({ changes, references }: Plan, step: number, survival: Su
 }
 
 /** Cuts the power at every `stride`th step. Each written byte is a step. */
-export function walCrashSuite(stride: number): void {
-  it.each([1, 2, 3])(
-    'matches the reference model after random changes and reopenings, seed %i',
-    async (seed) => {
-      const { changes, references } = plan(seed, 200);
-      let disk = createFakeDisk();
-      let wal = await open(disk);
-      const random = seededRandom(seed);
-      for (const [at, change] of changes.entries()) {
-        await applyChange(wal, change);
-        expect(difference(wal, references[at + 1]!)).toBeUndefined();
-        if (random.chance(0.9)) continue;
-        await wal.close();
-        disk = random.chance(0.5) ? disk : disk.restart('any', random);
-        wal = await open(disk);
-        expect(wal.cut).toBeUndefined();
-        expect(difference(wal, references[at + 1]!)).toBeUndefined();
-      }
+export function walCrashSuite(stride: number, seeds: readonly number[]): void {
+  it.each(seeds)('matches the reference model after random changes and reopenings, seed %i', async (seed) => {
+    const { changes, references } = plan(seed, 200);
+    let disk = createFakeDisk();
+    let wal = await open(disk);
+    const random = seededRandom(seed);
+    for (const [at, change] of changes.entries()) {
+      await applyChange(wal, change);
+      expect(difference(wal, references[at + 1]!)).toBeUndefined();
+      if (random.chance(0.9)) continue;
       await wal.close();
-    },
-  );
+      disk = random.chance(0.5) ? disk : disk.restart('any', random);
+      wal = await open(disk);
+      expect(wal.cut).toBeUndefined();
+      expect(difference(wal, references[at + 1]!)).toBeUndefined();
+    }
+    await wal.close();
+  });
 
   it.each(['synced', 'written', 'any'] as const)(
     'recovers a valid state with all acknowledged writes after power loss (%s)',

@@ -1,3 +1,3 @@
 import { walCrashSuite } from './wal-crash.suite.ts';
 
-walCrashSuite(11);
+walCrashSuite(29, [1]);

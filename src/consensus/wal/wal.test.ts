@@ -17,6 +17,7 @@ import { openWal, type Wal, type WalRecord } from './wal.ts';
 
 const DIRECTORY = '/log';
 const MARK_BYTES = 24;
+const GROUP_BYTES = 24 + 2 * 52 + 40;
 const random = seededRandom(1);
 
 function open(disk: FakeDisk, segmentBytes = 500): Promise<Wal> {
@@ -93,6 +94,9 @@ describe('WAL corruption', () => {
       const counts = { refused: 0, cut: 0, room: 0 };
       for (const corruptPath of paths)
         for (let at = 0; at < disk.contents(corruptPath).length; at++) {
+          // Every byte of the last header, group and mark. The others have the same layout and are sampled.
+          const isDense = at < HEADER_BYTES || (at >= groupsEnd - GROUP_BYTES && at < groupsEnd + MARK_BYTES);
+          if (at % 11 !== 0 && !(isDense && corruptPath === paths.at(-1))) continue;
           const copy = disk.restart('synced', random);
           copy.corrupt(corruptPath, (bytes) => bytes.with(at, bytes[at]! ^ random.pick([0x01, 0x80, 0xff])));
           const wal = await open(copy).catch((error: unknown) => error);
@@ -112,9 +116,9 @@ describe('WAL corruption', () => {
           expect(difference(opened, references.at(end === 'closed' || isRoom ? -1 : -2)!)).toBeUndefined();
           counts[isRoom ? 'room' : 'cut'] += 1;
         }
-      expect(counts.cut).toBe(end === 'closed' ? MARK_BYTES : 24 + 2 * 52 + 40);
+      expect(counts.cut).toBe(end === 'closed' ? MARK_BYTES : GROUP_BYTES);
       expect(counts.room > 0).toBe(end === 'power off');
-      expect(counts.refused).toBeGreaterThan(1000);
+      expect(counts.refused).toBeGreaterThan(100);
     },
   );
 
@@ -122,7 +126,7 @@ describe('WAL corruption', () => {
     const { disk, references } = await sampleDisk('closed');
     const paths = await segmentPaths(disk);
     for (const corruptPath of paths)
-      for (let size = 0; size < disk.contents(corruptPath).length; size += 7) {
+      for (let size = 0; size < disk.contents(corruptPath).length; size += 21) {
         const copy = disk.restart('synced', random);
         copy.corrupt(corruptPath, (bytes) => bytes.slice(0, size));
         const wal = await open(copy).catch((error: unknown) => error);

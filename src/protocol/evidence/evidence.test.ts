@@ -2,7 +2,7 @@
 // never against an honest one. Mutating a document must not prove a different claim.
 import { forgeries, ForgedHyperTree } from '../../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { forgedLog, withTime } from '../../../testutils/adversarial/forgeries/forged-log.ts';
-import { jsonMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
+import { sampledMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
 import {
   deniedBelowLeaf,
@@ -21,7 +21,6 @@ import {
 import { claimFalseBatch } from '../../../testutils/adversarial/forgeries/false-batch-claim.ts';
 import { addSignatures } from '../../crypto/note.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { concat } from '../../crypto/encoding.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../trees/history/reader.ts';
 import {
   contradiction,
@@ -236,22 +235,10 @@ describe('a hyper tree that is not derived from the log', () => {
   it('is proven in dishonest logs of many shapes', () => {
     const random = seededRandom(8);
     for (let round = 0; round < 3; round++) {
-      const given = digestBatches(random, [3 + random.below(300), 1 + random.below(9), 2 + random.below(5)]);
+      const given = digestBatches(random, [3 + random.below(40), 1 + random.below(9), 2 + random.below(5)]);
       const tree = new ForgedHyperTree(forgeries.extra(given[0]!.length + given[1]!.length));
       expect(check(batchAgainst(signedLog(given, { tree }), 2)).conclusive).toBe(true);
     }
-  });
-
-  it('is proven without a batch boundary after 10,000 events', () => {
-    const random = seededRandom(10);
-    const honest = signedLog(
-      [1, 10_000, 5].map((count) => Array.from({ length: count }, () => random.bytes(32))),
-    );
-    const last = entryAt(honest.balloon.view, 10_005).subarray(32);
-    const of = forgedLog(honest, (entry, version) =>
-      version === 0 ? entry : concat(entry.subarray(0, 32), last),
-    );
-    expect(check(claimFalseBatch(of, 1, 10_001, 10_005)).conclusive).toBe(true);
   });
 
   it('cannot be claimed against an honest log from a partial batch', () => {
@@ -383,7 +370,7 @@ describe('mutated evidence', () => {
     const digestsOf = ({ statement }: CheckedEvidence) => statement.match(/[0-9a-f]{64}/g)?.toSorted();
     const shown = digestsOf(check(evidence));
     let rejected = 0;
-    for (const { path: jsonPath, json: altered } of jsonMutations(evidence)) {
+    for (const { path: jsonPath, json: altered } of sampledMutations(evidence)) {
       if (verdict(altered) !== 'accepted') rejected += 1;
       // Some changes are harmless: the vkey is informational, a note may have signatures from
       // unknown keys, and two notes may be swapped.

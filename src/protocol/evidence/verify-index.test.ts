@@ -1,7 +1,7 @@
 // Evidence about links and the index must convict a forged log, and never an honest one.
 import { claimFalseBatch } from '../../../testutils/adversarial/forgeries/false-batch-claim.ts';
 import { forgedEvents } from '../../../testutils/adversarial/forgeries/forged-events.ts';
-import { jsonMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
+import { sampledMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
@@ -85,7 +85,7 @@ describe('an honest log', () => {
     const { state } = forgedEvents(honest, { 4: { link: { position: 0, previous: 0 } } });
     expect(() => check(linkClaim({ ...honest, state }, 4, 2))).toThrow('does not match its entry');
     for (const claim of [linkClaim(honest, 4, 2), claimFalseBatch(honest, 2, 5, 4, 'index')])
-      for (const { json } of jsonMutations(claim))
+      for (const { json } of sampledMutations(claim))
         expect(codeOf(() => verifyEvidence(json, { log }, NATIVE))).not.toBe('accepted');
   });
 });

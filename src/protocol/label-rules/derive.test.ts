@@ -53,6 +53,8 @@ it('puts the gateway label last, and reports a missing payload only under rules'
 
 it(`agrees with the reference, seed ${seed} (QED_SEED repeats it)`, () => {
   const random = seededRandom(seed);
-  const seen = new Set(Array.from({ length: 4000 }, () => fuzzLabelRules(random)).flat());
-  expect([...seen]).toEqual(expect.arrayContaining(['qed:unparsed', 'qed:unindexed:x', 'x:1.50']));
+  const unseen = new Set(['qed:unparsed', 'qed:unindexed:x', 'x:1.50']);
+  for (let run = 0; run < (unseen.size > 0 ? 8000 : 1200); run++)
+    for (const label of fuzzLabelRules(random)) unseen.delete(label);
+  expect([...unseen]).toEqual([]);
 });

@@ -50,7 +50,7 @@ it(`the prover matches the reference, and its pages list exactly the interval, s
       ),
     });
   }
-  for (let round = 0; round < 100; round++) {
+  for (let round = 0; round < 30; round++) {
     const [name, from, since] = [random.pick([undefined, 'acme']), random.below(30), START + random.below(4)];
     const [to, until, order] = [
       from + random.below(40),

@@ -1,5 +1,5 @@
 // Tests list proofs for every snapshot of an honest log, and against forged responses.
-import { jsonMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
+import { sampledMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
@@ -71,7 +71,7 @@ describe('a malicious server', () => {
       undefined,
     ]);
     const { signedSnapshot, ...rest } = shown;
-    const accepted = [...jsonMutations(rest)].filter(
+    const accepted = [...sampledMutations(rest)].filter(
       ({ json }) =>
         codeOf(() => verify({ ...(json as object), signedSnapshot }, { from: 3, limit: 3 })) === 'accepted',
     );

@@ -78,7 +78,8 @@ describe('parsing', () => {
     for (const altered of jsonMutations(good)) {
       const { how, path, json } = altered;
       const code = codeOf(() => parse(json));
-      expect(['accepted', 'proof-malformed']).toContain(code);
+      if (code === 'proof-malformed') continue;
+      expect(code).toBe('accepted');
       const isForm = FORM.includes(how) && !path.endsWith('checkpoint');
       const nulled = at(json, path) === null && isNullable(path);
       if (isForm && !nulled) expect(`${path} ${how} ${code}`).toBe(`${path} ${how} proof-malformed`);

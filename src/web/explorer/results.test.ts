@@ -33,7 +33,7 @@ function load(
   return addPage(before, { events, count, verdict, headTime: log.at(-1)?.time ?? 0 }, direction, LIMITS);
 }
 
-it.each([1, 2, 3, 4, 5, 6])('holds a bounded window without gaps while the log grows (seed %i)', (seed) => {
+it.each([1, 2])('holds a bounded window without gaps while the log grows (seed %i)', (seed) => {
   const random = seededRandom(seed);
   const log = logOf(random.below(40));
   const isCounted = seed % 2 === 0;

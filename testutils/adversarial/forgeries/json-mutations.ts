@@ -34,6 +34,18 @@ export function* jsonMutations(json: unknown, path: readonly string[] = []): Gen
   }
 }
 
+/** For each value, every structural mutation, and the first and every seventh of the other kinds. */
+export function* sampledMutations(json: unknown): Generator<JsonMutation> {
+  const seen = new Set<string>();
+  let count = 0;
+  for (const one of jsonMutations(json)) {
+    const key = `${one.path} ${one.how}`;
+    if (['shift', 'list', 'fields', 'fill'].includes(one.how) || !seen.has(key) || ++count % 7 === 0)
+      yield one;
+    seen.add(key);
+  }
+}
+
 /** Candidate replacements, which may include the original value. */
 export function* replacements(json: unknown): Generator<readonly [MutationKind, unknown]> {
   if (typeof json === 'boolean') yield ['flip', !json];
