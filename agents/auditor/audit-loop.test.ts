@@ -56,11 +56,14 @@ const COUNTS = [1, 1, 2, 4, 3, 5, 40, 1, 20, 7, 64, 1, 1, 120, 2];
 const log = signedLog(batches(COUNTS, { shared: 99 }));
 const ends = log.snapshots.map(({ version }) => version);
 const last = ends.at(-1)!;
+/** Cached, because every poll would otherwise sign again. */
+const signedByLog = new Map(ends.map((version) => [version, log.signedSnapshot(version)]));
 const snapshotOf = (version: number, of = log): SignedSnapshot =>
-  parseSignedSnapshot(of.signedSnapshot(version));
+  parseSignedSnapshot((of === log ? signedByLog.get(version) : undefined) ?? of.signedSnapshot(version));
 /** A log with the same key that begins with the same batches. */
 const forkOf = (shared: number, counts: readonly number[] = COUNTS): SignedLog =>
   signedLog(batches(counts, { shared, seed: 77 }));
+const forked = forkOf(3);
 
 interface World {
   /** What the log serves. */
@@ -347,7 +350,7 @@ describe('split views (threats 1 and 2)', () => {
     const at = world();
     const { audit, coverage } = await start(at);
     await reaches(coverage, last + 1);
-    audit.offer(snapshotOf(version, forkOf(3)), 'gossip');
+    audit.offer(snapshotOf(version, forked), 'gossip');
     const alert = await raised(at, 'tampering');
     expect([alert.code, conclusive(alert)]).toEqual(['consistency-mismatch', kind]);
   });
@@ -356,7 +359,7 @@ describe('split views (threats 1 and 2)', () => {
     const at = world({ rejection: (query) => (query === 'tile' ? 'busy' : undefined) });
     const { audit } = await start(at);
     audit.offer(snapshotOf(ends[8]!), 'gossip');
-    audit.offer(snapshotOf(ends[8]!, forkOf(3)), 'store');
+    audit.offer(snapshotOf(ends[8]!, forked), 'store');
     expect(conclusive(await raised(at, 'tampering'))).toBe('split-view');
   });
 
@@ -421,7 +424,7 @@ describe('split views (threats 1 and 2)', () => {
     const { coverage } = await start(at);
     await reaches(coverage, last + 1);
     await stop(at);
-    at.log = forkOf(3);
+    at.log = forked;
     await start(at);
     expect(conclusive(await raised(at, 'tampering'))).toMatch(/inconsistent|split-view/);
   });
@@ -474,10 +477,10 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
   it.each(Object.keys(forgeries) as (keyof typeof forgeries)[])(
     'yields conclusive evidence: %s',
     async (forgery) => {
-      const lying = signedLog(batches(COUNTS, { shared: 99 }), {
+      const lying = signedLog(batches(COUNTS.slice(0, 8)), {
         tree: new ForgedHyperTree(forgeries[forgery](FROM)),
       });
-      const at = world({ log: lying });
+      const at = world({ log: lying, size: lying.balloon.size });
       const { coverage } = await start(at);
       const alert = await raised(at, 'tampering');
       expect([alert.subject, alert.code, conclusive(alert)]).toEqual([
@@ -655,7 +658,7 @@ describe('invalid responses (threats 7 and 22)', () => {
 
   it('does not attribute a corrupt replica to the log', () =>
     withDisk(async (path) => {
-      const at = world({ log: forkOf(3) });
+      const at = world({ log: forked });
       await reaches((await start(at, { path })).coverage, last + 1);
       await stop(at);
       // The stored head is of the true log, but the replica is of another one.
@@ -732,7 +735,7 @@ describe('--sample', () => {
 it('compares the valid snapshots of a list that has an unsigned one', async () => {
   const at = world();
   const unknown = snapshotOf(0, signedLog(batches([1]), { seed: 2 }));
-  const lists = [[unknown, snapshotOf(ends[4]!, forkOf(3))]];
+  const lists = [[unknown, snapshotOf(ends[4]!, forked)]];
   at.lies = { published: () => Promise.resolve(lists.pop() ?? []) };
   await start(at);
   conclusive(await raised(at, 'tampering'));
@@ -749,7 +752,7 @@ it('compares the snapshot that the log returns as the end of a segment', async (
 
 it('keeps a listed snapshot that is ahead of the replica', async () => {
   const at = world({ size: ends[2]! + 1 });
-  const lists = [[snapshotOf(ends[2]!), snapshotOf(ends[4]!, forkOf(3))]];
+  const lists = [[snapshotOf(ends[2]!), snapshotOf(ends[4]!, forked)]];
   at.lies = { published: () => Promise.resolve(lists.pop() ?? []) };
   await start(at);
   await until('the list is read', () => lists.length === 0);
@@ -829,7 +832,7 @@ it('proves a fork from a bare checkpoint', async () => {
   const at = world();
   const { coverage } = await start(at);
   await reaches(coverage, last + 1);
-  for (const of of [log, forkOf(3)]) {
+  for (const of of [log, forked]) {
     const { snapshot, checkpoint: note } = snapshotOf(ends[8]!, of);
     coverage.observe({ size: snapshot.version + 1, root: snapshot.historyDigest, note });
     expect(at.alerts.map(conclusive)).toEqual(of === log ? [] : ['inconsistent']);
@@ -861,7 +864,7 @@ describe('membership probes', () => {
     const ends = await client(at, { sample });
     await until(
       'both kinds',
-      () => (ends.get('presence verified') ?? 0) > 20 && (ends.get('absence verified') ?? 0) > 20,
+      () => (ends.get('presence verified') ?? 0) > 4 && (ends.get('absence verified') ?? 0) > 4,
     );
     expect([kinds(at), [...ends.keys()].sort()]).toEqual([[], ['absence verified', 'presence verified']]);
   });

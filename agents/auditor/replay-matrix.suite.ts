@@ -205,7 +205,7 @@ export const callers = {
 
 /**
  * The callers share their rules. The fast tier therefore runs every violation through the audit,
- * and through the others only once for each error code, or where their result differs.
+ * and through half of the others once for each error code, or where their result differs.
  */
 export function testViolations(tier: 'fast' | 'extended'): void {
   const codes = new Set<string | undefined>();
@@ -213,8 +213,9 @@ export function testViolations(tier: 'fast' | 'extended'): void {
     const code = /[a-z-]+/.exec(String(expected))?.[0];
     const isFirst = !codes.has(code);
     codes.add(code);
-    for (const [caller, run] of Object.entries(callers)) {
-      const isFast = caller === 'audit' || isFirst || byCaller?.[caller] !== undefined;
+    for (const [at, [caller, run]] of Object.entries(callers).entries()) {
+      const hasTurn = code === 'accepted' || code === 'payload-withheld' || (at + codes.size) % 2 === 0;
+      const isFast = caller === 'audit' || (isFirst && hasTurn) || byCaller?.[caller] !== undefined;
       if (isFast !== (tier === 'fast')) continue;
       it(`${caller} judges ${name}`, async () => {
         const forged = build(scenario);

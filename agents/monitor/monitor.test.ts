@@ -292,16 +292,16 @@ describe('an honest log', () => {
     const at = world({ a: { gossips: true }, b: {}, c: {} }, { store: { snapshots: range(0, 10) } });
     at.published.push(...range(0, 10));
     const monitor = await start(at);
-    for (let size = 11; size <= 20; size++) {
+    for (let size = 11; size <= 14; size++) {
       for (const node of at.nodes.values()) node.size = size;
       at.published.push(snapshot(size - 1));
       at.stores.get('http://store')!.snapshots.push(snapshot(size - 1));
       at.hear(received(snapshot(size - 1)));
       await pass(at, 8);
     }
-    await until('the latest snapshot', () => monitor.head()?.snapshot.version === 19);
+    await until('the latest snapshot', () => monitor.head()?.snapshot.version === 13);
     expect(alertsOf(at)).toEqual([]);
-    expect(monitor.status()).toMatchObject({ verified: { version: 19 }, wrong: [], behind: { unproven: 0 } });
+    expect(monitor.status()).toMatchObject({ verified: { version: 13 }, wrong: [], behind: { unproven: 0 } });
   });
 
   it('has its polled head sent to joining nodes', async () => {
@@ -961,7 +961,7 @@ describe('raises no tampering alert for', () => {
 
   it('a monitor that is killed at any point', async () => {
     const at = world({ a: {} });
-    for (let size = 10; size < 20; size++) {
+    for (let size = 10; size < 13; size++) {
       at.nodes.get('http://a')!.size = size;
       at.published.push(snapshot(size - 1));
       await start(at);

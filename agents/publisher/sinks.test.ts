@@ -193,35 +193,40 @@ describe('an SQLite database', () => {
     withTempDir(async (directory) => {
       const path = join(directory, 'a.db');
       const sink = openSink(path);
-      await sink.send(entries(0, 10), null, never);
+      await sink.send(entries(0, 2), null, never);
       const crashed: string[] = [];
+      let writes = 0;
       const { writeSync } = fs;
       fs.writeSync = (...args: unknown[]) => {
-        for (const use of ['checked', 'resumed']) {
+        for (const use of writes++ % 3 === 0 ? ['checked', 'resumed'] : ['checked']) {
           const copy = join(directory, `${crashed.length}.${use}`);
           for (const suffix of ['', '-journal']) fs.copyFileSync(path + suffix, copy + suffix);
           crashed.push(copy);
         }
         return Number(Reflect.apply(writeSync, fs, args));
       };
-      await sink.send(entries(10, 20), 9, never).finally(() => (fs.writeSync = writeSync));
+      await sink.send(entries(2, 8), 1, never).finally(() => (fs.writeSync = writeSync));
       await sink.close();
       expect(crashed.length).toBeGreaterThan(0);
       for (const copy of crashed) {
         const isResumed = copy.endsWith('resumed');
         if (isResumed) {
           const resumed = openSink(copy);
-          await resumed.send(entries(10, 20), 9, never);
+          await resumed.send(entries(2, 8), 1, never);
           await resumed.close();
         }
         const { snapshots } = await checkSink({ kind: 'sqlite', path: copy }, log.trust);
-        expect(snapshots).toBe(isResumed ? 20 : 10);
+        expect(snapshots).toBe(isResumed ? 8 : 2);
       }
     }));
 
   it('fails verification after a row is edited', () =>
     withTempDir(async (directory) => {
       const { default: sqlite } = await import('node-sqlite3-wasm');
+      const original = join(directory, 'a.db');
+      const sink = openSink(original);
+      await sink.send(entries(0, 3), null, never);
+      await sink.close();
       for (const [edit, code] of [
         ['UPDATE snapshots SET version = 77 WHERE version = 1', 'store-corrupt'],
         ['UPDATE snapshots SET id = -7, version = 77 WHERE version = 1', 'store-corrupt'],
@@ -245,9 +250,7 @@ describe('an SQLite database', () => {
         ],
       ] as const) {
         const path = join(directory, `${code}-${edit.length}.db`);
-        const sink = openSink(path);
-        await sink.send(entries(0, 3), null, never);
-        await sink.close();
+        fs.copyFileSync(original, path);
         const db = new sqlite.Database(path);
         db.exec(edit);
         db.close();

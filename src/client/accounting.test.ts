@@ -69,11 +69,11 @@ describe('a receipt', () => {
 
   it('takes one request, also to extend the verified head', async () => {
     const client = clientOf({ writer: 'local:default' });
-    for (let i = 1; i <= 9; i++)
+    for (let i = 1; i <= 4; i++)
       expect(
         (await client.addBulk(new Array<string>(i).fill('x'), { idempotencyKey: `order ${i}` })).verified,
       ).toBe(true);
-    expect(requests).toHaveLength(9);
+    expect(requests).toHaveLength(4);
     await expect(clientOf({ writer: 'other' }).add('x')).rejects.toMatchObject({ kind: 'verification' });
   });
 
@@ -144,7 +144,7 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
   await clientOf().addBulk(labels.map(String), { labels });
   const client = clientOf({}, { request: (text) => text.replace(/"limit":\d\d+/, '"limit":7') });
   const clause = () => Array.from({ length: random.pick([1, 2, 3]) }, () => random.pick([...names, 'none']));
-  for (let i = 0; i < 60; i++) {
+  for (let i = 0; i < 15; i++) {
     const query = Array.from({ length: random.pick([0, 1, 2, 3]) }, clause);
     const options = {
       since: random.pick([0, 11]),

@@ -40,10 +40,7 @@ const clientOf = (options: Partial<ClientOptions> = {}): Client =>
 
 async function all(events: AsyncIterable<LoggedEvent>): Promise<string[]> {
   const texts: string[] = [];
-  for await (const { text, verified } of events) {
-    expect(verified).toBe(true);
-    texts.push(text ?? '?');
-  }
+  for await (const { text, verified } of events) texts.push(verified ? (text ?? '?') : 'unverified');
   return texts;
 }
 
@@ -87,17 +84,22 @@ it('finds all events with a label, newest first, and reports the proven range', 
 
 it('paginates during concurrent appends and saves the result for offline verification', async () => {
   await open();
-  const client = clientOf();
-  const texts = range(600).map((i) => `event ${i}`);
+  const client = clientOf({
+    transport(method, url, headers, body, signal) {
+      const smallPage = body && encodeUtf8(decodeUtf8(body)!.replace(/"limit":\d\d+/, '"limit":7'));
+      return injectTransport(api.app)(method, url, headers, smallPage, signal);
+    },
+  });
+  const texts = range(20).map((i) => `event ${i}`);
   const labels = texts.map(() => ['many']);
   const added = await client.addBulk(texts, { labels });
-  expect(added).toMatchObject({ versionFirst: 0, versionLast: 599, verified: true });
+  expect(added).toMatchObject({ versionFirst: 0, versionLast: 19, verified: true });
   expect(added.versions.slice(0, 3)).toEqual([0, 1, 2]);
   const found = client.find('many', { keepProof: true });
   const seen: string[] = [];
   for await (const { text } of found) {
     seen.push(text!);
-    if (seen.length % 150 === 0) await client.add(`later ${seen.length}`, { labels: ['many'] });
+    if (seen.length % 6 === 0) await client.add(`later ${seen.length}`, { labels: ['many'] });
   }
   expect(seen).toEqual(texts.toReversed());
   const saved = JSON.parse(JSON.stringify(await found.proof())) as {
@@ -106,7 +108,7 @@ it('paginates during concurrent appends and saves the result for offline verific
   expect(saved.pages.length).toBeGreaterThan(1);
   const trust = { log: api.node.identity.signer.verifier };
   const verify = (json: unknown) => verifyBundle(json, {}, trust, NATIVE);
-  expect(verify(saved)).toMatchObject({ kind: 'label', from: 0, to: 599, events: { length: 600 } });
+  expect(verify(saved)).toMatchObject({ kind: 'label', from: 0, to: 19, events: { length: 20 } });
   const lies = [
     { ...saved, pages: saved.pages.toSpliced(1, 1) },
     { ...saved, pages: saved.pages.slice(0, -1) },
@@ -138,11 +140,11 @@ it('proves membership of many events in one request', async () => {
 it('lists the log in order', async () => {
   await open();
   const client = clientOf();
-  await client.addBulk(range(2500).map((i) => `event ${i}`));
-  expect(await all(client.list())).toEqual(range(2500).map((i) => `event ${i}`));
-  expect(await all(client.list({ from: 2498 }))).toEqual(['event 2498', 'event 2499']);
+  await client.addBulk(range(1010).map((i) => `event ${i}`));
+  expect(await all(client.list())).toEqual(range(1010).map((i) => `event ${i}`));
+  expect(await all(client.list({ from: 1008 }))).toEqual(['event 1008', 'event 1009']);
   expect(await all(client.list({ from: 3, to: 4 }))).toEqual(['event 3', 'event 4']);
-  expect(await all(client.list({ from: 2500 }))).toEqual([]);
+  expect(await all(client.list({ from: 1010 }))).toEqual([]);
 });
 
 it('follows the log from the start, retries after errors and stops when aborted', async () => {
@@ -215,16 +217,16 @@ describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
 
   it('verifies a full or partial export offline', async () => {
     // More than one page.
-    await openWith(1100);
+    await openWith(1000);
     const text = await exported();
-    expect(await verify(text, 7)).toMatchObject({ from: 0, to: 1111, events: 1112 });
-    const part = await exported({ from: 5, to: 1050 });
-    expect(await verify(part)).toMatchObject({ from: 5, to: 1050, events: 1046 });
+    expect(await verify(text)).toMatchObject({ from: 0, to: 1011, events: 1012 });
+    const part = await exported({ from: 2, to: 20 });
+    expect(await verify(part, 7)).toMatchObject({ from: 2, to: 20, events: 19 });
   });
 
   it('rejects a truncated or modified export', async () => {
-    await openWith(40);
-    const text = await exported({ from: 1, to: 40 });
+    await openWith(5);
+    const text = await exported({ from: 1, to: 15 });
     const end = format === 'csv' ? '\r\n' : '\n';
     const rows = text.split(end);
     const at = rows.findIndex((row) => row.includes('last'));

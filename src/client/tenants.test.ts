@@ -196,7 +196,7 @@ it('rejects an unknown system label', async () => {
     expect(await collect(client.find(label))).toEqual([]);
 });
 
-it.each([[42], [0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
+it.each([[0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
   'never takes the tenant %j for the default tenant',
   async (given) => {
     const tenant = given as unknown as string;

@@ -36,6 +36,12 @@ const credentials = {
   key: privateKey.export({ format: 'pem', type: 'pkcs8' }),
 };
 
+const labels = Array.from({ length: RULES_MAX }, () => 'a'.repeat(EVENT_BYTES_MAX));
+const largestChunk = encodeChunk(PAYLOADS, [
+  { payload: new Uint8Array(CHUNK_BYTES), labels: [] },
+  { payload: new Uint8Array(EVENT_BYTES_MAX), labels },
+]);
+
 const node = nodeTransport();
 afterAll(() => node.close());
 
@@ -115,15 +121,10 @@ describe.each<[string, Transport]>([
   });
 
   it('reads a payload chunk with the longest derived label names', async () => {
-    const labels = Array.from({ length: RULES_MAX }, () => 'a'.repeat(EVENT_BYTES_MAX));
-    const chunk = encodeChunk(PAYLOADS, [
-      { payload: new Uint8Array(CHUNK_BYTES), labels: [] },
-      { payload: new Uint8Array(EVENT_BYTES_MAX), labels },
-    ]);
     await withServer(
-      (_request, response) => void response.end(chunk),
+      (_request, response) => void response.end(largestChunk),
       async (url) => {
-        expect((await send(`${url}/${chunkPath(PAYLOADS, 0)}`)).bytes.length).toBe(chunk.length);
+        expect((await send(`${url}/${chunkPath(PAYLOADS, 0)}`)).bytes.length).toBe(largestChunk.length);
       },
     );
   });

@@ -7,6 +7,7 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { type App } from '../http/create-server.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -89,7 +90,12 @@ it('accepts the same requests as a node, returns receipts and adds its label', (
       expect(digests.json()).toMatchObject({ offsets: [5, 5] });
       await delivered(opened);
       const trust = log.node.identity.signer.vkey;
-      const client = createClient({ endpoints: ['http://log'], transport: injectTransport(log.app), trust });
+      const client = createClient({
+        endpoints: ['http://log'],
+        transport: injectTransport(log.app),
+        trust,
+        primitives: NATIVE,
+      });
       const found = [];
       for await (const { text, event } of client.find('gateway:1')) found.push(text ?? event);
       expect(found.reverse()).toEqual(['a', 'b', Uint8Array.of(0xff), '', '{"a":2,"b":1}', undefined]);

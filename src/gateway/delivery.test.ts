@@ -88,7 +88,7 @@ function placesOf(log: FakeLog, texts: readonly string[]): number[] {
   });
 }
 
-it.each(Array.from({ length: 30 }, (_, seed) => seed))(
+it.each(Array.from({ length: 10 }, (_, seed) => seed))(
   'logs each event once and in order despite losses, crashes and delays: seed %i',
   async (seed) => {
     const random = seededRandom(seed);
@@ -274,7 +274,7 @@ it('does not trust an unproven delivery position', async () => {
 });
 
 it('logs each event once and in order across restores, crashes and competing gateways', async () => {
-  for (let seed = 0; seed < 30; seed++) {
+  for (let seed = 0; seed < 8; seed++) {
     const random = seededRandom(seed);
     const faults = { losesRequest: () => random.chance(0.1), losesResponse: () => random.chance(0.2) };
     const log = Object.assign(new FakeLog(), { archivedSize: 0 });

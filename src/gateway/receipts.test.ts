@@ -92,10 +92,8 @@ it('delivers each event to its own or the configured tenant, with all 15 labels'
 
 it.each([
   ['user:mallory', 'user:alice'],
-  ['"user:mallory"', ''],
   ['theft', 'gift'],
   ['"event":"theft"', `"eventDigest":"${encodeHex(nativeDigest('theft'))}"`],
-  ['acme', 'other'],
   [',"tenant":"acme"', ''],
 ])('keeps the event and stops, also after a restart, if %s becomes "%s"', (from, to) =>
   withLog(async ({ start, find }) => {

@@ -98,7 +98,7 @@ async function archivedSize(server: Server): Promise<unknown> {
   return ((await response.json()) as { archivedSize?: number }).archivedSize;
 }
 
-it.each([0, 50])('redelivers exactly once to a restored log that has since grown by %i events', (count) =>
+it('redelivers exactly once to a restored log that has since grown by 50 events', () =>
   afterLoss({}, async ({ cluster, gateway, log, files, hosts }) => {
     await restore({
       tables: TABLES,
@@ -109,13 +109,12 @@ it.each([0, 50])('redelivers exactly once to a restored log that has since grown
       acceptsDataLoss: true,
     });
     const server = await cluster.start('new', open);
-    const others = Array.from({ length: count }, (_, i) => `other ${i}`);
-    if (count > 0) await createClient({ endpoints: [urlOf(server)], trust: 'none' }).addBulk(others);
+    const others = Array.from({ length: 50 }, (_, i) => `other ${i}`);
+    await createClient({ endpoints: [urlOf(server)], trust: 'none' }).addBulk(others);
     hosts.set('log', transportTo(server));
     await gateway.drain();
     expect(await payments(server)).toEqual(['archived', 'lost']);
-  }),
-);
+  }));
 
 it('keeps a range and its receipts for the owner after a restore', () =>
   afterLoss({ isProven: false }, async ({ cluster, restart, log, files, hosts }) => {

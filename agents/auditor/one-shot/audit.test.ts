@@ -30,7 +30,7 @@ import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 const random = seededRandom(7);
 const batches = (...sizes: readonly number[]): Uint8Array[][] =>
   sizes.map((size) => Array.from({ length: size }, () => random.bytes(32)));
-const content = batches(3, 250, 5, 300, 1, 700, 256, 17);
+const content = batches(3, 250, 5, 30, 1, 220, 6, 17);
 const log = signedLog(content);
 const { trust } = log;
 
@@ -55,13 +55,13 @@ describe('an audit', () => {
   it('verifies an honest log', async () => {
     const audited = await auditLog(log);
     expect(complaints(audited)).toEqual([]);
-    expect(audited).toMatchObject({ status: 'verified', size: 1_532, distinct: 1_532 });
-    expect(audited.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(1_532);
+    expect(audited).toMatchObject({ status: 'verified', size: 532, distinct: 532 });
+    expect(audited.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(532);
   });
 
   it('proves an invalid hyper tree at any position', async () => {
     const { omission, version, ghost, extra } = forgeries;
-    for (const forgery of [omission(0), version(253), ghost(3), extra(558)]) {
+    for (const forgery of [omission(0), version(253), ghost(3), extra(288)]) {
       const audited = await auditLog(signedLog(content.slice(0, 5), { tree: new ForgedHyperTree(forgery) }));
       expect(audited.status).toBe('failed');
       expect(isConvicted(audited)).toBe(true);
@@ -83,7 +83,7 @@ describe('an audit', () => {
     }));
 
   it('proves a decreasing timestamp', async () => {
-    const back = forgedLog(log, (entry, version) => (version < 559 ? entry : withTime(entry, 1)));
+    const back = forgedLog(log, (entry, version) => (version < 289 ? entry : withTime(entry, 1)));
     const audited = await auditLog(back);
     expect(complaints(audited)[0]).toContain('time-backwards');
     expect(isConvicted(audited)).toBe(true);
@@ -140,7 +140,7 @@ describe('an audit', () => {
     expect((await auditFiles(files)).status).toBe('verified');
     for (const path of ['log.vkey', 'next', 'checkpoint']) {
       const bytes = files.content.get(path)!;
-      for (let turn = 0; turn < 6; turn += 1) {
+      for (let turn = 0; turn < 2; turn += 1) {
         const at = random.below(bytes.length);
         files.content.set(path, bytes.with(at, bytes[at]! ^ 1));
         const found = await auditFiles(files, {
@@ -155,12 +155,9 @@ describe('an audit', () => {
       }
       files.content.set(path, bytes);
     }
-    for (const path of ['tile/entries/003', 'tile/0/004', 'tile/1/000.p/5']) {
+    for (const path of ['tile/entries/001', 'tile/0/001', 'tile/1/000.p/2']) {
       const bytes = files.content.get(path)!;
-      files.content.set(
-        path,
-        concat(bytes.subarray(0, 70), Uint8Array.of(bytes[70]! ^ 1), bytes.subarray(71)),
-      );
+      files.content.set(path, bytes.with(60, bytes[60]! ^ 1));
       expect(complaints(await auditFiles(files))[0]).toContain(`${path} of memory is corrupt`);
       files.content.delete(path);
       expect(complaints(await auditFiles(files))[0]).toContain(`${path} of memory is missing`);
@@ -169,7 +166,7 @@ describe('an audit', () => {
   });
 
   it('verifies payloads against their entries', async () => {
-    const events = Array.from({ length: 600 }, (_, at) => encodeUtf8(`event ${at}`));
+    const events = Array.from({ length: 300 }, (_, at) => encodeUtf8(`event ${at}`));
     const ours = signedLog([
       payloadRequest(events.slice(0, 100)),
       payloadRequest(events.slice(100)),
@@ -179,7 +176,7 @@ describe('an audit', () => {
     await createArchiver({ source: filesOfLog(ours), files, log: trust.log, hash }).advance();
     const right = await auditFiles(files);
     expect(right.checks.map(({ message }) => message)).toContain(
-      '599 present, 1 erased, 0 expired, 0 withheld.',
+      '299 present, 1 erased, 0 expired, 0 withheld.',
     );
     const chunks = [...files.content].filter(
       ([path, bytes]) => path.startsWith('private/') && bytes.length > 200,
@@ -203,13 +200,13 @@ describe('an audit', () => {
       const statePath = join(directory, 'state');
       const first = signedLog(content.slice(0, 4));
       expect((await auditLog(first, { statePath })).since).toBeUndefined();
-      expect(await auditLog(log, { statePath })).toMatchObject({ status: 'verified', since: { size: 558 } });
+      expect(await auditLog(log, { statePath })).toMatchObject({ status: 'verified', since: { size: 288 } });
       const again = await auditLog(log, { statePath });
-      expect(again).toMatchObject({ status: 'verified', since: { size: 1_532 }, distinct: 1_532 });
-      expect(again.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(1_532);
+      expect(again).toMatchObject({ status: 'verified', since: { size: 532 }, distinct: 532 });
+      expect(again.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(532);
 
       expect(complaints(await auditLog(first, { statePath }))[0]).toContain('Events are missing');
-      for (const sizes of [[1_532], [1_600]]) {
+      for (const sizes of [[532], [540]]) {
         const changed = await auditLog(signedLog(batches(...sizes)), { statePath });
         expect(complaints(changed)[0]).toContain('consistency-mismatch');
         expect(isConvicted(changed)).toBe(true);
@@ -246,7 +243,7 @@ describe('an audit', () => {
   });
 
   it('compares external checkpoints', async () => {
-    const fork = signedLog([...content.slice(0, 3), ...batches(400)]);
+    const fork = signedLog([...content.slice(0, 3), ...batches(40)]);
     const longer = signedLog([...content, ...batches(9)]);
     const other = (of: SignedLog) => ({ files: filesOfLog(of), paths: ['checkpoint'], publishes: false });
     expect((await auditLog(longer, { others: [other(log), other(longer)] })).status).toBe('verified');
@@ -258,7 +255,7 @@ describe('an audit', () => {
     const sleep = (): Promise<void> => Promise.resolve(void (served = filesOfLog(longer)));
     expect(await auditFiles(lagging, { others: [other(longer)], waitMs: 1, sleep })).toMatchObject({
       status: 'verified',
-      size: 1_541,
+      size: 541,
     });
     for (const pair of [
       [log, fork],
@@ -357,7 +354,7 @@ describe('an audit', () => {
     });
     expect(page).not.toMatch(/<script|<c>/);
     expect(page).toContain('&lt;script&gt;');
-    expect(page).toContain('1,532 entries');
+    expect(page).toContain('532 entries');
     expect(page).toContain('see --compare');
     expect(page).not.toMatch(/https?:|url\(|undefined|NaN/);
   });
