@@ -15,3 +15,12 @@ it('ignores chunks and errors that arrive after the response', async () => {
   expect(() => limit.reserve(10, newResponse())).not.toThrow();
   expect(() => counted.emit('error', new Error('late'))).not.toThrow();
 });
+
+it('holds streamed chunks until the response ends', async () => {
+  const limit = createBodyMemoryLimit(10);
+  const response = newResponse();
+  await once(limit.reserveStreaming(new PassThrough().end('body'), response).resume(), 'end');
+  expect(() => limit.reserve(10, newResponse())).toThrow('memory limit');
+  await once(response.destroy(), 'close');
+  expect(() => limit.reserve(10, newResponse())).not.toThrow();
+});

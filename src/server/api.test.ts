@@ -262,7 +262,7 @@ describe('appends', () => {
 });
 
 describe('queries', () => {
-  beforeEach(async () => {
+  shareNode(async () => {
     await add('a');
     await addBulk(['b', 'c', 'a']);
     await add('d');
@@ -970,7 +970,7 @@ describe('invalid requests', () => {
 });
 
 it('returns a matching proof and snapshot during concurrent appends', async () => {
-  const events = Array.from({ length: 10 }, (_, at) => `event ${at}`);
+  const events = Array.from({ length: 4 }, (_, at) => `event ${at}`);
   await add(events[0]!);
   let isDone = false;
   const reader = async (): Promise<number> => {

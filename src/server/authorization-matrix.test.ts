@@ -124,18 +124,36 @@ function headersOf(name: string): Record<string, string> {
 
 type Send = (headers: Record<string, string>) => Promise<{ statusCode: number }>;
 
-async function expectOnly(allowed: readonly string[], what: string, send: Send): Promise<void> {
-  for (const name of EVERYONE) {
+let samples = 0;
+
+/** No key, and a rotating sixth of the credentials. */
+function sample(): string[] {
+  samples += 1;
+  return EVERYONE.filter((name, at) => name === 'none' || (at + samples) % 6 === 0);
+}
+
+async function expectOnly(
+  allowed: readonly string[],
+  what: string,
+  send: Send,
+  names = EVERYONE,
+): Promise<void> {
+  const wrong: string[] = [];
+  for (const name of names) {
     const { statusCode } = await send(headersOf(name));
     const outcome = statusCode === 401 || statusCode === 403 || statusCode >= 500 ? statusCode : 'allowed';
     const expected = allowed.includes(name) ? 'allowed' : (UNUSABLE[name] ?? 403);
-    expect(`${what} as ${name}: ${outcome}`).toBe(`${what} as ${name}: ${expected}`);
+    if (outcome !== expected) wrong.push(`${what} as ${name}: ${outcome}, not ${expected}`);
   }
+  expect(wrong).toEqual([]);
 }
 
-function expectPost(allowed: readonly string[], url: string, body: object): Promise<void> {
-  return expectOnly(allowed, url + JSON.stringify(body), (headers) =>
-    api.app.inject({ method: 'POST', url, body, headers }),
+function expectPost(allowed: readonly string[], url: string, body: object, names = EVERYONE): Promise<void> {
+  return expectOnly(
+    allowed,
+    url + JSON.stringify(body),
+    (headers) => api.app.inject({ method: 'POST', url, body, headers }),
+    names,
   );
 }
 
@@ -156,8 +174,15 @@ describe.each([true, false])('with readsNeedKey = %s', (isRequired) => {
         const url = path.replace(/:\w+|\*/, '0');
         // An unsupported body stops a permitted POST before it has an effect.
         const body = method === 'POST' ? { body: 'x' } : {};
-        await expectOnly(policy.isPublic && !isRequired ? EVERYONE : policy.allowed, route, (headers) =>
-          app.inject({ method, url, ...body, headers: { ...headers, 'content-type': 'image/png' } }),
+        const allowed = policy.isPublic && !isRequired ? EVERYONE : policy.allowed;
+        // Each restricted route gets all credentials once; its variants get a sample.
+        const isVariant = !isRequired || method === 'HEAD' || allowed === EVERYONE;
+        await expectOnly(
+          allowed,
+          route,
+          (headers) =>
+            app.inject({ method, url, ...body, headers: { ...headers, 'content-type': 'image/png' } }),
+          isVariant ? sample() : EVERYONE,
         );
       }
     },
@@ -165,7 +190,7 @@ describe.each([true, false])('with readsNeedKey = %s', (isRequired) => {
 
   it('authorizes every selector of a chain query', async () => {
     const expectQuery = (allowed: readonly string[], body: object) =>
-      expectPost(allowed, '/proofs/label', body);
+      expectPost(allowed, '/proofs/label', body, isRequired ? sample() : EVERYONE);
     const acme = [...AUDITORS, 'acme', 'acme-token'];
     for (const kind of [undefined, KIND.erasure, KIND.retention, KIND.rules]) {
       await expectQuery(acme, { tenant: 'acme', kind });

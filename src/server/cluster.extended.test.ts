@@ -229,3 +229,31 @@ it('rejects appends from a node whose clock is an hour ahead, under any leader',
     }
     expect(b.node.reader.latest().signedSnapshot.snapshot.time).toBeLessThan(Date.now() + 60_000);
   }));
+
+it('keeps the data of a majority that is rebuilt at once, although the last node is still the leader', () =>
+  withTestCluster(async (cluster) => {
+    const all = await startThree(cluster);
+    await addWithRetry(all, 'x');
+    const leader = all.find(({ node }) => node.cluster.status().isLeader)!;
+    const followers = all.filter((server) => server !== leader);
+    const names = followers.map(({ node }) => node.identity.nodeId);
+    await cluster.stop(...followers);
+    const events: string[] = [];
+    async function rebuild(name: string): Promise<void> {
+      const giveUp = new AbortController();
+      const starting = cluster.start(name, {
+        ...joining(leader),
+        isRebuilt: true,
+        signal: giveUp.signal,
+        onEvent({ kind }) {
+          events.push(kind);
+          if (kind === 'join-retried') giveUp.abort();
+        },
+      });
+      await expect(starting).rejects.toThrow();
+    }
+    await Promise.all(names.map(rebuild));
+    expect(events).not.toContain('data-moved-aside');
+    await Promise.all(names.map((name) => cluster.start(name)));
+    await addWithRetry([leader], 'y');
+  }));

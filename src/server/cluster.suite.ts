@@ -1,4 +1,7 @@
 // Shared steps of the tests that run several complete servers in one process.
+import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { digestOf } from './append-bodies.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -20,6 +23,22 @@ export function withNodes(work: (cluster: TestCluster) => Promise<void>): Promis
       start: (name, more) => cluster.start(name, { raft: anyPort, compareMs: 200, ...more }),
     }),
   );
+}
+
+/** Runs `prepare` on the first cluster, and copies its files to later ones. It must stop its nodes. */
+export function preparedOnce<T>(prepare: (cluster: TestCluster) => Promise<T>): typeof prepare {
+  let saved: { path: string; result: T } | undefined;
+  afterAll(async () => {
+    if (saved) await rm(saved.path, { recursive: true });
+  });
+  return async (cluster) => {
+    if (saved) await cp(saved.path, cluster.path, { recursive: true });
+    else {
+      saved = { result: await prepare(cluster), path: await mkdtemp(join(tmpdir(), 'qed-test-')) };
+      await cp(cluster.path, saved.path, { recursive: true });
+    }
+    return saved.result;
+  };
 }
 
 export async function startThree(

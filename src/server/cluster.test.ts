@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { joining } from '../../testutils/fixtures/servers.ts';
 import { formatTag } from '../base/format-version.ts';
 import { withNodes, startThree, send, add, manage, addWithRetry, expectAgreement } from './cluster.suite.ts';
 
@@ -111,34 +111,6 @@ it('rebuilds only if a source is available and the data is not in use', () =>
     expect(await codeOfPromise(cluster.start('b', { ...joining(a), isRebuilt: true }))).toBe('store-locked');
     await addWithRetry([b], 'x');
     await expectAgreement([a, b], ['x']);
-  }));
-
-it('keeps the data of a majority that is rebuilt at once, although the last node is still the leader', () =>
-  withTestCluster(async (cluster) => {
-    const all = await startThree(cluster);
-    await addWithRetry(all, 'x');
-    const leader = all.find(({ node }) => node.cluster.status().isLeader)!;
-    const followers = all.filter((server) => server !== leader);
-    const names = followers.map(({ node }) => node.identity.nodeId);
-    await cluster.stop(...followers);
-    const events: string[] = [];
-    async function rebuild(name: string): Promise<void> {
-      const giveUp = new AbortController();
-      const starting = cluster.start(name, {
-        ...joining(leader),
-        isRebuilt: true,
-        signal: giveUp.signal,
-        onEvent({ kind }) {
-          events.push(kind);
-          if (kind === 'join-retried') giveUp.abort();
-        },
-      });
-      await expect(starting).rejects.toThrow();
-    }
-    await Promise.all(names.map(rebuild));
-    expect(events).not.toContain('data-moved-aside');
-    await Promise.all(names.map((name) => cluster.start(name)));
-    await addWithRetry([leader], 'y');
   }));
 
 it('does not set aside other files in the directory of the WAL for a rebuild', () =>

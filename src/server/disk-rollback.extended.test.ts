@@ -93,3 +93,29 @@ it('stops a rolled-back cluster that received a gossip snapshot while it had no 
     await cluster.start('b');
     await expectRejection(alone);
   }));
+
+it('excludes a rolled-back node that a peer detects, and loses nothing acknowledged', () =>
+  withTestCluster(async (cluster) => {
+    await loseMajority(cluster);
+    const [b, c] = await Promise.all([cluster.start('b'), cluster.start('c')]);
+    await until('c detects the rollback', () => codeOf(c) === 'head-rollback');
+    expect((await add(c, 'other')).code).toBe('head-rollback');
+    // There is no leader: b needs the vote of c.
+    expect(b.node.cluster.leader()).toBeUndefined();
+    const a = await cluster.start('a');
+    await until('a and b resume', () => isReady(a) && isReady(b));
+    for (const node of [a, b])
+      for (const event of ['first', 'one', 'two']) expect(has(node, event)).toBe(true);
+    await cluster.stop(c);
+    const rebuilt = await cluster.start('c', { ...joining(a), isRebuilt: true });
+    await until('c catches up', () => isReady(rebuilt));
+    expect(has(rebuilt, 'two')).toBe(true);
+  }));
+
+it('does not fork if a gossip member has a newer snapshot', () =>
+  withTestCluster(async (cluster) => {
+    const seen = await rollBackSingleNode(cluster);
+    await withMember(await keyOf(cluster), seen, async (address) =>
+      expectRejection(await cluster.start('a', { gossip: { ...anyPort, join: [address] } })),
+    );
+  }));

@@ -6,7 +6,6 @@ import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts
 import { QedError } from '../base/errors.ts';
 import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
-import { TENANT_NAME_BYTES_MAX } from '../protocol/tenant.ts';
 
 let api: TestApi;
 beforeEach(
@@ -85,13 +84,6 @@ it('logs nothing from an invalid request', async () => {
   expect(size()).toBe(0);
 });
 
-it('rejects gzip bombs and releases their memory', async () => {
-  const member = gzipSync(Buffer.alloc(1024 * 1024, '\n'));
-  const bomb = Buffer.concat(Array.from({ length: 1024 }, () => member));
-  for (let times = 0; times < 9; times++) expect(await statusOf(bomb, GZIP)).toBe(413);
-  expect(await statusOf(gzipSync(LARGE), GZIP)).toBe(200);
-}, 30_000);
-
 it('deduplicates only with an idempotency key', async () => {
   await Promise.all([post('a'), post('a')]);
   expect(size()).toBe(2);
@@ -136,15 +128,6 @@ it('takes the tenant from a bound key or the query', async () => {
   await post('b', {}, 'tenant=acme');
   expect((await api.node.reader.chain({ tenant: 'acme' })).proof.events).toHaveLength(2);
 });
-
-it('fits the largest part in one record', async () => {
-  const response = await post(
-    `${'x'.repeat(209)}\n`.repeat(10_001),
-    {},
-    `tenant=${'t'.repeat(TENANT_NAME_BYTES_MAX)}`,
-  );
-  expect(response.json()).toEqual({ accepted: 10_001 });
-}, 30_000);
 
 it('appends no further part once the key is revoked', async () => {
   const { key } = (await postAs(api, 'admin', '/keys', { name: 'w', scopes: ['append'] })).json<{

@@ -161,17 +161,15 @@ describe('POST /v1/logs', () => {
   });
 
   it('splits a large export and deduplicates its retry by key', async () => {
-    const body = gzipSync(
-      exportOf(Array.from({ length: 10_001 }, (_, at) => said(`event ${at}`, by('alice')))),
-    );
+    // Two parts by size; shipper-requests.test.ts splits by count.
+    const texts = ['a', 'b', 'c'].map((text) => text.repeat(700_000));
+    const body = gzipSync(exportOf(texts.map((text) => said(text, by('alice')))));
     const headers = { 'content-type': JSON_TYPE, 'content-encoding': 'gzip', 'idempotency-key': 'k' };
     for (let time = 0; time < 2; time++) {
       const response = await inject(body, headers);
       expect([response.statusCode, response.body]).toEqual([200, '{}']);
     }
-    expect((await storedEvents()).map(({ body: text }) => text)).toEqual(
-      Array.from({ length: 10_001 }, (_, at) => `event ${at}`),
-    );
+    expect((await storedEvents()).map(({ body: text }) => text)).toEqual(texts);
   });
 
   it('deduplicates a retry after the label rules change', async () => {

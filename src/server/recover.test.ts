@@ -20,6 +20,7 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { parsePolicy } from '../crypto/policy.ts';
 import { nodeDisk } from '../storage/disk.ts';
 import { openWal } from '../consensus/wal/wal.ts';
+import { preparedOnce } from './cluster.suite.ts';
 import { recover, type RecoverOptions } from './recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { TABLES } from '../features/tables.ts';
@@ -64,6 +65,12 @@ async function appendToWalOnly(cluster: TestCluster, event: string): Promise<str
 }
 
 describe('quorum loss', () => {
+  const oneEvent = preparedOnce((cluster) => appendOnce(cluster, 'one', { storeEvents: true }));
+  const pendingRecord = preparedOnce(async (cluster) => ({
+    first: await oneEvent(cluster),
+    second: await appendToWalOnly(cluster, 'two'),
+  }));
+
   it('continues from a survivor, and fences an old member until it is rebuilt', () =>
     withTestCluster(async (cluster) => {
       const a = await cluster.start('a');
@@ -91,8 +98,7 @@ describe('quorum loss', () => {
 
   it('keeps records beyond the commit index, and does not apply them in a dry run', () =>
     withTestCluster(async (cluster) => {
-      await appendOnce(cluster, 'one');
-      const sources = mirrorWith(await appendToWalOnly(cluster, 'two'));
+      const sources = mirrorWith((await pendingRecord(cluster)).second);
       expect(await recoverIn(cluster, 'a', { ...sources, isDryRun: true })).toMatchObject({
         status: 'incomplete',
         checks: expect.arrayContaining([
@@ -109,7 +115,7 @@ describe('quorum loss', () => {
 
   it('does not start if those records contradict a checkpoint', () =>
     withTestCluster(async (cluster) => {
-      await appendOnce(cluster, 'one');
+      await oneEvent(cluster);
       await cluster.copy('a');
       const sources = mirrorWith(await appendOnce(cluster, 'committed'));
       await cluster.restore('a');
@@ -121,8 +127,7 @@ describe('quorum loss', () => {
 
   it('queries a witness again once those records are applied', () =>
     withTestCluster(async (cluster) => {
-      await appendOnce(cluster, 'one');
-      await appendToWalOnly(cluster, 'two');
+      await pendingRecord(cluster);
       const witnesses = {
         policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
         isOpen: true,
@@ -157,8 +162,7 @@ describe('quorum loss', () => {
 
   it('lets no witness cosign those records', () =>
     withTestCluster(async (cluster) => {
-      const first = await appendOnce(cluster, 'one');
-      await appendToWalOnly(cluster, 'two');
+      const { first } = await pendingRecord(cluster);
       const sizes: string[] = [];
       const witnesses = {
         policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
@@ -181,7 +185,7 @@ describe('quorum loss', () => {
   it('rejects a survivor that is behind the archive, a mirror or a witness', () =>
     withTestCluster(async (cluster) => {
       const archive = { files: memoryFiles(), everyMs: 50 };
-      await appendOnce(cluster, 'one');
+      await oneEvent(cluster);
       await cluster.copy('a');
       const checkpoint = await appendOnce(cluster, 'two', { archive });
       const witnesses = {
@@ -209,7 +213,7 @@ describe('quorum loss', () => {
 
   it('rejects a survivor that lacks what it has published, and starts it after a skip', () =>
     withTestCluster(async (cluster) => {
-      await appendOnce(cluster, 'one');
+      await oneEvent(cluster);
       await cluster.copy('a');
       const files = memoryFiles();
       const a = await cluster.start('a', { archive: { files, everyMs: 50 } });
@@ -237,7 +241,7 @@ describe('quorum loss', () => {
 
   it('rejects a survivor with a corrupt payload, unless the check is skipped', () =>
     withTestCluster(async (cluster) => {
-      await appendOnce(cluster, 'the payload', { storeEvents: true });
+      await oneEvent(cluster);
       expect(await recoverIn(cluster, 'a', { isDryRun: true })).toMatchObject({ status: 'verified' });
       const segments = join(cluster.path, 'a/segments');
       const file = join(
@@ -288,7 +292,7 @@ describe('quorum loss', () => {
 
   it('requires an explicit skip of an unreachable or empty source', () =>
     withTestCluster(async (cluster) => {
-      await appendOnce(cluster, 'one');
+      await oneEvent(cluster);
       const mirrors = [{ name: 'mirror', checkpoint: () => Promise.reject(new Error('down')) }];
       for (const sources of [{ mirrors }, mirrorWith(undefined)])
         expect(await recoverIn(cluster, 'a', sources)).toMatchObject({
@@ -303,12 +307,18 @@ describe('quorum loss', () => {
 });
 
 describe('total loss', () => {
-  async function archived(cluster: TestCluster, more?: Partial<ServerOptions>) {
+  const archivedEvent = preparedOnce(async (cluster) => {
     const archive = { files: memoryFiles(), everyMs: 50 };
-    const a = await cluster.start('a', { archive, ...more });
+    const a = await cluster.start('a', { archive, storeEvents: true });
     await append(a, 'one');
     await cluster.stop(a);
-    const log = a.node.identity.signer.verifier;
+    return { content: archive.files.content, log: a.node.identity.signer.verifier };
+  });
+
+  async function archived(cluster: TestCluster) {
+    const { content, log } = await archivedEvent(cluster);
+    const archive = { files: memoryFiles(), everyMs: 50 };
+    for (const [name, bytes] of content) archive.files.content.set(name, bytes);
     return {
       archive,
       options: { tables: TABLES, files: archive.files, log, hash, path: join(cluster.path, 'new') },
@@ -337,7 +347,7 @@ describe('total loss', () => {
 
   it('rejects a node that lacks payloads, unless the check is skipped', () =>
     withTestCluster(async (cluster) => {
-      await restore({ ...(await archived(cluster, { storeEvents: true })).options, skipsPayloads: true });
+      await restore({ ...(await archived(cluster)).options, skipsPayloads: true });
       expect(await recoverIn(cluster, 'new')).toMatchObject({
         status: 'incomplete',
         checks: expect.arrayContaining([

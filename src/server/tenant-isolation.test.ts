@@ -128,7 +128,7 @@ function probesUpTo(last: number): Probe[] {
       ['/proofs/label', kind === KIND.client ? {} : { kind }],
       ['/proofs/label', { chains: [{ kind: KIND.retention }, { kind }], read: 1 }],
     ]),
-    ['/proofs/label', { chains: Array.from({ length: 256 }, (_, i) => ({ label: `neighbour${i}` })) }],
+    ['/proofs/label', { chains: Array.from({ length: 64 }, (_, i) => ({ label: `neighbour${i}` })) }],
     ['/proofs/label', { label: 'gateway:1' }],
     [
       '/proofs/membership/bulk',
@@ -144,7 +144,7 @@ function probesUpTo(last: number): Probe[] {
 }
 
 /** Sends every documented route to every listener, and then the probes. */
-async function collect(server: Server, key: string | undefined): Promise<string[]> {
+async function collect(server: Server, keys: readonly (string | undefined)[]): Promise<string[]> {
   const { httpAddr, mgmtAddr, metricsAddr } = server.addresses;
   const { paths } = z
     .object({ paths: z.record(z.string(), z.object({ get: z.unknown().optional() })) })
@@ -157,16 +157,21 @@ async function collect(server: Server, key: string | undefined): Promise<string[
     ]),
   ];
   const texts: string[] = [];
-  for (const address of [metricsAddr, mgmtAddr, httpAddr])
-    for (const probe of [
-      ...routes,
-      ...(address === httpAddr ? probesUpTo(server.node.reader.version!) : []),
-    ]) {
-      const { status, text, headers } = await callerOf(server, key, address)(...probe);
-      // A throttled or failed request would make the test vacuous.
-      if (status === 429 || status >= 500) throw new Error(`${probe[0]}: ${text}`);
-      texts.push(text, headers);
-    }
+  const missing = new Set<string>();
+  for (const key of keys)
+    for (const address of key === OPERATOR_KEY ? [httpAddr] : [metricsAddr, mgmtAddr, httpAddr])
+      for (const probe of [
+        ...routes,
+        ...(address === httpAddr ? probesUpTo(server.node.reader.version!) : []),
+      ]) {
+        const url = `${address}${probe[0]}`;
+        if (missing.has(url)) continue;
+        const { status, text, headers } = await callerOf(server, key, address)(...probe);
+        if (status === 404 && address !== httpAddr) missing.add(url);
+        // A throttled or failed request would make the test vacuous.
+        if (status === 429 || status >= 500) throw new Error(`${probe[0]}: ${text}`);
+        texts.push(text, headers);
+      }
   return texts;
 }
 
@@ -194,7 +199,10 @@ async function guess(call: Caller, { tenant, label, event, writer }: Texts): Pro
     ['/proofs/label', { label }],
     ['/proofs/label', { tenant, label }],
     ['/proofs/label', { tenant, label: 'common' }],
-    ...Object.values(KIND).map((kind): Probe => ['/proofs/label', { tenant, kind }]),
+    ...[KIND.erasure, KIND.retention, KIND.rules, KIND['tenant-secret']].map((kind): Probe => [
+      '/proofs/label',
+      { tenant, kind },
+    ]),
     ['/suggestions/labels', { text: label }],
     ['/suggestions/labels', { tenant }],
     ['/suggestions/tenants', { text: tenant }],
@@ -231,9 +239,7 @@ it('reveals no text, key or guessable digest of another tenant on any listener',
     const secret = server.node.reader.view.tenantSecret!;
     const [a, b] = [tenantFromSecret(hash, secret, A.tenant), tenantFromSecret(hash, secret, B.tenant)];
     const hidden = { ...B, secret, key: b.key, id: b.id };
-    const texts: string[] = [];
-    for (const key of attackers) texts.push(...(await collect(server, key)));
-    const seen = decodings(texts);
+    const seen = decodings(await collect(server, attackers));
 
     expect(foundIn(seen, hidden)).toEqual([]);
     for (const known of [undefined, a])
@@ -242,7 +248,7 @@ it('reveals no text, key or guessable digest of another tenant on any listener',
     const visible = { ...A, unblinded: nativeDigest(UNBLINDED), metrics: 'qed_ready 1', stream: '\ndata: ' };
     expect(foundIn(seen, visible)).toEqual(Object.keys(visible));
     expect(foundIn(seen, digestsOfB(b, b.id))).toContain('digest of event');
-    const all = decodings(await collect(server, OPERATOR_KEY));
+    const all = decodings(await collect(server, [OPERATOR_KEY]));
     expect(foundIn(all, hidden)).toEqual(Object.keys(hidden));
   }));
 

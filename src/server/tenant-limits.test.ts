@@ -6,6 +6,8 @@ import { administrators, postAs, withApi } from '../../testutils/fixtures/api-cl
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { CLAIMS_MAX } from '../features/gateway-ranges/claim-quota.ts';
+import { gatewayClaimEvent, OWNER_BYTES } from '../protocol/system-events/gateway-claim.ts';
+import { randomSeed } from '../state/request.ts';
 
 const options = { api: { access: administrators('root'), readers: { readersMax: 8 } } };
 
@@ -22,7 +24,18 @@ it(
       const claim = async (key: string, range: number) =>
         (await postAs(api, key, `/gateways/${range}/claim`, { secret: '1'.repeat(32), offset: 0 }))
           .statusCode;
-      const statuses = await Promise.all(Array.from({ length: CLAIMS_MAX + 2 }, (_, i) => claim(acme, i)));
+      // Leaves two claims. The route would log these one at a time.
+      const earlier = { owner: new Uint8Array(OWNER_BYTES).fill(1), offset: 0, follows: null };
+      await Promise.all(
+        Array.from({ length: CLAIMS_MAX - 2 }, (_, i) =>
+          api.node.writer.addSystemEvent(
+            gatewayClaimEvent,
+            { ...earlier, range: 4 + i, salt: randomSeed() },
+            'acme',
+          ),
+        ),
+      );
+      const statuses = await Promise.all([0, 1, 2, 3].map((range) => claim(acme, range)));
       expect(statuses.filter((status) => status !== 200)).toEqual([403, 403]);
       expect([await claim(acme, 0), await claim(await keyFor(api, 'globex'), 999)]).toEqual([200, 200]);
     }),
