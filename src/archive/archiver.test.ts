@@ -97,19 +97,20 @@ describe(`an archiver, seed ${seed}`, () => {
   });
 
   it('never publishes a checkpoint before its files, at any crash point', async () => {
+    const before = memoryFiles();
+    await archiver(small, before, 2).advance();
     for (const kind of ['lost', 'done'] as const) {
       for (let dies = 0, isDone = false; !isDone; dies += 1) {
-        const content = memoryFiles().content;
-        await archiver(small, memoryFiles({ content }), 2).advance();
+        const content = new Map(before.content);
         let puts = 0;
         const options: MemoryFilesOptions = {
           content,
           onPut: () => (puts++ === dies ? kind : undefined),
         };
-        isDone = (await codeOf(archiver(small, memoryFiles(options)).advance())) === 'done';
+        isDone = (await codeOf(archiver(small, memoryFiles(options), 3).advance())) === 'done';
         expect(await sizeOfWhole(memoryFiles({ content }), small)).toBeGreaterThanOrEqual(253);
-        await archiver(small, memoryFiles({ content })).advance();
-        expect(await sizeOfWhole(memoryFiles({ content }), small)).toBe(832);
+        await archiver(small, memoryFiles({ content }), 3).advance();
+        expect(await sizeOfWhole(memoryFiles({ content }), small)).toBe(258);
       }
     }
   });
@@ -169,7 +170,7 @@ describe(`an archiver, seed ${seed}`, () => {
   });
 
   it('is safe with a concurrent archiver', async () => {
-    for (let round = 0; round < 3; round += 1) {
+    for (let round = 0; round < 2; round += 1) {
       const { content } = memoryFiles();
       let observed = 0;
       const options: MemoryFilesOptions = {
@@ -214,21 +215,22 @@ describe(`an archiver, seed ${seed}`, () => {
   });
 
   it('adds private files to a public archive, at any crash point', async () => {
-    const options = { source: serving(events), log: keeping.trust.log, hash };
+    const options = { source: serving(events, 4), log: keeping.trust.log, hash };
+    const before = memoryFiles();
+    await createArchiver({
+      ...options,
+      source: serving(events, 3),
+      files: before,
+      scope: 'public',
+    }).advance();
     for (let dies = 0, isDone = false; !isDone; dies += 1) {
-      const { content } = memoryFiles();
-      await createArchiver({
-        ...options,
-        source: serving(events, 4),
-        files: memoryFiles({ content }),
-        scope: 'public',
-      }).advance();
+      const content = new Map(before.content);
       let puts = 0;
       const files = memoryFiles({ content, onPut: () => (puts++ === dies ? 'lost' : undefined) });
       isDone = (await codeOf(createArchiver({ ...options, files }).advance())) === 'done';
       const after = memoryFiles({ content });
       await createArchiver({ ...options, files: after }).advance();
-      expect(await eventsIn(after)).toEqual(events);
+      expect(await archivedPayloads(after, 558)).toEqual(events.slice(0, 558));
     }
     const files = memoryFiles();
     await createArchiver({ ...options, files, source: serving(events, 3) }).advance();

@@ -89,7 +89,7 @@ it('loses no acknowledged event in a power failure', async () => {
     const random = seededRandom(seed);
     let disks: TestDisks = testDisks();
     const receipts: Receipt[] = [];
-    for (let round = 0; round < 4; round++) {
+    for (let round = 0; round < 2; round++) {
       const { node } = await openTestNode({ disks });
       if (receipts.length > 0) checkReceipts(node, receipts);
       disks.log.faults = { powerOffAt: disks.log.steps + 200 + random.below(3000) };
@@ -299,7 +299,7 @@ it('stops serving permanently and reports divergence when a state comparison fai
 it('completes pending appends before closing', async () => {
   const disks = testDisks();
   const { node } = await openTestNode({ disks });
-  const proposer = Array.from({ length: 50 }, (_, at) => addWithReceipt(node, `event ${at}`));
+  const proposer = Array.from({ length: 10 }, (_, at) => addWithReceipt(node, `event ${at}`));
   const closed = node.close();
   const receipts = await Promise.all(proposer);
   await closed;

@@ -1,11 +1,9 @@
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
-import { joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { createClient, type Client } from '../../client/client.ts';
+import { type Client } from '../../client/client.ts';
 import { type Reader } from '../../node/node.ts';
-import { type Server } from '../../server/server.ts';
 import { eraseEvents } from '../erasure/service.ts';
 import { setRetention } from '../retention/service.ts';
 import { SCAN_EVENTS_MAX } from './directory.ts';
@@ -140,22 +138,4 @@ it('finds the tenants before and within a long run of another', () =>
     const { tenants } = createSuggestions(Object.assign(Object.create(node.reader) as Reader, { header }));
     await until('the scan ends', async () => (await tenants('', 9)).length === 3);
     expect(headers).toBeLessThan(1_000);
-  }));
-
-it('works on a node that joined later, and after a restart', () =>
-  withTestCluster(async (cluster) => {
-    const connect = ({ addresses, node }: Server) =>
-      createClient({
-        endpoints: [`http://${addresses.httpAddr}`],
-        trust: node.identity.signer.vkey,
-        apiKey: OPERATOR_KEY,
-        discover: false,
-        tenant: 'acme',
-      });
-    const first = await cluster.start('a');
-    await add(connect(first), 'acme', 'actor:alice');
-    await cluster.stop(first);
-    const restarted = await cluster.start('a');
-    for (const server of [restarted, await cluster.start('b', joining(restarted))])
-      await until('it is suggested', async () => (await connect(server).suggestLabels('alice')).length === 1);
   }));

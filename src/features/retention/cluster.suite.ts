@@ -55,6 +55,8 @@ export async function expireAndJoin(cluster: TestCluster, etcd?: { readonly url:
   await until('b is ready', () => isReady(b) && b.node.reader.version === (etcd ? 6 : 7));
   const payloads = await b.node.reader.payloads([0, 1, 2, 3, 4, 5, 6]);
   expect(payloads.flatMap((row) => row?.version ?? [])).toEqual([0, 1, 3, 5]);
+  await eraseEvents(a.node, { ranges: [[0, 0]], reason: 'on request' });
+  await until('both nodes remove an erased payload', () => nodesWith(cluster, permanent) === '');
   await cluster.stop(a, b);
 }
 

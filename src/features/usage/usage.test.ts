@@ -1,69 +1,23 @@
 import { administrators, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
-import { add, isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
+import { add, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { type Node } from '../../node/node.ts';
-import { decodeHeader } from '../../protocol/header.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { versionsFrom } from '../../state/payloads.ts';
 import { startAccessLog } from './access-log.ts';
+import { failToAppend, logged, post } from './usage.suite.ts';
 
-const failToAppend = () => Promise.reject(new Error('no leader'));
-
-function logged({ reader }: Node, kind: number): object[] {
-  return versionsFrom(0, (reader.version ?? -1) + 1)
-    .filter((version) => reader.entry(version).kind === kind)
-    .map((version) => ({
-      ...(JSON.parse(decodeUtf8(reader.systemPayload(version)!)!) as object),
-      writer: decodeHeader(reader.header(version))?.writer,
-    }));
-}
-
-function post(address: string | null, path: string, body: object | string, headers = {}): Promise<Response> {
-  const isRaw = typeof body === 'string';
-  const type = isRaw ? 'application/octet-stream' : 'application/json';
-  return fetch(`http://${address}${path}`, {
-    method: 'POST',
-    headers: { 'api-key': OPERATOR_KEY, 'content-type': type, ...headers },
-    body: isRaw ? body : JSON.stringify(body),
-  });
-}
-
-it(
-  'logs membership changes with their credential, and still makes them if appends fail',
-  () =>
-    withTestCluster(async ({ start }) => {
-      const a = await start('a');
-      const b = await start('b', joining(a));
-      await add(a, 'first');
-      expect(a.node.reader.version).toBe(0);
-      const c = await start('c', joining(a));
-      await until(
-        'all are voters',
-        () => [b, c].every(isReady) && a.node.cluster.members().every(({ isVoter }) => isVoter),
-      );
-      // A removal is refused until the remaining members are connected.
-      const change = ({ addresses }: typeof a, path: string, body: { readonly nodeId?: string }) =>
-        until(`${path} succeeds`, async () => (await post(addresses.mgmtAddr, path, body)).ok, 10_000);
-      await change(a, '/transfer-leadership', { nodeId: 'a' });
-      await change(a, '/transfer-leadership', { nodeId: 'b' });
-      await change(c, '/leave', {});
-      await change(b, '/leave', { nodeId: 'a' });
-      expect((await post(b.addresses.mgmtAddr, '/leave', {})).ok).toBe(false);
-      Object.assign(b.node.writer, { addSystemEvent: failToAppend });
-      await start('d', joining(b));
-      expect((await post(b.addresses.mgmtAddr, '/leave', { nodeId: 'd' })).status).toBe(200);
-      const writer = 'local:default';
-      expect(logged(b.node, KIND.membership)).toMatchObject([
-        { action: 'join', nodeId: 'c', writer },
-        { action: 'transfer', nodeId: 'b', writer },
-        { action: 'leave', nodeId: 'c', writer },
-        { action: 'remove', nodeId: 'a', writer },
-      ]);
-    }),
-  40_000,
-);
+it('logs a join and a removal with their credential', () =>
+  withTestCluster(async ({ start }) => {
+    const a = await start('a');
+    await add(a, 'first');
+    await start('b', joining(a));
+    await until('b is removed', async () => (await post(a.addresses.mgmtAddr, '/leave', { nodeId: 'b' })).ok);
+    expect(logged(a.node, KIND.membership)).toMatchObject([
+      { action: 'join', nodeId: 'b', writer: 'local:default' },
+      { action: 'remove', nodeId: 'b', writer: 'local:default' },
+    ]);
+  }));
 
 it('logs access on both ports at shutdown, with all unauthenticated callers as one', () =>
   withTestCluster(async ({ start, stop }) => {

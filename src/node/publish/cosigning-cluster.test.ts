@@ -58,17 +58,17 @@ it('publishes and serves three cosignatures, or two when a node is down', () =>
         .sort();
     const latestCheckpoint = async (server: Server): Promise<string> =>
       parseSignedSnapshot(JSON.parse(await fetchText(server, '/snapshots/latest'))).checkpoint;
-    for (const event of ['one', 'two', 'three']) await add(a, event);
 
-    await until('all three events are published', async () =>
-      (await fetchText(a, '/checkpoint')).startsWith('log\n3\n'),
-    );
-    // A cosignature that misses the first publication arrives with the next periodic one.
-    let newest = '';
-    await until(
-      'all have cosigned',
-      async () => cosignersOf((newest = await fetchText(a, '/checkpoint'))).length === 3,
-    );
+    // A late cosignature misses its publication. Another append is faster than the periodic repeat.
+    let [newest, size] = ['', 0];
+    await until('all have cosigned', async () => {
+      await add(a, `event ${(size += 1)}`);
+      await until('the event is published', async () =>
+        (newest = await fetchText(a, '/checkpoint')).startsWith(`log\n${size}\n`),
+      );
+      return size >= 3 && cosignersOf(newest).length === 3;
+    });
+    const listPath = `/snapshots?from=${size - 1}`;
     expect(cosignersOf(newest)).toEqual(['a', 'b', 'c']);
     // There is no gossip here, so followers learn about it from the leader.
     for (const follower of [b, c]) {
@@ -76,9 +76,9 @@ it('publishes and serves three cosignatures, or two when a node is down', () =>
         const shown = await fetchText(follower, '/checkpoint');
         return shown.startsWith(newest.split('\n\n')[0]!) && cosignersOf(shown).length === 3;
       });
-      expect(await fetchText(follower, '/snapshots')).toContain('"version":2');
+      expect(await fetchText(follower, listPath)).toContain(`"version":${size - 1}`);
     }
-    const list = async () => JSON.parse(await fetchText(a, '/snapshots?from=2')) as { snapshots: unknown[] };
+    const list = async () => JSON.parse(await fetchText(a, listPath)) as { snapshots: unknown[] };
     await until('it is listed', async () => (await list()).snapshots.length > 0);
     const published = parseSignedSnapshot((await list()).snapshots.at(-1));
     const primitives = { hash: nativeHash, verify: nativeVerify };
@@ -90,7 +90,7 @@ it('publishes and serves three cosignatures, or two when a node is down', () =>
     expect(vouched.quorumTime).toBeGreaterThan(Date.now() / 1000 - 60);
 
     await stop(c);
-    await add(a, 'four');
+    await add(a, 'last');
     await until('it continues with two', async () => cosignersOf(await latestCheckpoint(a)).length === 2);
     const now = parseSignedSnapshot(JSON.parse(await fetchText(a, '/snapshots/latest')));
     const check = (count: number) =>

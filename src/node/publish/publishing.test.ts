@@ -28,6 +28,7 @@ async function withServer(post: Post, work: (server: Server) => Promise<void>): 
     const server = await startServer(
       serverOptions(join(path, 'node'), {
         gossip: { ...anyPort, join: [] },
+        publishIntervalMs: 250,
         witnesses: { policy, isOpen: false, post },
         access: () => ({ keys: [singleKey(KEY)], readsNeedKey: false }),
       }),
@@ -98,7 +99,8 @@ it('serves only recent, quorum-cosigned checkpoints under load, regardless of go
       const sizes = new Set<number>();
       let count = 0;
       await until('three more are published', async () => {
-        await add(server, `event ${(count += 1)}`);
+        // Several batches per round, so that appends outpace publications on a busy machine too.
+        for (let batch = 0; batch < 4; batch++) await add(server, `event ${(count += 1)}`);
         await relay();
         const note = await get(server, '/checkpoint');
         checkPolicy(note, policy);

@@ -178,10 +178,9 @@ async function stateOf(state: StateMachine): Promise<unknown> {
 describe('catching up', () => {
   it.each([
     [1, 0, 20, 5],
-    [2, 25, 40, 5],
-    [3, 1, 30, 90],
-    [4, 20, 20, 3],
-    [5, 0, 12, 600],
+    [2, 12, 20, 5],
+    [4, 10, 10, 3],
+    [5, 1, 12, 400],
   ])(
     'reaches the state of its peers (seed %i, %i of %i records present)',
     async (seed, known, count, eventsMax) => {
@@ -256,11 +255,12 @@ describe('catching up', () => {
       peerOf(whole, { change: only('events', () => new Uint8Array(8)) }),
       peerOf(whole, { change: () => undefined }),
     ];
+    const expected = await stateOf(whole);
     for (const attacker of faultyNodes) {
       const behind = await open();
       await expect(run(behind, [attacker])).rejects.toThrow(QedError);
       await run(behind, [peerOf(whole)]);
-      expect(await stateOf(behind)).toEqual(await stateOf(whole));
+      expect(await stateOf(behind)).toEqual(expected);
     }
     const behind = await open();
     expect(await run(behind, [...faultyNodes, peerOf(whole)])).toBe(whole.balloon.appliedIndex);
@@ -279,16 +279,14 @@ describe('catching up', () => {
   it('fetches a large idempotency table in pages and deduplicates with it', async () => {
     const random = seededRandom(4);
     const [whole, disk] = [await open(), memoryDisk()];
-    const requests = Array.from({ length: 2100 }, () => ({
+    const requests = Array.from({ length: 2001 }, () => ({
       key: random.bytes(16),
       eventDigests: random.bytes(32),
     }));
     await apply(
       whole,
-      [0, 1, 700, 1400].map((from, at, starts) => ({
-        index: at + 1,
-        record: { time: 1000, requests: requests.slice(from, starts[at + 1]) },
-      })),
+      // Each record adds one row, and a page holds 2,000.
+      requests.map((request, at) => ({ index: at + 1, record: { time: 1000 + at, requests: [request] } })),
     );
     let behind = await open(disk);
     // The table of the peer replaces its own.

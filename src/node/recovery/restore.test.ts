@@ -94,7 +94,7 @@ describe(`restoring, seed ${seed}`, () => {
       const files = await archived();
       let runs = 0;
       for (let isDone = false; !isDone; runs += 1) {
-        let left = 12 + 5 * runs + random.below(5);
+        let left = 12 + 10 * runs + random.below(5);
         const get: MemoryFiles['get'] = (path) =>
           left-- > 0 ? files.get(path) : Promise.reject(new QedError('unreachable', 'the store is gone'));
         isDone = (await codeOf(restore({ ...options, files: { ...files, get } }))) === 'accepted';
@@ -137,16 +137,16 @@ describe(`restoring, seed ${seed}`, () => {
 
   it('can be repeated after it has completed', () =>
     inDirectory(async (options) => {
-      await restore({ ...options, files: await archived(3) });
-      const files = await archived();
-      expect(await restore({ ...options, files })).toMatchObject({ size, before: 323 });
-      expect(await restore({ ...options, files })).toMatchObject({ size, before: size });
-      expect(await rootsIn(options.path)).toMatchObject(log.snapshots.at(-1)!);
+      await restore({ ...options, files: await archived(2) });
+      const files = await archived(3);
+      expect(await restore({ ...options, files })).toMatchObject({ size: 323, before: 303 });
+      expect(await restore({ ...options, files })).toMatchObject({ size: 323, before: 323 });
+      expect(await rootsIn(options.path)).toMatchObject(log.snapshots[2]!);
     }));
 
   it('does not modify a directory with other data', () =>
     inDirectory(async (options) => {
-      const files = await archived();
+      const files = await archived(1);
       await restore({ ...options, files });
       await mkdir(join(options.path, 'raft'));
       expect(await codeOf(restore({ ...options, files }))).toBe('node-mismatch');
