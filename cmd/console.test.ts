@@ -1,14 +1,14 @@
-import { API_KEY, withTestServer, type TestServer } from '../testutils/fixtures/test-server.ts';
+import { API_KEY, withMemoryServer, type MemoryServer } from '../testutils/fixtures/memory-server.ts';
 import { runCommand, type RunResult } from '../testutils/fixtures/run-client.ts';
 import { addConsole } from './console.ts';
 
-function run({ url, vkey }: TestServer, lines: readonly string[], ...flags: string[]): Promise<RunResult> {
+function run({ url, vkey }: MemoryServer, lines: readonly string[], ...flags: string[]): Promise<RunResult> {
   const args = ['console', '--endpoint', url, '--vkey', vkey, '-k', API_KEY, ...flags];
   return runCommand(addConsole, args, { stdin: Buffer.from(lines.join('\n')) });
 }
 
 it('runs lines in order and reports failures in the exit code', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const good = await run(log, ['add_log super test one', 'get_log 0', 'verify 0', 'find super']);
     expect(good.exitCode).toBe(0);
     expect(good.out.split('\n')).toMatchObject([
@@ -30,21 +30,21 @@ it('runs lines in order and reports failures in the exit code', () =>
   }));
 
 it('adds 1,000 piped lines as 1,000 events', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const lines = Array.from({ length: 1_000 }, () => 'add_log same line');
     expect((await run(log, lines)).exitCode).toBe(0);
     expect((await run(log, ['find same'])).out).toContain('1000 events, complete');
   }));
 
 it('keeps the events of a tenant apart', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const { out, exitCode } = await run(log, ['add_log a b', 'find a'], '--tenant', 'acme');
     expect([exitCode, out]).toEqual([0, expect.stringContaining('[a tenant=acme writer=local:default]')]);
     expect((await run(log, ['find a'])).out).toBe('0 events, complete\n');
   }));
 
 it('is incomplete on a digest-only log unless it sends only digests', () =>
-  withTestServer(
+  withMemoryServer(
     async (log) => {
       const { err, exitCode } = await run(log, ['add_log a b']);
       expect([exitCode, err]).toEqual([2, expect.stringContaining('--no-send-events')]);

@@ -1,13 +1,18 @@
 // Every command that accepts a trust flag must fail if the log does not satisfy it.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createClient } from '../src/client/client.ts';
+import { createClient } from '../src/client/index-node.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
 import { openPins } from '../src/tools/pinned-keys.ts';
 import { skipBackoff } from '../testutils/fakes/skip-backoff.ts';
 import { runCommand, type RunOptions } from '../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';
-import { API_KEY, withTestServer, type TestServer } from '../testutils/fixtures/test-server.ts';
+import {
+  API_KEY,
+  useMemoryServer,
+  withMemoryServer,
+  type MemoryServer,
+} from '../testutils/fixtures/memory-server.ts';
 import { flatten } from './cli/command-tree.ts';
 import { describeCommands, modules } from './main.ts';
 
@@ -16,7 +21,7 @@ const OTHER_VKEY = createLogSigner('example.org/log', keyOfSeed(2)).vkey;
 
 /** Arguments with which each command succeeds. */
 const ARGUMENTS: Readonly<Record<string, string>> = {
-  'client add': '--event a',
+  'client add': '--event b',
   'client add-bulk': '',
   'client import': '--format text',
   'client membership': '--event a --save $DIR/proof',
@@ -56,7 +61,7 @@ const SETUP: Readonly<Record<string, string>> = {
 /** These do not use the shared connection flags with one log, and have their own tests. */
 const OTHERS = /^(?:gateway|agent|store|sink|audit|archive|notifierstore|client verify-evidence)\b/;
 
-async function qed(log: TestServer, line: string, options: RunOptions = {}) {
+async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {
   const args = line.replaceAll('$DIR', log.directory).replaceAll('$VKEY', log.vkey).split(/ +/);
   const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
   const stdin = new TextEncoder().encode('add_log a b\n');
@@ -74,11 +79,18 @@ it('lists every command that accepts a trust flag', () => {
   expect(commands.map(({ name }) => name).sort()).toEqual(Object.keys(ARGUMENTS).sort());
 });
 
+const seeded = new Set<string>();
+const withSharedLog = useMemoryServer();
+/** A command that changes keys, rules or retention would affect the others. */
+const logFor = (name: string): typeof withSharedLog =>
+  /^(?:client|console|token|key list|retention show)/.test(name) ? withSharedLog : withMemoryServer;
+
 it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
-  withTestServer(async (log) => {
+  logFor(name)(async (log) => {
     const { url, vkey, directory } = log;
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
-    await client.add('a', { labels: ['x'] });
+    if (!seeded.has(url)) await client.add('a', { labels: ['x'] });
+    seeded.add(url);
     const setup = SETUP[name];
     if (setup !== undefined) expect(await qed(log, setup)).toMatchObject({ exitCode: 0 });
     writeFileSync(join(directory, 'records'), '{"a":1}\n');

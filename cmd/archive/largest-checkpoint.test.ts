@@ -234,7 +234,7 @@ describe('evidence', () => {
       await cp(at('fork/checkpoint'), at('a/next'));
       const lines = [
         'archive restore --from ~/a -p ~/data',
-        'audit ~/a',
+        'audit ~/a --evidence ~/evidence.json',
         'archive sync --from ~/a --to ~/copy',
         'archive sync --from ~/whole --to ~/a',
       ];

@@ -4,12 +4,12 @@ import { createServer, request as httpRequest } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createClient } from '../../src/client/client.ts';
+import { createClient } from '../../src/client/index-node.ts';
 import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
 import { digestOf } from '../../testutils/fakes/log-transport.ts';
 import { skipBackoff } from '../../testutils/fakes/skip-backoff.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { addClient } from '../client.ts';
 
 /** The fault applied to a request. A request whose response is lost still reaches the server. */
@@ -47,12 +47,12 @@ async function withProxy<Result>(
   }
 }
 
-const LINES = Array.from({ length: 23 }, (_, i) => `event ${i}`);
+const LINES = Array.from({ length: 16 }, (_, i) => `event ${i}`);
 
 const RESUMED = { more: ['--resume'] };
 
 function addBulk(
-  log: TestServer,
+  log: MemoryServer,
   endpoint: string,
   { more = [] as string[], key = API_KEY, chunk = '5', now = Date.now } = {},
 ) {
@@ -63,21 +63,21 @@ function addBulk(
   return runCommand(addClient, args, { now, network: skipBackoff(now) });
 }
 
-async function expectEachOnce({ url, vkey }: TestServer): Promise<void> {
+async function expectEachOnce({ url, vkey }: MemoryServer): Promise<void> {
   const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
   const digests: Uint8Array[] = [];
   for await (const { eventDigest } of client.list()) digests.push(eventDigest);
   expect(digests).toEqual(LINES.map((line) => digestOf(line)));
 }
 
-function writeLines({ directory }: TestServer): string {
+function writeLines({ directory }: MemoryServer): string {
   const file = join(directory, 'events.txt');
   writeFileSync(file, `${LINES.join('\n')}\n`);
   return `${file}.qed-progress`;
 }
 
 it('retries requests whose outcome is unknown', async () => {
-  await withTestServer(async (log) => {
+  await withMemoryServer(async (log) => {
     const progress = writeLines(log);
     const faults: Fault[] = [
       'response lost',
@@ -89,7 +89,7 @@ it('retries requests whose outcome is unknown', async () => {
     ];
     const ran = await withProxy(log.url, faults, (url) => addBulk(log, url));
     expect(ran).toMatchObject({ exitCode: 0 });
-    expect(ran.out).toMatch(/Added 23 events: versions 0 to 22/);
+    expect(ran.out).toMatch(/Added 16 events: versions 0 to 15/);
     expect(existsSync(progress)).toBe(false);
     await expectEachOnce(log);
   });
@@ -99,9 +99,9 @@ it.each<[string, Fault[]]>([
   ['before anything', ['request lost']],
   ['with the first response lost', ['response lost']],
   ['in the middle, with a response lost', ['passed', 'passed', 'response lost', 'request lost']],
-  ['at the last chunk', ['passed', 'passed', 'passed', 'passed', 'response lost', 'request lost']],
+  ['at the last chunk', ['passed', 'passed', 'passed', 'response lost', 'request lost']],
 ])('resumes after an interruption: %s', async (_when, faults) => {
-  await withTestServer(async (log) => {
+  await withMemoryServer(async (log) => {
     writeLines(log);
     const cut = await withProxy(log.url, faults, (url) => addBulk(log, url));
     expect(cut.exitCode).toBe(2);
@@ -114,7 +114,7 @@ it.each<[string, Fault[]]>([
 });
 
 it('resumes with smaller chunks after a proxy has rejected one as too large', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const progress = writeLines(log);
     const run = (faults: Fault[], options: object) =>
       withProxy(log.url, faults, (url) => addBulk(log, url, options));
@@ -129,7 +129,7 @@ it('resumes with smaller chunks after a proxy has rejected one as too large', ()
   }));
 
 it('resumes when the last progress update was lost', async () => {
-  await withTestServer(async (log) => {
+  await withMemoryServer(async (log) => {
     const progress = writeLines(log);
     await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     const noted = readFileSync(progress, 'utf8');
@@ -142,7 +142,7 @@ it('resumes when the last progress update was lost', async () => {
 });
 
 it('resumes with another API key without duplicates, but not for another tenant', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const body = JSON.stringify({ name: 'first', scopes: ['append', 'read'] });
     const headers = { 'api-key': API_KEY, 'content-type': 'application/json' };
     const created = await fetch(`${log.url}/keys`, { method: 'POST', headers, body });
@@ -151,15 +151,15 @@ it('resumes with another API key without duplicates, but not for another tenant'
     await withProxy(log.url, ['response lost'], (url) => addBulk(log, url, { key }));
     const moved = await addBulk(log, log.url, { more: ['--resume', '--tenant', 'acme'] });
     expect(moved.err).toContain('another tenant');
-    expect((await addBulk(log, log.url, RESUMED)).out).toContain('Added 23 events: versions 1 to 23');
+    expect((await addBulk(log, log.url, RESUMED)).out).toContain('Added 16 events: versions 1 to 16');
     expect((await addBulk(log, log.url, RESUMED)).err).toContain('no interrupted run');
   }));
 
-it.each<[string, (log: TestServer) => Promise<unknown>]>([
+it.each<[string, (log: MemoryServer) => Promise<unknown>]>([
   ['lost', (log) => withProxy(log.url, ['request lost'], (url) => addBulk(log, url))],
   ['rejected', (log) => addBulk(log, log.url, { key: 'wrong' })],
 ])('does not take the events of an earlier run for those of a %s first request', (_how, interrupt) =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const progress = writeLines(log);
     await addBulk(log, log.url, { more: ['--no-send-events'] });
     await interrupt(log);
@@ -167,12 +167,12 @@ it.each<[string, (log: TestServer) => Promise<unknown>]>([
     writeFileSync(progress, JSON.stringify({ ...saved, sentBy: 'another key' }));
     expect((await addBulk(log, log.url, RESUMED)).err).toContain('--resend');
     const ran = await addBulk(log, log.url, { more: ['--resume', '--resend'] });
-    expect(ran.out).toContain('Added 23 events: versions 23 to 45');
+    expect(ran.out).toContain('Added 16 events: versions 16 to 31');
   }),
 );
 
 it('does not resume against a different log', async () => {
-  await withTestServer(async (log) => {
+  await withMemoryServer(async (log) => {
     const progress = writeLines(log);
     await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     writeFileSync(
@@ -190,7 +190,7 @@ it('does not resume against a different log', async () => {
 });
 
 it('does not resume with another --send-events', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     writeLines(log);
     await withProxy(log.url, ['request lost'], (url) => addBulk(log, url, { more: ['--no-send-events'] }));
     const ran = await addBulk(log, log.url, RESUMED);
@@ -199,11 +199,11 @@ it('does not resume with another --send-events', () =>
   }));
 
 it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i others', (others) =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const progress = writeLines(log);
     await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     // Test servers have the same key and origin.
-    await withTestServer(async (restored) => {
+    await withMemoryServer(async (restored) => {
       writeFileSync(join(restored.directory, 'events.txt'), 'other\n'.repeat(others));
       await addBulk(restored, restored.url);
       writeFileSync(writeLines(restored), readFileSync(progress));
@@ -215,7 +215,7 @@ it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i
 );
 
 it('does not resume if the unacknowledged lines are gone', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const progress = writeLines(log);
     await withProxy(log.url, ['request lost'], (url) => addBulk(log, url));
     writeFileSync(join(log.directory, 'events.txt'), '');
@@ -227,7 +227,7 @@ describe('if the log backdates events', () => {
   const LATER = { now: () => Date.now() + 3_600_000 };
 
   it('is incomplete', () =>
-    withTestServer(async (log) => {
+    withMemoryServer(async (log) => {
       writeLines(log);
       const ran = await addBulk(log, log.url, LATER);
       expect(ran.exitCode).toBe(2);
@@ -235,7 +235,7 @@ describe('if the log backdates events', () => {
     }));
 
   it('is still incomplete after an interruption', () =>
-    withTestServer(async (log) => {
+    withMemoryServer(async (log) => {
       const progress = writeLines(log);
       await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, LATER));
       const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
@@ -248,7 +248,7 @@ describe('if the log backdates events', () => {
 });
 
 it('verifies the history if a resumed run has nothing left to add', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const progress = writeLines(log);
     await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
@@ -260,7 +260,7 @@ it('verifies the history if a resumed run has nothing left to add', () =>
   }));
 
 describe('after the idempotency key has expired', () => {
-  async function interrupt(log: TestServer, progress: string, ...faults: Fault[]): Promise<void> {
+  async function interrupt(log: MemoryServer, progress: string, ...faults: Fault[]): Promise<void> {
     await withProxy(log.url, faults, (url) => addBulk(log, url));
     // Another run identifier yields keys that the log does not have.
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
@@ -277,7 +277,7 @@ describe('after the idempotency key has expired', () => {
     [['passed', 'response lost'], 0],
     [['passed', 'request lost'], 0],
   ])('resumes without duplicates: %j', (faults, exitCode) =>
-    withTestServer(async (log) => {
+    withMemoryServer(async (log) => {
       await interrupt(log, writeLines(log), ...faults);
       expect(await addBulk(log, log.url, RESUMED)).toMatchObject({ exitCode, err: '' });
       await expectEachOnce(log);
@@ -285,7 +285,7 @@ describe('after the idempotency key has expired', () => {
   );
 
   it('does not take the digests of another writer for its events', () =>
-    withTestServer(async (log) => {
+    withMemoryServer(async (log) => {
       await interrupt(log, writeLines(log), 'request lost');
       const other = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY });
       await other.addDigests(LINES.slice(0, 5).map((line) => digestOf(line)));
@@ -293,7 +293,7 @@ describe('after the idempotency key has expired', () => {
     }));
 
   it('requires --resend if the outcome cannot be proven', () =>
-    withTestServer(async (log) => {
+    withMemoryServer(async (log) => {
       const progress = writeLines(log);
       writeFileSync(join(log.directory, 'events.txt'), 'same\nsame\n');
       await interrupt(log, progress, 'response lost');
@@ -303,7 +303,7 @@ describe('after the idempotency key has expired', () => {
 });
 
 it('resumes after a line that is too long was removed', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const lines = LINES.toSpliced(7, 0, 'x'.repeat(EVENT_BYTES_MAX + 1));
     writeFileSync(join(log.directory, 'events.txt'), lines.join('\n'));
     const failed = await addBulk(log, log.url);

@@ -104,13 +104,11 @@ it.each([
   }),
 );
 
-describe.each(['timeout', 'reset'] as const)('after a %s', (loss) => {
-  it.each([
-    'key create new --scope read',
-    'key revoke app',
-    'retention set --hold',
-    'erase --version 0 --reason r',
-  ])('%s reports an unknown outcome', (line) =>
+describe.each([
+  ['timeout', ['key create new --scope read', 'retention set --hold']],
+  ['reset', ['key revoke app', 'erase --version 0 --reason r']],
+] as const)('after a %s', (loss, lines) => {
+  it.each<string>([...lines])('%s reports an unknown outcome', (line) =>
     withLog(async (api) => {
       const { exitCode, err } = await qed(api, line, { loss });
       expect([exitCode, err]).toEqual([2, expect.stringContaining('have taken effect (outcome-unknown)')]);

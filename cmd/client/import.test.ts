@@ -2,24 +2,29 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import {
+  API_KEY,
+  useMemoryServer,
+  withMemoryServer,
+  type MemoryServer,
+} from '../../testutils/fixtures/memory-server.ts';
 import { addClient } from '../client.ts';
 import { addRules } from '../rules.ts';
 
-const withLog = (work: (log: TestServer) => Promise<void>) => withTestServer(work, { storeEvents: true });
+const withEmptyLog = useMemoryServer();
 
-function client({ url, vkey, directory }: TestServer, line: string, stdin?: Uint8Array) {
+function client({ url, vkey, directory }: MemoryServer, line: string, stdin?: Uint8Array) {
   const args = `client ${line} -e ${url} -k ${API_KEY} --vkey ${vkey}`.split(' ');
   return runCommand(addClient, args, { stdin, configHome: join(directory, 'config') });
 }
 
-async function eventsOf(log: TestServer): Promise<unknown[]> {
+async function eventsOf(log: MemoryServer): Promise<unknown[]> {
   const rows = (await client(log, 'export')).out.trim().split('\n');
   return rows.map((row) => JSON.parse(row) as { kind: number }).filter(({ kind }) => kind === 0);
 }
 
 it('imports a directory, and resumes after an invalid record without duplicates', () =>
-  withLog(async (log) => {
+  withMemoryServer(async (log) => {
     const input = join(log.directory, 'input');
     mkdirSync(join(input, 'a'), { recursive: true });
     writeFileSync(join(input, 'a', 'trail'), gzipSync('{"Records":[{"n": 1},{"n":2},{"n":3}]}'));
@@ -52,7 +57,7 @@ it.each([
   ['an empty file name', ''],
   ['standard input among files', 'FILE -'],
 ])('rejects %s', (_, names) =>
-  withLog(async ({ url, vkey, directory }) => {
+  withEmptyLog(async ({ url, vkey, directory }) => {
     const file = join(directory, 'input');
     writeFileSync(file, 'a\n');
     const args = `client import -e ${url} -k ${API_KEY} --vkey ${vkey} ${names.replace('FILE', file)}`;
@@ -64,19 +69,19 @@ it.each([
 );
 
 it('keeps requests below the body limit when escaping doubles their size', () =>
-  withLog(async (log) => {
+  withMemoryServer(async (log) => {
     const lines = Buffer.from(`${'"'.repeat(750_000)}\n`.repeat(3));
     expect((await client(log, 'import -', lines)).out).toContain('Added 3 events');
   }));
 
 it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given labels', (format) =>
-  withLog(async (source) => {
+  withMemoryServer(async (source) => {
     await runCommand(addRules, ['rules', 'set', 'n=/n', '--endpoint', source.url, '-k', API_KEY]);
     await client(source, 'add --event {"n":1} --label given');
     await client(source, 'add --event two\nlines --tenant acme --label own');
     await client(source, 'add --event digest --no-send-events');
     const text = (await client(source, `export --format ${format}`)).out;
-    await withLog(async (log) => {
+    await withMemoryServer(async (log) => {
       expect(
         (await client(log, 'import --format export', Buffer.from(text.replace('lines', 'limes')))).exitCode,
       ).toBe(1);
@@ -105,13 +110,13 @@ it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given label
 );
 
 it('rejects an invalid range of dates as a usage error', () =>
-  withLog(async (log) => {
+  withEmptyLog(async (log) => {
     for (const days of ['2026-02-30', '2026-12-25..2026-12-01'])
       expect(await client(log, `find --date day:${days}`)).toMatchObject({ exitCode: 64 });
   }));
 
 it('does not report a range of dates as complete without a date rule', () =>
-  withLog(async (log) => {
+  withMemoryServer(async (log) => {
     const rules = `rules set time=/t --date day=/t --endpoint ${log.url} -k ${API_KEY}`;
     await runCommand(addRules, rules.split(' '));
     await client(log, 'import', Buffer.from('{"t":"2023-07-10T11:42:36Z"}'));
@@ -126,7 +131,7 @@ it('does not report a range of dates as complete without a date rule', () =>
   }));
 
 it('reports and imports an event whose label names were too long to list', () =>
-  withLog(async (log) => {
+  withMemoryServer(async (log) => {
     await runCommand(addRules, ['rules', 'set', 'a=/n', 'b=/n', '--endpoint', log.url, '-k', API_KEY]);
     await client(log, `add --label given --event {"n":"${'x'.repeat(150_000)}"}`);
     for (const command of ['find --label given', 'list', 'tail --label given']) {

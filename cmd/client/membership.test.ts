@@ -1,6 +1,6 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createClient } from '../../src/client/client.ts';
+import { createClient } from '../../src/client/index-node.ts';
 import { concat, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { blind, eventDigestOf, type TenantKey } from '../../src/protocol/tenant.ts';
@@ -9,7 +9,7 @@ import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
+import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { addClient } from '../client.ts';
 
 /** A default-tenant event that has the digest of the tenant's event. */
@@ -17,7 +17,7 @@ const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>
   concat(encodeUtf8('qed blinding v2\0'), key, nativeHash.digest(encodeUtf8(event)));
 
 it("finds the displayed digest of a tenant's event, but only in that tenant", () =>
-  withTestServer(async ({ url, vkey, directory }) => {
+  withMemoryServer(async ({ url, vkey, directory }) => {
     async function run(...args: string[]): Promise<{ eventDigest: string; exists?: boolean }> {
       const ran = await runClient([...args, '--json', '-e', url, '--vkey', vkey, '-k', API_KEY]);
       expect(ran).toMatchObject({ exitCode: 0 });
@@ -45,7 +45,7 @@ it("finds the displayed digest of a tenant's event, but only in that tenant", ()
   }));
 
 it('does not report a displayed digest as absent', () =>
-  withTestServer(async ({ url, vkey, directory }) => {
+  withMemoryServer(async ({ url, vkey, directory }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     const run = async (...args: string[]): Promise<unknown> =>
       JSON.parse((await runClient([...args, '--json', '-e', url, '--vkey', vkey, '-k', API_KEY])).out);
@@ -66,7 +66,7 @@ it('does not report a displayed digest as absent', () =>
   }));
 
 it("does not accept a tenant's digest that was logged in another tenant", () =>
-  withTestServer(async ({ url, vkey }) => {
+  withMemoryServer(async ({ url, vkey }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.add('first', { tenant: 'acme' });
     const tenant = await client.tenantKey('acme');
@@ -87,7 +87,7 @@ it("does not accept a tenant's digest that was logged in another tenant", () =>
   }));
 
 it('is incomplete without a query of its events', () =>
-  withTestServer(async ({ url, vkey, directory }) => {
+  withMemoryServer(async ({ url, vkey, directory }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.add('first', { tenant: 'acme' });
     const tenant = await client.tenantKey('acme');
@@ -121,7 +121,7 @@ it('saves no proof that contradicts the receipt of the added event', () =>
   }));
 
 it("does not find the blinding input of a tenant's event in the default tenant", () =>
-  withTestServer(async ({ url, vkey, directory }) => {
+  withMemoryServer(async ({ url, vkey, directory }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.add('paid', { tenant: 'acme' });
     const input = blindingInput('paid', await client.tenantKey('acme'));

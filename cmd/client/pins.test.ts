@@ -3,14 +3,14 @@ import { readdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
-import { createClient, type Client } from '../../src/client/client.ts';
+import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { createClient, type Client } from '../../src/client/index-node.ts';
 import { type SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { openPins } from '../../src/tools/pinned-keys.ts';
 
 /** Returns a client that has loaded the stored head. */
-async function open({ url, vkey }: TestServer, directory?: string): Promise<Client> {
+async function open({ url, vkey }: MemoryServer, directory?: string): Promise<Client> {
   const headStore = directory ? openPins(join(directory, 'pins.json')).headStore(vkey) : undefined;
   const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, headStore });
   await client.head();
@@ -18,8 +18,8 @@ async function open({ url, vkey }: TestServer, directory?: string): Promise<Clie
 }
 
 it('rejects a fork of a head stored meanwhile', () =>
-  withTestServer((log) =>
-    withTestServer(async (fork) => {
+  withMemoryServer((log) =>
+    withMemoryServer(async (fork) => {
       const { directory } = log;
       const running = await open(fork, directory);
       await (await open(log, directory)).add('real');
@@ -34,7 +34,7 @@ it.each([
   ['another key', 'vkey-unknown'],
   ['its own key', 'note-unsigned'],
 ])("rejects another key's head that was stored meanwhile under %s", (_, code) =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const running = await open(log, log.directory);
     const other = logTransport({ seed: 2 });
     other.log('forged');
@@ -51,7 +51,7 @@ it.each([
 );
 
 it('lets clients of an honest log take turns, despite a stale lock', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const lock = join(log.directory, 'pins.json.00000000.new');
     writeFileSync(lock, '');
     utimesSync(lock, 0, 0);

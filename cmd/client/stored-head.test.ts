@@ -2,18 +2,18 @@
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
-import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { addClient } from '../client.ts';
 
-async function run({ url, vkey }: TestServer, ...args: string[]): Promise<string> {
+async function run({ url, vkey }: MemoryServer, ...args: string[]): Promise<string> {
   const ran = await runClient([...args, '-e', url, '--vkey', vkey, '-k', API_KEY]);
   expect(ran).toMatchObject({ exitCode: 0 });
   return ran.out;
 }
 
 /** Appends an event and saves each kind of file. Returns the arguments that verify them. */
-async function saveFiles(log: TestServer, event: string): Promise<readonly string[][]> {
+async function saveFiles(log: MemoryServer, event: string): Promise<readonly string[][]> {
   const path = (kind: string): string => join(log.directory, `${event}.${kind}`);
   await run(log, 'add', '--event', event);
   await run(log, 'membership', '--event', event, '--save', path('json'), '--save-tlog-proof', path('tlog'));
@@ -32,7 +32,7 @@ function getFromOtherKey(configHome: string, ...flags: string[]) {
 }
 
 it('rejects another key of an origin with a stored head, except on loopback or with --forget', () =>
-  withTestServer(async (log) => {
+  withMemoryServer(async (log) => {
     const pins = ['--pins', join(log.directory, 'qed', 'pins.json')];
     await run(log, 'add', '--event', 'real', ...pins);
     for (const flags of [pins, ['-e', 'http://log.example']]) {
@@ -45,8 +45,8 @@ it('rejects another key of an origin with a stored head, except on loopback or w
   }));
 
 it('stores the head in a cursor that has delivered nothing', () =>
-  withTestServer((log) =>
-    withTestServer(async (attacker) => {
+  withMemoryServer((log) =>
+    withMemoryServer(async (attacker) => {
       const tail = ['tail', '--label', 'a', '--cursor', join(log.directory, 'cursor')];
       await run(log, 'add', '--event', 'real');
       await run(attacker, 'add', '--event', 'forged', '--label', 'a');
@@ -61,8 +61,8 @@ it('stores the head in a cursor that has delivered nothing', () =>
   ));
 
 it('compares a file with the stored head', () =>
-  withTestServer((log) =>
-    withTestServer(async (fork) => {
+  withMemoryServer((log) =>
+    withMemoryServer(async (fork) => {
       const pins = ['--pins', join(log.directory, 'pins.json')];
       const verify = (file: readonly string[]) => runClient(['verify', ...file, '--vkey', log.vkey, ...pins]);
       const [real, forged] = [await saveFiles(log, 'real'), await saveFiles(fork, 'forged')];

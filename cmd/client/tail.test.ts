@@ -8,10 +8,15 @@ import { RULES_UNCHECKED } from '../../src/client/query.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
+import {
+  API_KEY,
+  useMemoryServer,
+  withMemoryServer,
+  type MemoryServer,
+} from '../../testutils/fixtures/memory-server.ts';
 import { addClient } from '../client.ts';
 
-function commandOf({ url }: TestServer) {
+function commandOf({ url }: MemoryServer) {
   return async (line: string, transport = fetchTransport()) => {
     const args = ['client', ...line.split(' '), '-e', url, '-k', API_KEY];
     const { out, err, exitCode } = await runCommand(addClient, args, { network: { transport } });
@@ -20,17 +25,14 @@ function commandOf({ url }: TestServer) {
 }
 
 const withLog = (
-  work: (qed: ReturnType<typeof commandOf>, cursor: string, server: TestServer) => Promise<void>,
+  work: (qed: ReturnType<typeof commandOf>, cursor: string, server: MemoryServer) => Promise<void>,
 ) =>
-  withTestServer(
-    async (server) => {
-      const qed = commandOf(server);
-      const writer = createClient({ endpoints: [server.url], apiKey: API_KEY, trust: 'none' });
-      for (const i of [0, 1, 2, 3]) await writer.add(`event-${i}`, { labels: ['all', `mod:${i % 2}`] });
-      await work(qed, join(server.directory, 'cursor'), server);
-    },
-    { storeEvents: true },
-  );
+  withMemoryServer(async (server) => {
+    const qed = commandOf(server);
+    const writer = createClient({ endpoints: [server.url], apiKey: API_KEY, trust: 'none' });
+    for (const i of [0, 1, 2, 3]) await writer.add(`event-${i}`, { labels: ['all', `mod:${i % 2}`] });
+    await work(qed, join(server.directory, 'cursor'), server);
+  });
 
 it('resumes from the cursor, not from --since or --last', () =>
   withLog(async (qed, cursor) => {
@@ -52,7 +54,7 @@ it('rejects a cursor that is corrupt, or for another log, tenant or labels', () 
     expect((await qed(`${line} --label all`)).err).toContain('different labels');
     expect((await qed(`${line} --tenant acme`)).err).toContain('different tenant');
     expect((await qed(`${line} --no-verify`)).err).toContain('requires verification');
-    await withTestServer(
+    await withMemoryServer(
       async (server) => {
         const [other, { vkey }] = [commandOf(server), server];
         await other('add --event event-9');
@@ -68,20 +70,21 @@ it('rejects a cursor that is corrupt, or for another log, tenant or labels', () 
 it.each(['tail', 'tail --label none'])('%s detects a fork that happened while it was stopped', (command) =>
   withLog(async (qed, cursor, { vkey }) => {
     await qed(`${command} --cursor ${cursor}`);
-    await withTestServer(
-      async (server) => {
-        expect(server.vkey).toBe(vkey);
-        const fork = commandOf(server);
-        for (const i of [5, 6, 7, 8, 9]) await fork(`add --event event-${i}`);
-        expect(await fork(`${command} --cursor ${cursor}`)).toMatchObject({ events: '', exitCode: 1 });
-      },
-      { storeEvents: true },
-    );
+    await withMemoryServer(async (server) => {
+      expect(server.vkey).toBe(vkey);
+      const fork = commandOf(server);
+      const writer = createClient({ endpoints: [server.url], apiKey: API_KEY, trust: 'none' });
+      for (const i of [5, 6, 7, 8, 9]) await writer.add(`event-${i}`);
+      expect(await fork(`${command} --cursor ${cursor}`)).toMatchObject({ events: '', exitCode: 1 });
+    });
   }),
 );
 
+const withSharedLog = useMemoryServer();
+
 it.each(['list', 'tail', 'export', 'find'])('%s --label says that it covers one tenant', (command) =>
-  withLog(async (qed) => {
+  withSharedLog(async (server) => {
+    const qed = commandOf(server);
     await qed('add --event event-4 --label other --tenant acme');
     expect((await qed(`${command} --label other`)).err).toContain('"other" in the default tenant');
   }),

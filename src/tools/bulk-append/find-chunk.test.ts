@@ -1,6 +1,6 @@
-import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
+import { API_KEY, withMemoryServer } from '../../../testutils/fixtures/memory-server.ts';
 import { type BulkOptions } from '../../client/append.ts';
-import { createClient } from '../../client/client.ts';
+import { createClient } from '../../client/index-node.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { findChunk } from './find-chunk.ts';
 
@@ -8,7 +8,7 @@ const payloads = ['one', 'two'].map(encodeUtf8);
 const SENT = { payloads, labels: [['a'], []], tenants: [undefined, 'acme'], sendEvents: true };
 
 function findAfter(logged: BulkOptions, { sentAt = (): number => 0, hasReceipt = false } = {}) {
-  return withTestServer(async ({ url, vkey }) => {
+  return withMemoryServer(async ({ url, vkey }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     await client.addBulk(payloads, logged);
     return findChunk(client, { ...SENT, sentAt: sentAt(), after: -1, hasReceipt });
@@ -30,7 +30,7 @@ it('does not accept the same payloads with an additional label', async () => {
 });
 
 it('does not accept the same digests with a label if none was sent', async () => {
-  await withTestServer(async ({ url, vkey }) => {
+  await withMemoryServer(async ({ url, vkey }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, sendEvents: false });
     await client.addBulk(payloads, { labels: [[], ['forged']] });
     const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendEvents: false };
