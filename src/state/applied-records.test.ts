@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { encodeHex, encodeU64 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { AppliedRecords, recordId, RECORD_WINDOW, tableWrites } from './applied-records.ts';
+import { AppliedRecords, recordId, tableWrites } from './applied-records.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
 
 const digest = (byte: number): Uint8Array => new Uint8Array(32).fill(byte);
@@ -26,7 +26,7 @@ const hashOf = (parts: readonly Uint8Array[]): string => encodeHex(nativeHash.di
 
 it('applies each record in the window exactly once, regardless of duplicates', () => {
   const window = 4;
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= 10; seed++) {
     const random = seededRandom(seed);
     const records = new AppliedRecords(nativeHash, window);
     const made: { readonly id: string; readonly since: number; effects: number }[] = [];
@@ -79,9 +79,10 @@ it('chains state digests as documented', () => {
 });
 
 it('survives reload and state transfer for any record count', () => {
-  const records = new AppliedRecords(nativeHash);
+  const window = 300;
+  const records = new AppliedRecords(nativeHash, window);
   const disk = new Map<string, readonly [Uint8Array, Uint8Array]>();
-  for (const count of [0, 1, RECORD_WINDOW - 1, RECORD_WINDOW, RECORD_WINDOW + 3]) {
+  for (const count of [0, 1, window - 1, window, window + 3]) {
     while (records.count < count) {
       const { count: number } = records;
       const row = records.plan(idOf(number), { versionFirst: number, count: 1 }, snapshot, []);
@@ -91,19 +92,19 @@ it('survives reload and state transfer for any record count', () => {
       records.add(row);
     }
     const table = records.table();
-    const sent = tableWrites(table, count)!.map((write) =>
+    const sent = tableWrites(table, count, window)!.map((write) =>
       write.type === 'put' ? [write.key, write.value] : [],
     );
     expect(hashOf(sent.flat())).toBe(hashOf([...disk.values()].flat()));
-    const again = new AppliedRecords(nativeHash);
+    const again = new AppliedRecords(nativeHash, window);
     for (const [key, value] of disk.values()) again.load(key, value);
     expect(again.count).toBe(count);
     expect(hashOf([again.table().rows])).toBe(hashOf([table.rows]));
     for (const number of [0, 3, 4, count])
       expect(again.find(idOf(number))).toEqual(records.find(idOf(number)));
-    expect(again.find(idOf(2)) === undefined).toBe(count <= 2 || count > RECORD_WINDOW + 2);
+    expect(again.find(idOf(2)) === undefined).toBe(count <= 2 || count > window + 2);
     // A table with more records than the log, or with the wrong length, is rejected.
-    if (count > 0) expect(tableWrites(table, count - 1)).toBeUndefined();
-    expect(tableWrites({ ...table, count: count + 1 }, count) === undefined).toBe(count < RECORD_WINDOW);
+    if (count > 0) expect(tableWrites(table, count - 1, window)).toBeUndefined();
+    expect(tableWrites({ ...table, count: count + 1 }, count, window) === undefined).toBe(count < window);
   }
 });

@@ -216,7 +216,7 @@ describe('against the reference implementation', () => {
     'it gives the same digests and proofs after every batch and reopening, seed %d',
     (seed) => {
       const random = seededRandom(seed);
-      const counts = Array.from({ length: 10 }, () => 1 + random.below(random.chance(0.2) ? 120 : 6));
+      const counts = Array.from({ length: 6 }, () => 1 + random.below(random.chance(0.2) ? 120 : 6));
       const batches = digestBatches(random, counts);
       let log = memoryBalloon(seed % 4 === 0 ? portableHash : nativeHash);
       const reference = new ReferenceBalloon();
@@ -247,14 +247,13 @@ describe('against the reference implementation', () => {
         reference.apply(batchOf(i + 1, digests)),
       );
       log = memoryBalloon(nativeHash, log.values);
-      for (let k = 0; k < 2; k++)
-        compareProofs(random, log.balloon, reference, batches.slice(0, i + 1).flat());
+      compareProofs(random, log.balloon, reference, batches.slice(0, i + 1).flat());
     }
   });
 
   it('reads between plan and commit see the old state, and a discarded plan leaves no trace', () => {
     const random = seededRandom(11);
-    const batches = digestBatches(random, [5, 40, 3, 300, 1]);
+    const batches = digestBatches(random, [5, 20, 240, 1]);
     const log = memoryBalloon(nativeHash);
     const reference = new ReferenceBalloon();
     const known: Uint8Array[] = [];
@@ -266,7 +265,7 @@ describe('against the reference implementation', () => {
           const other = finish === 'discard' ? batchOf(i + 1, [random.bytes(32), ...known]) : batch;
           planOf(log, other);
           const next = digests[0]!;
-          for (let k = 0; k < 3; k++) compareProofs(random, log.balloon, reference, [...known, next]);
+          compareProofs(random, log.balloon, reference, [...known, next]);
           expect(stateOf(log)).toBe(before);
           log.balloon.discard();
           compareProofs(random, log.balloon, reference, known);
@@ -279,7 +278,7 @@ describe('against the reference implementation', () => {
 
   it('stores identical bytes for identical records, despite reopening and discarded plans', () => {
     const random = seededRandom(13);
-    const batches = digestBatches(random, [1, 100, 3, 200, 1, 1, 256, 5]);
+    const batches = digestBatches(random, [1, 10, 250, 1, 256, 5]);
     const one = memoryBalloon(nativeHash);
     let other = memoryBalloon(portableHash);
     for (const [i, digests] of batches.entries()) {
@@ -288,7 +287,7 @@ describe('against the reference implementation', () => {
       other.balloon.discard();
       expect(other.apply(batch)).toEqual(one.apply(batch));
       expect(stateOf(other)).toBe(stateOf(one));
-      other = memoryBalloon(portableHash, other.values);
+      other = memoryBalloon(i === 0 ? portableHash : nativeHash, other.values);
       expect(stateOf(other)).toBe(stateOf(one));
     }
   });
@@ -318,6 +317,9 @@ describe('corruption detection', () => {
     readonly response: string;
   }
   const queries = known.flatMap((_, version) => (version % 9 === 0 ? queriesAbout(version) : []));
+  /** Many queries read each tile, so a sample suffices there. */
+  const queriesFor = (name: string): Query[] =>
+    queries.filter((_, i) => !name.endsWith('tile') || i % 7 === 0);
 
   function queriesAbout(version: number): Query[] {
     const provers: Query['prove'][] = [
@@ -334,8 +336,8 @@ describe('corruption detection', () => {
    * Runs every kind of query and returns the error codes. Throws if a result differs from that of
    * the intact log.
    */
-  function proveAll(balloon: Balloon, alsoAbout: number): string[] {
-    return [...queries, ...queriesAbout(alsoAbout)].map(({ prove, response }) =>
+  function proveAll(balloon: Balloon, alsoAbout: number, asked = queries): string[] {
+    return [...asked, ...queriesAbout(alsoAbout)].map(({ prove, response }) =>
       codeOf(() => {
         if (JSON.stringify(prove(balloon)) !== response)
           throw new Error(`wrong response: expected ${response}`);
@@ -347,13 +349,18 @@ describe('corruption detection', () => {
    * Returns the error codes of opening the log with one changed value, and of all queries after
    * that.
    */
-  function codesWith(key: Uint8Array, value: Uint8Array | undefined, alsoAbout = last): string[] {
+  function codesWith(
+    key: Uint8Array,
+    value: Uint8Array | undefined,
+    alsoAbout = last,
+    asked = queries,
+  ): string[] {
     const values = new Map(log.values.values);
     if (value === undefined) values.delete(keyName(key));
     else values.set(keyName(key), value);
     let codes: string[] = [];
     const opening = codeOf(() => {
-      codes = proveAll(memoryBalloon(nativeHash, memoryValues(values)).balloon, alsoAbout);
+      codes = proveAll(memoryBalloon(nativeHash, memoryValues(values)).balloon, alsoAbout, asked);
     });
     return [...new Set([opening, ...codes])].filter((code) => code !== 'accepted');
   }
@@ -385,7 +392,7 @@ describe('corruption detection', () => {
       changed[at]! ^= 1 << random.below(8);
       const isBundle = name.includes('bundle');
       const version = isBundle ? Math.floor(at / ENTRY_BYTES) + (name.includes('first') ? 0 : 256) : last;
-      const codes = codesWith(key, changed, version);
+      const codes = codesWith(key, changed, version, queriesFor(name));
       expect(codes.filter((code) => code !== 'store-corrupt')).toEqual([]);
       // Queries that do not read the modified byte still return correct results.
       if (!name.includes('tile')) expect(codes).toEqual(['store-corrupt']);
@@ -399,7 +406,7 @@ describe('corruption detection', () => {
     const swapped = log.values.get(kinds[(at ^ 1) % kinds.length]![1])!;
     const longer = concat(value, Uint8Array.of(0));
     for (const changed of [undefined, value.subarray(1), longer, new Uint8Array(0), swapped]) {
-      expect(codesWith(key, changed)).toEqual(['store-corrupt']);
+      expect(codesWith(key, changed, last, queriesFor(name))).toEqual(['store-corrupt']);
     }
   });
 

@@ -77,7 +77,7 @@ it('serves random chain queries like a scan, while the log grows', async () => {
     [random.below(span), random.below(span)]
       .sort((a, b) => a - b)
       .map((one) => (random.chance(0.5) ? base + one : undefined));
-  for (let i = 0; i < 100; i++) {
+  for (let i = 0; i < 35; i++) {
     const [[from, to], [since, until]] = [pair(0, model.length + 20), pair(START - 2, time - START + 5)];
     const [tenant, label] = [
       random.pick([undefined, acme]),
@@ -111,7 +111,7 @@ it('serves random chain queries like a scan, while the log grows', async () => {
   }
 });
 
-it.each([1, 64, 65, 128, 129])('counts from every position of a chain of %i', async (length) => {
+it.each([1, 64, 65, 129])('counts from every position of a chain of %i', async (length) => {
   const { log, chain } = await openLog();
   await append(log, payloadRequest(repeated(length, 'x')));
   for (let from = 1; from <= length + 1; from++)

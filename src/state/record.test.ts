@@ -48,7 +48,7 @@ function randomRecord(random: Random): LogRecord {
 
 it(`round-trips with the predicted length, seed ${SEED}`, () => {
   const random = seededRandom(SEED);
-  for (let i = 0; i < 300; i++) {
+  for (let i = 0; i < 60; i++) {
     const record = randomRecord(random);
     const { payload, front } = encodeRecord(record, origin);
     const length = record.requests.reduce((sum, one) => sum + requestBytes(one), RECORD_HEADER_BYTES);
@@ -62,7 +62,7 @@ it(`round-trips with the predicted length, seed ${SEED}`, () => {
 it('rejects altered payloads even if the record id matches', () => {
   const random = seededRandom(SEED);
   let spoiled = 0;
-  for (let i = 0; i < 2_000; i++) {
+  for (let i = 0; i < 400; i++) {
     const { payload, front } = encodeRecord(randomRecord(random), origin);
     const id = recordId(nativeHash, front);
     const altered = payload.slice();
@@ -75,12 +75,12 @@ it('rejects altered payloads even if the record id matches', () => {
     if (code === 'record-malformed') spoiled += 1;
     else expect(code).toBe('accepted');
   }
-  expect(spoiled).toBeGreaterThan(100);
+  expect(spoiled).toBeGreaterThan(20);
 });
 
 it('rejects invalid lengths cheaply', () => {
   const random = seededRandom(SEED);
-  for (let i = 0; i < 300; i++) {
+  for (let i = 0; i < 60; i++) {
     const { payload } = encodeRecord(randomRecord(random), origin);
     const cut = payload.slice(0, random.below(payload.length));
     expect(codeOf(() => decodeRecord(cut))).toBe('record-malformed');

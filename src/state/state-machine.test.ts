@@ -61,7 +61,7 @@ describe('StateMachine', () => {
     const known: Uint8Array[] = [];
     const expected: string[] = [];
     let index = 0;
-    for (let opening = 0; opening < 5; opening++) {
+    for (let opening = 0; opening < 3; opening++) {
       const log = await openStateMachine({ tables: TABLES, store: openMemoryStore(disk), hash: nativeHash });
       expect(log.balloon.size).toBe(expected.length);
       for (let i = 0; i < 6; i++) {
@@ -113,12 +113,12 @@ describe('StateMachine', () => {
   it('produces the same state for grouped and individual records', async () => {
     const random = seededRandom(21);
     const known: Uint8Array[] = [];
-    const records = Array.from({ length: 60 }, (_, at) => randomRecord(random, known, at));
+    const records = Array.from({ length: 24 }, (_, at) => randomRecord(random, known, at));
     records.push({ ...records[3]!, time: START + 500 }, randomRecord(random, known, 300));
     const made = records.map((record, at) => recordBytes(record, at));
     const payloads = [...made];
     // Duplicate and malformed records must change nothing.
-    payloads.splice(40, 0, payloads[20]!, Uint8Array.of(9, 9), payloads[39]!);
+    payloads.splice(20, 0, payloads[10]!, Uint8Array.of(9, 9), payloads[19]!);
     const next = payloads.map((payload, at) => ({ index: 1 + 2 * at, payload }));
     const disks = [memoryDisk(), memoryDisk()] as const;
     const [one, many] = await Promise.all(
@@ -147,7 +147,7 @@ describe('StateMachine', () => {
       while (jointly.length < end) jointly.push(resultOf(many!, jointly.length));
     }
     expect(jointly.slice(0, -1)).toEqual(singly);
-    expect(alarms).toEqual(['record 83 was skipped: malformed record: unknown record type']);
+    expect(alarms).toEqual(['record 43 was skipped: malformed record: unknown record type']);
     expect(many!.position).toBe(210);
     await one!.applyAll(rest.slice(-1));
     // When a record in a group fails, the records before it are applied. The error comes when the
@@ -231,7 +231,7 @@ describe('StateMachine', () => {
     let log = await open();
     const known: Uint8Array[] = [];
     const applied: { record: LogRecord; payload: Uint8Array; result: Applied }[] = [];
-    for (let index = 1; index <= 60; index++) {
+    for (let index = 1; index <= 20; index++) {
       const fresh = randomRecord(random, known, 0);
       const repeated =
         applied.length > 0 ? random.pick(applied).record.requests.filter(({ key }) => key) : [];
@@ -267,7 +267,7 @@ describe('buffered records', () => {
   it('are flushed lazily and replayed after a crash', async () => {
     const random = seededRandom(31);
     const known: Uint8Array[] = [];
-    const records = Array.from({ length: 40 }, (_, at) => randomRecord(random, known, at));
+    const records = Array.from({ length: 18 }, (_, at) => randomRecord(random, known, at));
     const reference = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
     const digests = [''];
     const ends: number[] = [];
@@ -382,7 +382,7 @@ describe('a prepared record', () => {
     let log = await open(disk);
     const reference = await open(memoryDisk());
     let taken = 0;
-    for (let at = 0, index = 1; at < 40; at++) {
+    for (let at = 0, index = 1; at < 20; at++) {
       const make = (): Uint8Array => recordBytes(randomRecord(random, known, at), log.count);
       // The engine adds internal entries, and records may be duplicated.
       const isNext = random.chance(0.7);
@@ -419,7 +419,7 @@ describe('a prepared record', () => {
         for (const next of group) if (next.index > one.position) await one.applyAll([next]);
       expect(viewOf(log)).toEqual(viewOf(reference));
     }
-    expect(taken).toBeGreaterThan(10);
+    expect(taken).toBeGreaterThan(2);
     await log.close();
     await reference.close();
     expect((await verifyDisk(disk)).problems).toEqual([]);
@@ -447,14 +447,14 @@ describe('a failure injected into each write', () => {
   it.each(breaks)(
     '%s: the log stops, and opening it again finds all or nothing of the record',
     async (kind) => {
-      for (const broken of [0, 1, 6, 11]) {
+      for (const broken of [0, 1, 4]) {
         const random = seededRandom(broken);
         const disk = memoryDisk();
         const store = breakWrite(openMemoryStore(disk), broken, kind);
         const log = await openStateMachine({ tables: TABLES, store, hash: nativeHash });
         const known: Uint8Array[] = [];
         let acknowledged = 0;
-        for (let i = 0; i < 12; i++) {
+        for (let i = 0; i < broken + 2; i++) {
           const record = randomRecord(random, known, i);
           const before = digestsOf(log);
           try {

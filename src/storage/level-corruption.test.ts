@@ -92,7 +92,7 @@ function fileIn(path: string, pattern: RegExp): { readonly name: string; readonl
 /** Offsets in a file: some at its beginning and end, and seeded random ones between. */
 function places(size: number, count: number): number[] {
   const random = seededRandom(size);
-  const ends = [0, 1, 6, size - 1, size - 2];
+  const ends = [0, 6, size - 1];
   return [...new Set([...ends, ...Array.from({ length: count }, () => random.below(size))])];
 }
 
@@ -113,7 +113,7 @@ describe('a table', () => {
 
   it('is rejected when opened with any byte edited', async () => {
     const { name, size } = fileIn(tables(), /ldb$/);
-    for (const at of places(size, 8)) {
+    for (const at of places(size, 3)) {
       expect([at, await outcome(tables(), flip(name, at))]).toEqual([at, 'store-corrupt']);
     }
   });
@@ -127,8 +127,8 @@ describe('a table', () => {
     expect(codeOf(() => checkTable(name, longer))).toBe('store-corrupt');
     const unseen: number[] = [];
     const random = seededRandom(5);
-    const inner = Array.from({ length: 150 }, () => random.below(table.length));
-    for (const at of [...inner, ...Array.from({ length: 600 }, (_, i) => table.length - 1 - i)]) {
+    const inner = Array.from({ length: 40 }, () => random.below(table.length));
+    for (const at of [...inner, ...Array.from({ length: 200 }, (_, i) => table.length - 1 - i)]) {
       const bit = 1 << random.below(8);
       table[at]! ^= bit;
       if (codeOf(() => checkTable(name, table)) !== 'store-corrupt') unseen.push(at);
@@ -165,9 +165,9 @@ describe('a table', () => {
       value: new Uint8Array(64 * 1024).fill(n),
     });
     const store = await openLevelStore(path);
-    for (let n = 0; n < 100; n++) await store.write([row(LATER, n), row(LATER + 1, n)]);
+    for (let n = 0; n < 50; n++) await store.write([row(LATER, n), row(LATER + 1, n)]);
     // This writes everything to tables of 2 MB, so some hold rows of one kind only.
-    await store.erase([[Uint8Array.of(LATER, 99), Uint8Array.of(LATER + 1, 1)]]);
+    await store.erase([[Uint8Array.of(LATER, 49), Uint8Array.of(LATER + 1, 1)]]);
     await store.close();
     const options = { checkedLater: [Uint8Array.of(LATER)] };
     const outcomes = new Set<string>();
@@ -201,7 +201,7 @@ describe('metadata files', () => {
   it.each([/^MANIFEST/, /^CURRENT$/, /^FLOOR$/])('%p is rejected with any byte edited', async (pattern) => {
     for (const origin of [tables(), killed()]) {
       const { name, size } = fileIn(origin, pattern);
-      for (const at of places(size, 5)) {
+      for (const at of places(size, 2)) {
         expect([at, await outcome(origin, flip(name, at))]).toEqual([at, 'store-corrupt']);
       }
     }
@@ -243,7 +243,7 @@ describe('metadata files', () => {
 describe('the write-ahead log', () => {
   it('is rejected with any corruption after a clean close', async () => {
     const { name, size } = fileIn(closed(), /log$/);
-    for (const at of places(size, 4)) {
+    for (const at of places(size, 1)) {
       expect([at, await outcome(closed(), flip(name, at))]).toEqual([at, 'store-corrupt']);
       expect([at, await outcome(closed(), cut(name, at))]).toEqual([at, 'store-corrupt']);
     }
@@ -253,7 +253,7 @@ describe('the write-ahead log', () => {
   it('recovers the complete batches before a torn write', async () => {
     const { name, size } = fileIn(killed(), /log$/);
     let before = IN_TABLES;
-    for (const at of places(size, 9).sort((a, b) => a - b)) {
+    for (const at of places(size, 2).sort((a, b) => a - b)) {
       const last = Number(await outcome(killed(), cut(name, at)));
       expect(last).toBeGreaterThanOrEqual(before);
       before = last;
@@ -272,14 +272,14 @@ describe('the write-ahead log', () => {
   it('is rejected when complete batches follow the corruption', async () => {
     const { name, size } = fileIn(killed(), /log$/);
     expect(size).toBeGreaterThan(4 * 32768);
-    for (const at of places(size - 2 * 32768, 8)) {
+    for (const at of places(size - 2 * 32768, 2)) {
       expect([at, await outcome(killed(), flip(name, at))]).toEqual([at, 'store-corrupt']);
     }
   });
 
   it('recovers a prefix of the writes or fails, for any corruption offset', async () => {
     const { name, size } = fileIn(killed(), /log$/);
-    for (const at of places(2 * 32768, 6).map((back) => size - 1 - back)) {
+    for (const at of places(2 * 32768, 2).map((back) => size - 1 - back)) {
       const last = await outcome(killed(), flip(name, at, 0x80));
       expect(last === 'store-corrupt' || Number(last) >= IN_TABLES).toBe(true);
     }

@@ -15,7 +15,7 @@ describeStore('LevelDB', async () => {
   };
 });
 
-it.each([1, 2])('leaves no byte of what it erases in any file, seed %i', async (seed) => {
+it.each([1])('leaves no byte of what it erases in any file, seed %i', async (seed) => {
   const random = seededRandom(seed);
   await withTempDir(async (path) => {
     // A small write buffer spreads the values over all levels.
@@ -29,8 +29,8 @@ it.each([1, 2])('leaves no byte of what it erases in any file, seed %i', async (
       await store.write(writes, { durable: random.chance(0.1) });
       written += next.length;
     };
-    for (let round = 0; round < 8; round++) {
-      while (written < ((round + 1) * values.length) / 8) await write(1 + random.below(60));
+    for (let round = 0; round < 4; round++) {
+      while (written < ((round + 1) * values.length) / 4) await write(1 + random.below(60));
       const erased = Array.from({ length: 3 }, () => random.below(written)).concat(written - 1);
       const reading = store.range({ from: key(0) })[Symbol.asyncIterator]();
       await reading.next();

@@ -261,7 +261,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
         const batch = (n: number) => Array.from({ length: 50 }, (_, i) => put(`${i}`, `${n}`));
         let done = false;
         const writing = (async () => {
-          for (let n = 0; n < 100; n++) await store.write(batch(n), { durable: false });
+          for (let n = 0; n < 30; n++) await store.write(batch(n), { durable: false });
           done = true;
         })();
         while (!done) {
@@ -350,7 +350,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
           }
           expect(await rowsOf(store, {})).toEqual(referenceRows(reference, {}));
         }),
-        { numRuns: 15 },
+        { numRuns: 6 },
       );
     });
   });

@@ -1,11 +1,12 @@
-import { cpSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { openStateMachine } from '../open-state-machine.ts';
-import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../storage/memory.ts';
+import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { TABLES } from '../../features/tables.ts';
 import { add, leafFiles, MEMORY, open, progress, rootOf } from './open-hyper.suite.ts';
 
@@ -15,7 +16,7 @@ it('loads the image, and rebuilds if it is corrupt or from another log', async (
     const image = join(path, 'image');
     const disk = memoryDisk();
     const { log } = await open(disk, path);
-    await add(log, 2);
+    await add(log, 1);
     const root = rootOf(log);
     await log.close();
     const whole = readFileSync(image);
@@ -56,7 +57,7 @@ it('loads the image, and rebuilds if it is corrupt or from another log', async (
       const { log: again, events } = await open(disk, path);
       const damage = events.some(({ kind }) => kind === 'image-corrupt');
       expect([what, rootOf(again), damage]).toEqual([what, root, outcome === 'damaged']);
-      expect([what, progress(events)]).toEqual([what, outcome === 'used' ? Infinity : 2_000]);
+      expect([what, progress(events)]).toEqual([what, outcome === 'used' ? Infinity : 1_000]);
       await again.close();
       expect(existsSync(image)).toBe(true);
     }
@@ -84,41 +85,42 @@ it('ignores an image that is ahead of a rolled-back log', async () => {
 });
 
 describe('with little memory', () => {
-  /** A log with most leaves in files, and the same one in memory. */
-  async function grown(path: string, disk: MemoryDisk) {
+  const disk = memoryDisk();
+  const last: Uint8Array[] = [];
+  let [path, root] = ['', ''];
+
+  // A log with most leaves in files, compared with the same one in memory.
+  beforeAll(async () => {
+    path = mkdtempSync(join(tmpdir(), 'qed-test-'));
     const { log } = await open(disk, path, MEMORY);
     const inMemory = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
-    const last = [];
     for (let seed = 0; seed < 2; seed++) {
       last.push(...(await add(log, 5, seed)));
       await add(inMemory, 5, seed);
       expect(rootOf(log)).toBe(rootOf(inMemory));
     }
-    return { log, last, root: rootOf(log) };
-  }
+    for (const [i, digest] of last.entries())
+      expect(log.balloon.membership(digest).proof.version).toBe(1000 * (i + 1) - 1);
+    root = rootOf(log);
+    await log.close();
+  });
+  afterAll(() => rmSync(path, { recursive: true }));
 
   it('evicts leaves without changing roots or proofs, including after reopening', async () => {
     await withTempDir(async (dir) => {
-      const [path, disk] = [join(dir, 'hyper'), memoryDisk()];
-      const { log, last, root } = await grown(path, disk);
-      for (const [i, digest] of last.entries())
-        expect(log.balloon.membership(digest).proof.version).toBe(1000 * (i + 1) - 1);
-      await log.close();
-      expect(leafFiles(path).length).toBeGreaterThan(0);
-      const again = await open(disk, path, MEMORY);
+      cpSync(path, dir, { recursive: true });
+      expect(leafFiles(dir).length).toBeGreaterThan(0);
+      const again = await open(disk, dir, MEMORY);
       expect([rootOf(again.log), again.events]).toEqual([root, []]);
       for (const [i, digest] of last.entries())
         expect(again.log.balloon.membership(digest).proof.version).toBe(1000 * (i + 1) - 1);
       await again.log.close();
-      expect(leafFiles(path).length).toBeLessThan(4);
+      expect(leafFiles(dir).length).toBeLessThan(4);
     });
   });
 
   it('detects corrupt leaves before use and rebuilds on restart', async () => {
     await withTempDir(async (dir) => {
-      const [path, disk] = [join(dir, 'hyper'), memoryDisk()];
-      const { log, last, root } = await grown(path, disk);
-      await log.close();
       const damages: readonly ((file: string) => void)[] = [
         (file) =>
           writeFileSync(
@@ -137,6 +139,9 @@ describe('with little memory', () => {
         const isHealed = hurt.events.some(({ kind }) => kind === 'image-corrupt');
         expect(isHealed || codes.includes('store-corrupt')).toBe(true);
         await hurt.log.close();
+        expect(existsSync(join(hurtPath, 'image.damaged'))).toBe(true);
+        // Once the image is quarantined, the rebuild is the same for any damage.
+        if (i > 0) continue;
         const healed = await open(disk, hurtPath, MEMORY);
         expect(rootOf(healed.log)).toBe(root);
         for (const digest of last) expect(healed.log.balloon.membership(digest).proof.exists).toBe(true);

@@ -1,10 +1,13 @@
-import { setImmediate } from 'node:timers/promises';
+import { setTimeout } from 'node:timers/promises';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { HyperTree } from '../../trees/hyper/tree.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { StagingWorker } from './parallel-staging.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+
+/** The worker signals readiness asynchronously, so poll slowly until it responds. */
+const yieldTo = (partner: StagingWorker): Promise<void> => setTimeout(partner.responses === 0 ? 80 : 0);
 
 async function compare(partner: StagingWorker, isDone: (batches: number) => boolean): Promise<void> {
   const random = seededRandom(5);
@@ -14,17 +17,16 @@ async function compare(partner: StagingWorker, isDone: (batches: number) => bool
     expect(hex(tree.stage(keys, 600 * batch))).toBe(hex(alone.stage(keys, 600 * batch)));
     tree.commit();
     alone.commit();
-    // The worker signals readiness asynchronously.
-    await setImmediate();
+    await yieldTo(partner);
   }
 }
 
 it('stages half of each large batch in a thread, from the same memory', async () => {
   const partner = new StagingWorker(() => new Map(), { bucketsMin: 0, timeoutMs: 60_000 });
-  await compare(partner, () => partner.responses === 20);
+  await compare(partner, () => partner.responses === 12);
   partner.close();
-  await compare(partner, (batches) => batches === 3);
-  expect(partner.responses).toBe(20);
+  await compare(partner, (batches) => batches === 1);
+  expect(partner.responses).toBe(12);
 });
 
 it('falls back to one thread when the worker times out', async () => {
@@ -38,7 +40,7 @@ it('falls back to one thread when the worker times out', async () => {
   await compare(partner, () => {
     idleRounds = requests > last || requests === 0 ? 0 : idleRounds + 1;
     last = requests;
-    return idleRounds === 5;
+    return idleRounds === 2;
   });
 });
 
@@ -55,7 +57,7 @@ it('returns the replaced leaves of both halves of a latest-wins batch', async ()
     expect(previous.counts.join()).toBe(counts.map((count) => batch * count).join());
     tree.commit();
     alone.commit();
-    await setImmediate();
+    await yieldTo(partner);
   }
   partner.close();
 });

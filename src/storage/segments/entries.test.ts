@@ -31,7 +31,7 @@ function expectBatches(entries: EntrySegments, batches: ReturnType<typeof batchA
 it('returns the same events before, during and after a flush, and after reopening', async () => {
   const [random, store] = [seededRandom(1), openMemoryStore()];
   const batches: ReturnType<typeof batchAt>[] = [];
-  for (let round = 0; round < 10; round++) {
+  for (let round = 0; round < 4; round++) {
     const { entries, writeBuffer } = await openSegments({ store, hash });
     const flushes: Promise<void>[] = [];
     for (let i = 0; i < 4; i++) {

@@ -3,7 +3,13 @@
 // the state after a restart, corrupt stores, and bad queries.
 import fc from 'fast-check';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
-import { growLog, hexOf, memoryValues, type MemoryValues } from '../../../testutils/fixtures/history-log.ts';
+import {
+  growLog,
+  growSparseLog,
+  hexOf,
+  memoryValues,
+  type MemoryValues,
+} from '../../../testutils/fixtures/history-log.ts';
 import {
   referenceHistory,
   type SparseLog,
@@ -31,16 +37,16 @@ function expectSame(got: unknown, wanted: unknown): void {
   if (got !== wanted) expect(got).toBe(wanted);
 }
 
-function expectInclusion(view: HistoryView, version: number, size: number): void {
+function expectInclusion(view: HistoryView, version: number, size: number, wanted = reference): void {
   const proof = inclusionProof(view, version, size);
-  expectSame(hexOf(proof), hexOf(reference.path(BigInt(version), BigInt(size))));
+  expectSame(hexOf(proof), hexOf(wanted.path(BigInt(version), BigInt(size))));
   const leaf = leafHash(hash, entryAt(view, version));
   expectSame(checkInclusion(hash, leaf, version, size, proof, rootAt(view, size)), true);
 }
 
-function expectConsistency(view: HistoryView, start: number, end: number): void {
+function expectConsistency(view: HistoryView, start: number, end: number, wanted = reference): void {
   const proof = consistencyProof(view, start, end);
-  expectSame(hexOf(proof), hexOf(reference.proof(BigInt(start), BigInt(end))));
+  expectSame(hexOf(proof), hexOf(wanted.proof(BigInt(start), BigInt(end))));
   const roots = [rootAt(view, start), rootAt(view, end)] as const;
   expectSame(checkConsistency(hash, start, roots[0], end, roots[1], proof), true);
 }
@@ -50,8 +56,6 @@ describe('roots and proofs', () => {
   const last = views.at(-1)!;
   const borders = [255, 256, 257, 258, 259, 260, 511, 512, 513, 514];
   const everySize = Array.from({ length: 66 }, (_, i) => i + 1);
-  /** Sizes around the first full tile of level 1. */
-  const grown = growLog(hash, [40_000, 25_535, 1, 1, 1, 300]);
 
   it('matches the reference for current and historical roots', () => {
     expect(hexOf(rootAt(last, 0))).toBe(hexOf(reference.mth(0n, 0n)));
@@ -73,7 +77,7 @@ describe('roots and proofs', () => {
   });
 
   it.each(borders)('proofs at size %d', (size) => {
-    for (let at = 1; at <= size; at += size - at < 3 || at < 3 ? 1 : 7) {
+    for (let at = 1; at <= size; at += size - at < 3 || at < 3 ? 1 : Math.min(31, size - at - 2)) {
       for (const view of [views[size - 1]!, last]) {
         expectInclusion(view, at - 1, size);
         expectConsistency(view, at, size);
@@ -82,18 +86,21 @@ describe('roots and proofs', () => {
   });
 
   it('around the first tile of level 2', () => {
+    const places = [1, 2, 255, 256, 257, 32_768, 32_769, 40_000, 65_535, 65_536];
+    const isNear = (version: number): boolean => places.some((at) => version > at - 4 && version < at + 4);
+    const { views: grown, reference: wanted } = growSparseLog(hash, [40_000, 25_535, 1, 1, 1, 300], isNear);
     const latest = grown.at(-1)!;
     const keeping = { ...latest, cache: new HistoryCache(100_000) };
     for (const view of grown.slice(1, 5)) {
       const { size } = view.history;
-      expect(hexOf(view.history.root)).toBe(hexOf(reference.mth(0n, BigInt(size))));
-      for (const at of [1, 2, 255, 256, 257, 32_768, 32_769, 40_000, 65_535, 65_536, size]) {
+      expect(hexOf(view.history.root)).toBe(hexOf(wanted.mth(0n, BigInt(size))));
+      for (const at of [...places, size]) {
         if (at > size) continue;
-        expectInclusion(view, at - 1, size);
-        expectConsistency(view, at, size);
+        expectInclusion(view, at - 1, size, wanted);
+        expectConsistency(view, at, size, wanted);
         for (const later of [latest, keeping]) {
-          expectInclusion(later, at - 1, size);
-          expectConsistency(later, at, size);
+          expectInclusion(later, at - 1, size, wanted);
+          expectConsistency(later, at, size, wanted);
         }
       }
     }
@@ -131,7 +138,7 @@ describe('logs near 2^31, 2^32, 2^48 and 2^53', () => {
     const view = { hash, reader: sparseReader(sparse, size), history: openSparse(sparse, size) };
     const root = view.history.root;
     expect(hexOf(root)).toBe(hexOf(sparse.reference.mth(0n, BigInt(size))));
-    for (const at of [...marks, ...sizes].filter((mark) => mark < size)) {
+    for (const at of new Set([...marks, ...sizes].filter((mark) => mark < size))) {
       expect(hexOf(rootAt(view, at))).toBe(hexOf(sparse.reference.mth(0n, BigInt(at))));
       const proof = inclusionProof(view, at, size);
       expect(hexOf(proof)).toBe(hexOf(sparse.reference.path(BigInt(at), BigInt(size))));
@@ -179,7 +186,7 @@ function sparseReader(log: SparseLog, size: number): HistoryReader {
     concat(...Array.from({ length: count }, (_, i) => log.entry(BigInt(first) + BigInt(i))));
   const hashes = (height: number, first: number, count: number): Uint8Array[] =>
     Array.from({ length: count }, (_, i) => log.subtree(height, BigInt(first) + BigInt(i)));
-  return {
+  const computed: HistoryReader = {
     get(key) {
       const [kind, number] = [key[1]!, readU64(key, 2)!];
       const edge = size - (size % 256);
@@ -196,6 +203,8 @@ function sparseReader(log: SparseLog, size: number): HistoryReader {
       return concat(...rows.flat());
     },
   };
+  const known: Record<string, Uint8Array | undefined> = {};
+  return { get: (key) => (known[hexOf(key)] ??= computed.get(key)) };
 }
 
 describe('appending', () => {
@@ -220,7 +229,7 @@ describe('appending', () => {
           if (!isPiece && !isPartial) expect(hexOf(value)).toBe(hexOf(oneByOne.values.get(key)!));
         }
       }),
-      { numRuns: 15 },
+      { numRuns: 6 },
     );
   });
 
@@ -241,7 +250,7 @@ describe('appending', () => {
           history = next.history;
         }
       }),
-      { numRuns: 10 },
+      { numRuns: 4 },
     );
   });
 

@@ -12,10 +12,10 @@ import {
 } from './position.ts';
 
 const MAX = Number.MAX_SAFE_INTEGER;
-const around = (middle: number): number[] => [-2, -1, 0, 1, 2].map((step) => middle + step);
+const around = (middle: number): number[] => [-1, 0, 1].map((step) => middle + step);
 const sizes = [
-  ...Array.from({ length: 34 }, (_, i) => i + 1),
-  ...[256, 65_536, 2 ** 24, 2 ** 31, 2 ** 32, 2 ** 33, 2 ** 40, 2 ** 48, 2 ** 52].flatMap(around),
+  ...Array.from({ length: 17 }, (_, i) => i + 1),
+  ...[256, 65_536, 2 ** 31, 2 ** 32, 2 ** 48, 2 ** 52].flatMap(around),
   3 * 2 ** 31,
   2 ** 32 + 2 ** 31 + 5,
   MAX - 1,

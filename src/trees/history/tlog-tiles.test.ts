@@ -1,7 +1,7 @@
 // The paths and bytes of tiles and entry bundles, as C2SP tlog-tiles defines them.
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
-import { growLog, hexOf } from '../../../testutils/fixtures/history-log.ts';
-import { referenceHistory, testEntries, testEntry } from '../../../testutils/reference/history.ts';
+import { growSparseLog, hexOf } from '../../../testutils/fixtures/history-log.ts';
+import { testEntries } from '../../../testutils/reference/history.ts';
 import { concat } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { formatTilePath, parseTilePath, tileBytes, type TileName } from './tlog-tiles.ts';
@@ -63,8 +63,9 @@ describe('tile paths', () => {
 });
 
 describe('served bytes', () => {
-  const [, view] = growLog(nativeHash, [60_000, 10_000]);
-  const reference = referenceHistory(testEntry);
+  const isRead = (version: number): boolean => [0, 100, 272, 273].includes(version >> 8);
+  const { views, reference } = growSparseLog(nativeHash, [60_000, 10_000], isRead);
+  const [, view] = views;
   const hashes = (level: number, index: number, width: number): Uint8Array =>
     concat(
       ...Array.from({ length: width }, (_, i) => {

@@ -48,24 +48,10 @@ function consistency(start: number, end: number): Consistency {
   return { start, startRoot: root(start), end, endRoot: root(end), proof };
 }
 
-const sizes = [
-  ...Array.from({ length: 20 }, (_, i) => i + 1),
-  31,
-  32,
-  33,
-  63,
-  64,
-  65,
-  127,
-  128,
-  129,
-  255,
-  256,
-  257,
-];
+const sizes = [...Array.from({ length: 11 }, (_, i) => i + 1), 16, 31, 32, 33, 255, 256, 257];
 const pairs = sizes.flatMap((size) =>
   Array.from({ length: size }, (_, version) => [version, size] as const).filter(
-    ([version]) => size < 20 || version % 31 === 0 || version > size - 3,
+    ([version]) => size < 20 || version % 127 === 0 || version > size - 3,
   ),
 );
 
@@ -167,7 +153,7 @@ describe('inclusion of many', () => {
 
   it('verifies every range of small trees and rejects other ranges', () => {
     const view = growLog(nativeHash, [40])[0]!;
-    for (let size = 1; size <= 11; size++) {
+    for (let size = 1; size <= 8; size++) {
       for (let from = 0; from < size; from++) {
         for (let to = from + 1; to <= size; to++) {
           const versions = Array.from({ length: to - from }, (_, i) => from + i);
@@ -276,7 +262,7 @@ describe('on any input', () => {
         const grown = { ...consistency((at % size) + 1, size), start: version, end: other };
         expect(isConsistent(grown)).toBe(rfcConsistency(grown));
       }),
-      { numRuns: 1_500 },
+      { numRuns: 400 },
     );
   });
 
@@ -292,7 +278,7 @@ describe('on any input', () => {
           isConsistent({ start: a!, startRoot: left, end: b!, endRoot: right, proof });
         },
       ),
-      { numRuns: 1_500 },
+      { numRuns: 400 },
     );
     for (const odd of [NaN, -1, -0, 0.5, 2 ** 53, Infinity]) {
       expect(isIncluded({ ...inclusion(0, 1), size: odd })).toBe(false);

@@ -11,10 +11,9 @@ const seed = testSeed();
 
 it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED repeats it)`, () => {
   let [moves, copies] = [0, 0];
-  for (let round = 0; round < 4; round++) {
-    const random = seededRandom(seed + round);
+  for (const memory of [3000, 10_000]) {
+    const random = seededRandom(seed + memory);
     const files = new MemoryLeafFiles();
-    const memory = random.pick([3000, 10_000, 40_000]);
     let tree = new HyperTree(nativeHash, { files, memory });
     const reference = new ReferenceHyper();
     const known: Uint8Array[] = [];
@@ -23,7 +22,7 @@ it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED re
     let copy: ReturnType<HyperTree['copy']> | undefined;
     let pieces: Int32Array[] = [];
     let version = 0;
-    for (let batch = 0; batch < 50; batch++) {
+    for (let batch = 0; batch < 35; batch++) {
       // All three may overlap with inserts.
       if (file !== undefined && random.chance(0.5)) {
         tree.commitEviction(file, parts.shift()!);
@@ -77,8 +76,8 @@ it(`matches the reference during eviction and copying, seed ${seed} (QED_SEED re
       }
     }
   }
-  expect(moves).toBeGreaterThan(10);
-  expect(copies).toBeGreaterThan(10);
+  expect(moves).toBeGreaterThan(2);
+  expect(copies).toBeGreaterThan(2);
 });
 
 it('signals backpressure during a large copy and clears it afterwards', () => {

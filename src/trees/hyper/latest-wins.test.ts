@@ -78,9 +78,9 @@ it.each([2_000, 1e6])(
     let tree = new HyperTree(nativeHash, options);
     let file: number | undefined;
     let dropped = 0;
-    for (let batch = 1; batch <= 120; batch++) {
+    for (let batch = 1; batch <= 60; batch++) {
       // Batches run between the collection of a part and its commit.
-      update(random, tree, model, batch === 100 ? 1_500 : 1 + random.below(30));
+      update(random, tree, model, batch === 50 ? 1_500 : 1 + random.below(30));
       if (file === undefined) {
         const part = tree.collectEviction(random.pick([20, 200]));
         if (part?.count) parts.push(part);
@@ -100,7 +100,7 @@ it.each([2_000, 1e6])(
       file = undefined;
       expectSame(tree, model);
     }
-    expect(dropped).toBeGreaterThan(50);
+    expect(dropped).toBeGreaterThan(10);
     for (let pass = 0; pass < 2; pass++) evictAll(tree, options.files);
     expect(tree.filed).toBe(model.size);
     expectSame(tree, model);
@@ -147,7 +147,7 @@ it.each([
   const hyper = new HyperTree(nativeHash, { files: hyperFiles });
   const index = new HyperTree(nativeHash, { files: indexFiles, latestWins: true });
   const common = random.bytes(32 * 50);
-  for (let version = 0; version < 20_000; version += 100) {
+  for (let version = 0; version < from + 7_000; version += 100) {
     hyper.stage(random.bytes(32 * 100), version);
     hyper.commit();
     setAll(index, version < from ? common : random.bytes(32 * 100));

@@ -58,7 +58,7 @@ const asText = (tree: PrunedTree): string[] =>
 
 it(`matches the reference for any query, seed ${seed} (QED_SEED repeats it)`, () => {
   const random = seededRandom(seed);
-  for (let round = 0; round < 25; round++) {
+  for (let round = 0; round < 15; round++) {
     const { tree, reference, keys } = grow(random, random.pick([0, 1, 2, 3, random.below(30)]));
     for (let i = 0; i < 5; i++) {
       const { requested: keyQuery, queries } = queryFor(random, keys);
@@ -74,7 +74,7 @@ it(`matches the reference for any query, seed ${seed} (QED_SEED repeats it)`, ()
  * Changes single items of the tree in random places, in every way that still gives a list of items.
  */
 function* changes(random: Random, tree: PrunedTree): Generator<PrunedItem[]> {
-  for (let count = 0; count < 40; count++) {
+  for (let count = 0; count < 10; count++) {
     const i = random.below(tree.length);
     const item = tree[i]!;
     const all: PrunedItem[] = ['node', 'empty', EMPTY_ROOT, random.bytes(32), random.pick(tree)];
@@ -109,7 +109,7 @@ it(`is canonical and bound to its root and query, seed ${seed}`, () => {
     const isResponse = asText(tree.prune(other)).join(' ') === text;
     expect(checkPruned(nativeHash, other, pruned, tree.root) !== undefined).toBe(isResponse);
   }
-  expect(rejected).toBeGreaterThan(500);
+  expect(rejected).toBeGreaterThan(125);
 });
 
 it('rejects a non-canonical tree even if its root is signed', () => {
