@@ -176,6 +176,8 @@ export async function startServer(options: ServerOptions): Promise<Server> {
       archive = createNodeArchive({ ...options.archive, node, logger, now, registry: metrics.registry });
     const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
     publishing = await openPublishing({ ...options, mirrors, node, metrics });
+    // After the rollback check has begun, so that the node does not sign while it waits.
+    await archive?.checkOwner();
     const { outbox } = publishing;
     archive?.start(() => outbox.newest()?.checkpoint);
     const { corsOrigins, embedOrigins, console: pages } = options;

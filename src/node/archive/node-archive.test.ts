@@ -1,6 +1,7 @@
 import { memoryFiles } from '../../../testutils/fakes/memory-files.ts';
 import { clientOf, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
+import { withTestServer } from '../../../testutils/fixtures/test-server.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../../base/errors.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
@@ -74,3 +75,19 @@ it('reports a rollback of the archive while the log is idle', () =>
       await archive.close();
     }
   }));
+
+it('refuses to start on the archive of another log, but starts during an outage', async () => {
+  const files = memoryFiles();
+  const start = (origin: string, through = files) =>
+    withTestServer(({ vkey }) => Promise.resolve(vkey), {
+      origin,
+      archive: { files: through, everyMs: 60_000 },
+    });
+  const vkey = await start('one', {
+    ...files,
+    get: () => Promise.reject(new QedError('unreachable', 'down')),
+  });
+  files.content.set('log.vkey', encodeUtf8(`${vkey}\n`));
+  await start('one');
+  await expect(start('other')).rejects.toMatchObject({ code: 'archive-foreign' });
+});

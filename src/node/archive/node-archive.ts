@@ -5,6 +5,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
+import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Node } from '../node.ts';
 import { confirmCurrent } from '../safety/confirm-current.ts';
@@ -13,6 +14,7 @@ import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
 import { openTileSource } from './tile-source.ts';
 import { readLargest } from '../../archive/largest-checkpoint.ts';
+import { rejectForeignArchive } from '../../archive/owner-file.ts';
 import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
 
 export interface ArchiveConfig {
@@ -29,6 +31,8 @@ export interface NodeArchiveOptions extends ArchiveConfig {
 }
 
 export interface NodeArchive {
+  /** Rejects if the archive belongs to another log. An outage does not prevent a start. */
+  readonly checkOwner: () => Promise<void>;
   /** Queried before the node signs. */
   readonly mirror: {
     readonly name: string;
@@ -42,6 +46,7 @@ export interface NodeArchive {
 }
 
 const LINEARIZE_MS = 10_000;
+const OWNER_CHECK_MS = 5_000;
 
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const { files, everyMs, node, logger, registry } = options;
@@ -96,6 +101,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   }
 
   return {
+    checkOwner: () => waitAtMost(OWNER_CHECK_MS, rejectForeignArchive(files, log)),
     mirror: {
       name: `the archive ${files.name}`,
       checkpoint: async () => (await readLargest(files, log)).note || undefined,
