@@ -16,7 +16,7 @@ const options = {
     type: 'string',
     describe: 'The archive: a directory, s3://bucket/prefix, or the URL of a node or mirror',
   },
-  path: { alias: 'p', type: 'string', default: '../qed-data', describe: 'New data directory' },
+  path: { alias: 'p', type: 'string', default: './qed-data', describe: 'New data directory' },
   vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
   'accept-data-loss': {
     type: 'boolean',
