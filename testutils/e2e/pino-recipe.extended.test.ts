@@ -10,7 +10,7 @@ it('logs and labels the lines of a pino application', () =>
     async ({ url, directory }) => {
       const guide = readFileSync(join(ROOT, 'docs/guides/ingestion.md'), 'utf8');
       const [, program, commands] = /^### pino$.*?^```js\n(.*?)^```$.*?^```bash\n(.*?)^```$/ms.exec(guide)!;
-      writeFileSync(join(directory, 'app.mjs'), program!);
+      writeFileSync(join(directory, 'app.mjs'), `console.log('not JSON');\n${program!}`);
       symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
       const { stdout } = await runTutorial(directory, `export QED_ENDPOINT=${url}\n${commands!}`);
       expect(stdout).toMatch(/"user":"alice","account":42,"msg":"paid"}\n1 event, complete/);
