@@ -48,6 +48,7 @@ it('imports a directory, and resumes after an invalid record without duplicates'
     const early = await client(log, `import ${invalid} --format json`);
     expect(early.err).toContain(invalid);
     expect(early.err).not.toContain('--resume');
+    expect(early.err).not.toMatch(/^ +$/m);
     expect(await eventsOf(log)).toMatchObject(
       ['{"n": 1}', '{"n":2}', '{"n":3}', 'same', 'same', '{}'].map((event) => ({ event })),
     );

@@ -203,7 +203,7 @@ function withAdvice(error: unknown, progressPath: string | undefined, logged: nu
   const done = logged > 0 && `The first ${logged} events of the input are logged.`;
   return new QedError(error.code, error.message, {
     cause: error,
-    hint: [error.hint, done, advice].filter(Boolean).join(' '),
+    hint: [error.hint, done, advice].filter(Boolean).join(' ') || undefined,
   });
 }
 

@@ -185,7 +185,7 @@ export function formatBanner(
   const api = url(addresses.httpAddr, isTls ? 'https' : 'http');
   const key = flags['api-key'] === undefined && flags['api-keys-file'] === undefined ? '' : ' -k <api key>';
   const rows = [
-    ['api', `${api}   (${api}/docs)`],
+    ['api', hasConsole ? `${api}   (${api}/docs)` : api],
     ...(hasConsole ? [['console', `${api}/   (open it in a browser)`] as const] : []),
     ['management', url(addresses.mgmtAddr, isTls ? 'https' : 'http')],
     ['metrics', `${url(addresses.metricsAddr, 'http')}/metrics`],

@@ -163,6 +163,6 @@ export function checkComplete({ missingTo, base }: LogState, firstPath: string):
 
 export function corruptionError(path: string, offset: number, what: string): QedError {
   return new QedError('store-corrupt', `${path} is corrupt at byte ${offset}: ${what}`, {
-    hint: 'Do not edit or remove WAL files. Restore an unmodified copy of the directory, or rebuild this node from its peers or a backup.',
+    hint: 'Do not edit or remove WAL files. Restore an unmodified copy of the directory, or rebuild this node from its peers or an archive.',
   });
 }

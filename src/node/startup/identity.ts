@@ -217,7 +217,7 @@ function ensureOwnKeyFile(
       'key-missing',
       `cannot open ${path}: missing the private key for the restored log ${restored.split('\n')[0]!}`,
       {
-        hint: 'Pass the key file as --private-key. If it is lost, see docs/guides/archive.md.',
+        hint: 'Pass the key file as --private-key. If it is lost, see docs/guides/keys.md.',
       },
     );
   }

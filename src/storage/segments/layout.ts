@@ -46,7 +46,7 @@ export const readerOf = (bytes: Uint8Array): ByteReader => new ByteReader(bytes,
 
 export function corrupt(reason: string): QedError {
   return new QedError('store-corrupt', `the stored segments are corrupt: ${reason}`, {
-    hint: 'Do not use this copy. Rebuild it from a peer or a backup.',
+    hint: 'Do not use this copy. Rebuild it from a peer or an archive.',
   });
 }
 
