@@ -25,7 +25,7 @@ export function withNodes(work: (cluster: TestCluster) => Promise<void>): Promis
   );
 }
 
-/** Runs `prepare` on the first cluster, and copies its files to later ones. It must stop its nodes. */
+/** Runs `prepare` once, and copies its files to later clusters. It must stop its nodes. */
 export function preparedOnce<T>(prepare: (cluster: TestCluster) => Promise<T>): typeof prepare {
   let saved: { path: string; result: T } | undefined;
   afterAll(async () => {

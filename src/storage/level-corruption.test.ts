@@ -165,9 +165,9 @@ describe('a table', () => {
       value: new Uint8Array(64 * 1024).fill(n),
     });
     const store = await openLevelStore(path);
-    for (let n = 0; n < 50; n++) await store.write([row(LATER, n), row(LATER + 1, n)]);
+    for (let n = 0; n < 100; n++) await store.write([row(LATER, n), row(LATER + 1, n)]);
     // This writes everything to tables of 2 MB, so some hold rows of one kind only.
-    await store.erase([[Uint8Array.of(LATER, 49), Uint8Array.of(LATER + 1, 1)]]);
+    await store.erase([[Uint8Array.of(LATER, 99), Uint8Array.of(LATER + 1, 1)]]);
     await store.close();
     const options = { checkedLater: [Uint8Array.of(LATER)] };
     const outcomes = new Set<string>();

@@ -3,7 +3,8 @@
 // only from its second run on. Before that it goes by file size, and these files are small.
 import Sequencer from '@jest/test-sequencer';
 
-const SLOW = /(?:process|cluster|start|lab|sim|balloon|console|sdks|tour|rollback|restored|etcd)\.test\.ts$/;
+const SLOW =
+  /(?:process|cluster|start|lab|sim|model|adversarial|console|sdks|tour|tutorials|rollback)(?:\.\w+)?\.test\.ts$/;
 
 export default class SlowestFirst extends Sequencer {
   sort(tests) {

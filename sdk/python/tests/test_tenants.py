@@ -69,7 +69,7 @@ class TenantsTest(unittest.TestCase):
         self.assertTrue(keyed.membership("present").exists)
 
     def test_a_key_that_is_passed_on_is_proven_again(self) -> None:
-        vkey = json.loads((ROOT / "testutils/vectors/ends.json").read_bytes())["vkey"]
+        vkey = json.loads((ROOT / "testutils/vectors/chains.json").read_bytes())["vkey"]
         client = Client("http://a.example", vkey=vkey)
         client._secret = bytes(32)
         conflict = QedError("consistency-mismatch", "the log was restored")

@@ -1,4 +1,4 @@
-// Crashes, and random faults under load. Unlike the simulator, this uses the real transport and timers.
+// Crashes, and random faults under load, with the real transport and timers.
 import {
   append,
   crashNode,

@@ -94,7 +94,7 @@ describe('WAL corruption', () => {
       const counts = { refused: 0, cut: 0, room: 0 };
       for (const corruptPath of paths)
         for (let at = 0; at < disk.contents(corruptPath).length; at++) {
-          // Every byte of the last header, group and mark. The others have the same layout and are sampled.
+          // Every byte of the last header, group and mark. The others are sampled.
           const isDense = at < HEADER_BYTES || (at >= groupsEnd - GROUP_BYTES && at < groupsEnd + MARK_BYTES);
           if (at % 11 !== 0 && !(isDense && corruptPath === paths.at(-1))) continue;
           const copy = disk.restart('synced', random);

@@ -76,7 +76,7 @@ export async function withoutFaults(): Promise<FakeDisk> {
   return log.disk;
 }
 
-/** Cuts the power at every `stride`th step of the rewrites, which come last, and at some bytes before them. */
+/** Cuts the power at every `stride`th step of the final rewrites, and at some earlier bytes. */
 export async function expectPowerFailureRecovery(stride: number): Promise<void> {
   const { steps } = await withoutFaults();
   for (let back = 1; back < steps; back += back < 150 ? stride : 47)

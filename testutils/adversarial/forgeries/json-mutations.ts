@@ -34,7 +34,7 @@ export function* jsonMutations(json: unknown, path: readonly string[] = []): Gen
   }
 }
 
-/** For each value, every structural mutation, and the first and every seventh of the other kinds. */
+/** For each value, every structural mutation, and the first and every seventh of the others. */
 export function* sampledMutations(json: unknown): Generator<JsonMutation> {
   const seen = new Set<string>();
   let count = 0;
