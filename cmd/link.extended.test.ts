@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { withTempDir } from '../testutils/fixtures/temp.ts';
-import { software } from './version.ts';
+import { software } from './version/version.ts';
 import { itUnless } from '../testutils/fixtures/prerequisites.ts';
 
 const ROOT = new URL('..', import.meta.url).pathname;

@@ -6,7 +6,7 @@ import { readCommands, type CommandInfo } from './cli/command-tree.ts';
 import { EXIT_FAILED, EXIT_USAGE } from './cli/exit-codes.ts';
 import { createParser } from './cli/parser.ts';
 import { createProcessContext, type ProcessContext } from './cli/process-context.ts';
-import { software } from './version.ts';
+import { software } from './version/version.ts';
 
 type Add = (main: Argv, context: ProcessContext) => Argv;
 
@@ -18,32 +18,35 @@ interface Module {
 
 /** Only the module of the command is loaded, because the libraries of others take time to load. */
 export const modules: readonly Module[] = [
-  { names: ['start', 'rebuild'], load: async () => (await import('./start.ts')).addStart },
-  { names: ['gateway'], load: async () => (await import('./gateway.ts')).addGateway },
-  { names: ['agent'], load: async () => (await import('./agent.ts')).addAgent },
-  { names: ['store'], load: async () => (await import('./store.ts')).addStore },
-  { names: ['sink'], load: async () => (await import('./sink.ts')).addSink },
-  { names: ['client'], load: async () => (await import('./client.ts')).addClient },
-  { names: ['console'], load: async () => (await import('./console.ts')).addConsole },
-  { names: ['audit'], load: async () => (await import('./audit.ts')).addAudit },
-  { names: ['archive'], load: async () => (await import('./archive.ts')).addArchive },
-  { names: ['key'], load: async () => (await import('./key.ts')).addKey },
-  { names: ['token'], load: async () => (await import('./token.ts')).addToken },
-  { names: ['rules'], load: async () => (await import('./rules.ts')).addRules },
-  { names: ['retention'], load: async () => (await import('./retention.ts')).addRetention },
-  { names: ['erase'], load: async () => (await import('./erase.ts')).addErase },
-  { names: ['member'], load: async () => (await import('./member.ts')).addMember },
-  { names: ['recover'], load: async () => (await import('./recover.ts')).addRecover },
-  { names: ['generate'], load: async () => (await import('./generate.ts')).addGenerate },
-  { names: ['demo'], load: async () => (await import('./demo.ts')).addDemo },
-  { names: ['lab'], load: async () => (await import('./lab.ts')).addLab },
-  { names: ['cluster'], load: async () => (await import('./cluster.ts')).addCluster },
-  { names: ['notifierstore'], load: async () => (await import('./notifierstore.ts')).addNotifierstore },
+  { names: ['start', 'rebuild'], load: async () => (await import('./start/start.ts')).addStart },
+  { names: ['gateway'], load: async () => (await import('./gateway/gateway.ts')).addGateway },
+  { names: ['agent'], load: async () => (await import('./agent/agent.ts')).addAgent },
+  { names: ['store'], load: async () => (await import('./store/store.ts')).addStore },
+  { names: ['sink'], load: async () => (await import('./sink/sink.ts')).addSink },
+  { names: ['client'], load: async () => (await import('./client/client.ts')).addClient },
+  { names: ['console'], load: async () => (await import('./console/console.ts')).addConsole },
+  { names: ['audit'], load: async () => (await import('./audit/audit.ts')).addAudit },
+  { names: ['archive'], load: async () => (await import('./archive/archive.ts')).addArchive },
+  { names: ['key'], load: async () => (await import('./key/key.ts')).addKey },
+  { names: ['token'], load: async () => (await import('./token/token.ts')).addToken },
+  { names: ['rules'], load: async () => (await import('./rules/rules.ts')).addRules },
+  { names: ['retention'], load: async () => (await import('./retention/retention.ts')).addRetention },
+  { names: ['erase'], load: async () => (await import('./erase/erase.ts')).addErase },
+  { names: ['member'], load: async () => (await import('./member/member.ts')).addMember },
+  { names: ['recover'], load: async () => (await import('./recover/recover.ts')).addRecover },
+  { names: ['generate'], load: async () => (await import('./generate/generate.ts')).addGenerate },
+  { names: ['demo'], load: async () => (await import('./demo/demo.ts')).addDemo },
+  { names: ['lab'], load: async () => (await import('./lab/lab.ts')).addLab },
+  { names: ['cluster'], load: async () => (await import('./cluster/cluster.ts')).addCluster },
+  {
+    names: ['notifierstore'],
+    load: async () => (await import('./notifierstore/notifierstore.ts')).addNotifierstore,
+  },
   {
     names: ['completion'],
-    load: async () => (await import('./completion.ts')).completionAdder(describeCommands),
+    load: async () => (await import('./completion/completion.ts')).completionAdder(describeCommands),
   },
-  { names: ['version'], load: async () => (await import('./version.ts')).addVersion },
+  { names: ['version'], load: async () => (await import('./version/version.ts')).addVersion },
 ];
 
 /** The sections of the help and of the reference. */

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../src/client/index-node.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
-import { openPins } from '../src/tools/pinned-keys.ts';
+import { openPins } from './client/pinned-keys.ts';
 import { skipBackoff } from '../testutils/fakes/skip-backoff.ts';
 import { runCommand, type RunOptions } from '../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';

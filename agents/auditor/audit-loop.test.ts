@@ -2,7 +2,7 @@
 // evidence. Slow, unreachable, lagging or corrupt logs must never raise a tampering alert.
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';

@@ -1,6 +1,6 @@
 // Full coverage: replays every event. The replica grows only by batches that pass all checks, so
 // its size bounds what the agent cosigns. Other snapshots are compared locally.
-import { inconsistent, splitView, type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView, type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';

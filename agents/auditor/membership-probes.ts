@@ -1,7 +1,7 @@
 // Probes the log with membership queries: random logged events must be proven present, and random
 // digests absent. Responses are verified as in the client, and their snapshots are audited.
 import { repeat } from '../../src/base/sleep.ts';
-import { refusedProof, type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { refusedProof, type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { parseMembership } from '../../src/protocol/proofs/proof.ts';
 import { verifyMembership, type VerifiedMembership } from '../../src/protocol/proofs/verify.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';

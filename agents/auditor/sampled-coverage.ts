@@ -6,7 +6,7 @@
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { parseList, verifyList } from '../../src/protocol/proofs/list-proof.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { forkAlert, splitViewAlert } from '../runtime/snapshots/fork-alert.ts';

@@ -3,13 +3,13 @@
 // tampering alert.
 import pino from 'pino';
 import { Registry } from 'prom-client';
-import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import {
   parseSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
 } from '../../src/protocol/proofs/proof.ts';
-import { type Transport } from '../../src/client/transport.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';

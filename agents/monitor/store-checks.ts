@@ -2,7 +2,7 @@
 // log. A signed conflicting snapshot, whether the store served or rejected it, is evidence of a
 // fork.
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { type Transport } from '../../src/client/transport.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';

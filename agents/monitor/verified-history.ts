@@ -5,7 +5,7 @@
 // node returns a valid proof and at least one returns an invalid one. The monitor then searches for
 // conclusive evidence. Unreachable nodes prove nothing.
 import { Mutex } from '../../src/base/mutex.ts';
-import { splitView, type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { splitView, type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { contradict, Recent } from '../../src/protocol/snapshot-conflicts.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../src/protocol/proofs/verify.ts';

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { WebSocket, WebSocketServer } from 'ws';
 import { formatLine } from '../../src/gossip/snapshots.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
-import { type Transport } from '../../src/client/transport.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
 import { checkSink } from './verify-sink.ts';

@@ -22,7 +22,7 @@ import { openAgent, type Agent, type AgentOptions } from './agent.ts';
 import { type AlertInput } from './alerts/alerts.ts';
 import { openEvidence } from './alerts/evidence-files.ts';
 import { serveStore } from '../store/serve.ts';
-import { addAgent } from '../../cmd/agent.ts';
+import { addAgent } from '../../cmd/agent/agent.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 
 const log = logOf(1).trust.log;

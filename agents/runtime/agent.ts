@@ -22,8 +22,8 @@ import {
   type Received,
   type Snapshots,
 } from '../../src/gossip/snapshots.ts';
-import { nodeTransport } from '../../src/client/transport-node.ts';
-import { type Transport } from '../../src/client/transport.ts';
+import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { requestSeconds, registerProcessMetrics } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';

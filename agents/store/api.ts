@@ -4,7 +4,7 @@
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
-import { RESPONSE_BYTES_MAX } from '../../src/client/transport.ts';
+import { RESPONSE_BYTES_MAX } from '../../src/client/transport/transport.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';

@@ -6,8 +6,8 @@ import { addSignatures, formatNote } from '../../src/crypto/note.ts';
 import { openCosignatures } from '../../src/crypto/checkpoint.ts';
 import { encodeBase64, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
-import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
-import { type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import {
   parseIncremental,
   parseSignedSnapshot,

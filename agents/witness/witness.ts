@@ -8,7 +8,7 @@
 // Anyone can submit an old checkpoint, and clients take the time of a cosignature as its age. The
 // time is therefore the last at which the agent knew no larger tree.
 import { Mutex } from '../../src/base/mutex.ts';
-import { inconsistent, splitView, type Evidence } from '../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView, type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { openCheckpoint, type Checkpoint } from '../../src/crypto/checkpoint.ts';

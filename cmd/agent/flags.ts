@@ -6,7 +6,7 @@ import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { readCount, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
-import { software } from '../version.ts';
+import { software } from '../version/version.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { coversLog, type Policy } from '../../src/crypto/policy.ts';
 

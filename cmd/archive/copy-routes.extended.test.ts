@@ -10,8 +10,8 @@ import { add, withTestCluster, type TestCluster } from '../../testutils/fixtures
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
-import { addArchive } from '../archive.ts';
-import { addAudit } from '../audit.ts';
+import { addArchive } from './archive.ts';
+import { addAudit } from '../audit/audit.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 
 const KEY = '-k key-of-the-operator';

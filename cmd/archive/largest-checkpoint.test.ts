@@ -13,8 +13,8 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog, type BatchInput } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { addArchive } from '../archive.ts';
-import { addAudit } from '../audit.ts';
+import { addArchive } from './archive.ts';
+import { addAudit } from '../audit/audit.ts';
 import { type WritableFiles } from '../../src/storage/archive-files.ts';
 import { readNext } from '../../src/archive/largest-checkpoint.ts';
 

@@ -1,7 +1,7 @@
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { secret } from '../../testutils/fixtures/replay-inputs.ts';
-import { addAudit } from '../audit.ts';
+import { addAudit } from '../audit/audit.ts';
 import { openFiles, openWritable } from './locations.ts';
 
 it.each(['gs://bucket/log', 'S3://bucket/log', 's3:/bucket/log', ' s3://bucket', 'file:///mnt', 'nas:/log'])(

@@ -6,7 +6,7 @@ import type { CopyScope } from '../../src/archive/private-source.ts';
 import type { Files, WritableFiles } from '../../src/storage/archive-files.ts';
 import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { readCa, readUrls, splitList, usage } from '../cli/flags.ts';
-import type { LogSource } from '../../src/tools/archive-source.ts';
+import type { LogSource } from './archive-source.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
 export const locationOptions = {
@@ -71,7 +71,7 @@ export async function openFiles(
 ): Promise<Files> {
   if (!isUrl(target)) return openWritable(target, flag, flags);
   const { openHttpFiles } = await import('../../src/archive/http-files.ts');
-  const { nodeTransport } = await import('../../src/client/transport-node.ts');
+  const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });
   return openHttpFiles({
     urls: readUrls(splitList(target), flag),
@@ -91,7 +91,7 @@ export async function localVkey(
   const endpoints = isUrl(target) ? readUrls(splitList(target), '--from') : [];
   if (endpoints.length === 0 || !endpoints.every(isLoopbackUrl))
     throw usage('--vkey must be given, unless --from is a node on this machine');
-  const { nodeTransport } = await import('../../src/client/transport-node.ts');
+  const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
   const { trustOnFirstUse } = await import('../client/connect.ts');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });
   try {
@@ -117,7 +117,7 @@ export async function openSource(
   const source = await openFiles(target, flag, flags, network);
   let node: LogSource | undefined;
   if (isUrl(target)) {
-    const { openLogSource } = await import('../../src/tools/archive-source.ts');
+    const { openLogSource } = await import('./archive-source.ts');
     const urls = readUrls(splitList(target), flag);
     node = await openLogSource(source, {
       urls,

@@ -1,6 +1,6 @@
 // qed archive restore: rebuilds the data directory of a node from an archive.
 import { resolve } from 'node:path';
-import type { RestoredMode } from '../../src/node/recovery/restore.ts';
+import type { RestoredMode } from '../../src/recovery/restore.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { payloadOptions, locationOptions, readScope, openFiles } from './locations.ts';
@@ -56,7 +56,7 @@ export const restoreCommand: Command<typeof options> = {
     context.hideArguments('qed archive restore');
     if (flags.from === undefined) throw usage('--from is missing: a directory, s3://bucket/prefix or a URL');
     const log = readVkey(flags.vkey);
-    const { restore } = await import('../../src/node/recovery/restore.ts');
+    const { restore } = await import('../../src/recovery/restore.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
     const files = await openFiles(flags.from, '--from', flags, context.network);
     const bar = await openProgressBar(context, 'events');

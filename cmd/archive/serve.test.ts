@@ -1,7 +1,7 @@
 import { formatBoundCredential } from '../../src/client/bound-credential.ts';
 import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { addArchive } from '../archive.ts';
+import { addArchive } from './archive.ts';
 
 it.each([
   formatBoundCredential(`qed_${'a'.repeat(43)}`, { name: 'acme', key: new Uint8Array(TENANT_KEY_BYTES) }),

@@ -6,7 +6,7 @@ import { openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
-import { software } from '../version.ts';
+import { software } from '../version/version.ts';
 import { checkArchiveFormat } from '../../src/archive/format-file.ts';
 
 const options = {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { audit } from '../../agents/auditor/one-shot/audit.ts';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { openTileSource } from '../../src/node/archive/tile-source.ts';
-import { restore } from '../../src/node/recovery/restore.ts';
+import { restore } from '../../src/recovery/restore.ts';
 import { concatAll, decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { thresholdPolicy, type Policy } from '../../src/crypto/policy.ts';

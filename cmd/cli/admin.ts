@@ -4,7 +4,7 @@ import { type z } from 'zod';
 import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
-import { classifyFailure } from '../../src/client/classify-response.ts';
+import { classifyFailure } from '../../src/client/transport/classify-response.ts';
 import { urlOf } from '../../src/http/listen.ts';
 import { print } from './command.ts';
 import { listOption, readCa, readSeconds, splitList } from './flags.ts';

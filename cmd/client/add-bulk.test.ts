@@ -10,7 +10,7 @@ import { digestOf } from '../../testutils/fakes/log-transport.ts';
 import { skipBackoff } from '../../testutils/fakes/skip-backoff.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from '../client.ts';
+import { addClient } from './client.ts';
 
 /** The fault applied to a request. A request whose response is lost still reaches the server. */
 type Fault = 'passed' | 'response lost' | 'request lost' | 'too large';

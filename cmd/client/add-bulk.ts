@@ -1,6 +1,6 @@
 // qed client add-bulk: appends the lines of a file in order, and resumes interrupted runs.
 import { statSync } from 'node:fs';
-import { readLines } from '../../src/tools/bulk-append/split-lines.ts';
+import { readLines } from './bulk-append/split-lines.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { bulkOptions, runBulk } from './run-bulk.ts';

@@ -6,10 +6,10 @@ import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { runCommand, type RunOptions } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { addErase } from '../erase.ts';
-import { addKey } from '../key.ts';
-import { addRetention } from '../retention.ts';
-import { addRules } from '../rules.ts';
+import { addErase } from '../erase/erase.ts';
+import { addKey } from '../key/key.ts';
+import { addRetention } from '../retention/retention.ts';
+import { addRules } from '../rules/rules.ts';
 
 interface Proxy {
   /** Replaces the body of a change. */

@@ -1,7 +1,7 @@
 // Sends an admin request to the API, with retries while a node starts or a leader is elected.
 import { QedError } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
-import { type ApiRequest } from '../../src/client/request-retry.ts';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { deadline } from '../../src/client/session.ts';
 import { changeUnknown } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';

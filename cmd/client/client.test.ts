@@ -19,7 +19,7 @@ import { digestOf, logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { NOW, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
-import { addClient } from '../client.ts';
+import { addClient } from './client.ts';
 import { useConstantSeeds } from '../../testutils/fixtures/constant-seeds.ts';
 
 const DIRECTORY = new URL('testdata/', import.meta.url).pathname;

@@ -1,7 +1,7 @@
 import { type FileContent } from '../../src/client/verify-file.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
-import { type Pins } from '../../src/tools/pinned-keys.ts';
+import { type Pins } from './pinned-keys.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { compareWithHead, recordCheckpoints } from './compare-head.ts';

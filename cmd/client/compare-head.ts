@@ -11,7 +11,7 @@ import { parseNote } from '../../src/crypto/note.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { parseSignedSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { rejectOtherKeys, type Pins } from '../../src/tools/pinned-keys.ts';
+import { rejectOtherKeys, type Pins } from './pinned-keys.ts';
 
 interface Tree {
   readonly size: number;

@@ -1,7 +1,7 @@
-import { type Transport } from '../../src/client/transport.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { jsonResponse, logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { addClient } from '../client.ts';
+import { addClient } from './client.ts';
 
 it.each(['get --version 0', 'incremental --start 0 --end 1'])(
   '%s exits with 2 if the entry that proves the batch is denied',

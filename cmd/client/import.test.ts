@@ -8,8 +8,8 @@ import {
   withMemoryServer,
   type MemoryServer,
 } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from '../client.ts';
-import { addRules } from '../rules.ts';
+import { addClient } from './client.ts';
+import { addRules } from '../rules/rules.ts';
 
 const withEmptyLog = useMemoryServer();
 

@@ -10,7 +10,7 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from '../client.ts';
+import { addClient } from './client.ts';
 
 /** A default-tenant event that has the digest of the tenant's event. */
 const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>

@@ -7,7 +7,7 @@ import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fi
 import { createClient, type Client } from '../../src/client/index-node.ts';
 import { type SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
-import { openPins } from '../../src/tools/pinned-keys.ts';
+import { openPins } from './pinned-keys.ts';
 
 /** Returns a client that has loaded the stored head. */
 async function open({ url, vkey }: MemoryServer, directory?: string): Promise<Client> {

@@ -1,4 +1,4 @@
-import { type Transport } from '../../src/client/transport.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { withRetryNotice } from './retry-notice.ts';
 
 const [one, two] = ['http://127.0.0.1:1', 'http://127.0.0.1:2'];

@@ -1,7 +1,7 @@
 // Reports connection failures to the user; the client otherwise retries silently until it times
 // out.
-import { classifyResponse, classifyFailure } from '../../src/client/classify-response.ts';
-import { type Transport } from '../../src/client/transport.ts';
+import { classifyResponse, classifyFailure } from '../../src/client/transport/classify-response.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 
 /** A request pending for this long counts as a failure. */
 const SLOW_REQUEST_MS = 2_000;

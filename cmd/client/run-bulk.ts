@@ -2,9 +2,9 @@
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { type InferredOptionTypes } from 'yargs';
-import { type InputFile } from '../../src/tools/import/list-files.ts';
-import { type SkipReason } from '../../src/tools/import/read-export.ts';
-import { appendLines, type BulkResult, type ProgressBar } from '../../src/tools/bulk-append/append-lines.ts';
+import { type InputFile } from './import/list-files.ts';
+import { type SkipReason } from './import/read-export.ts';
+import { appendLines, type BulkResult, type ProgressBar } from './bulk-append/append-lines.ts';
 import { tenantName } from '../../src/client/session.ts';
 import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -14,7 +14,7 @@ import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
-import { openEventReader, untilStopped, type InputEvent } from '../../src/tools/bulk-append/stream-input.ts';
+import { openEventReader, untilStopped, type InputEvent } from './bulk-append/stream-input.ts';
 import { printSnapshot, printVerdict, verdictJson, exitWith } from './print.ts';
 import {
   hasProgress,
@@ -22,7 +22,7 @@ import {
   readProgress,
   removeProgress,
   type Progress,
-} from '../../src/tools/bulk-append/progress-file.ts';
+} from './bulk-append/progress-file.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
-import { addClient } from '../client.ts';
+import { addClient } from './client.ts';
 
 async function run({ url, vkey }: MemoryServer, ...args: string[]): Promise<string> {
   const ran = await runClient([...args, '-e', url, '--vkey', vkey, '-k', API_KEY]);

@@ -5,7 +5,7 @@ import { httpRequest } from '../../src/base/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { RULES_UNCHECKED } from '../../src/client/query.ts';
-import { fetchTransport, type Transport } from '../../src/client/transport.ts';
+import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import {
@@ -14,7 +14,7 @@ import {
   withMemoryServer,
   type MemoryServer,
 } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from '../client.ts';
+import { addClient } from './client.ts';
 
 function commandOf({ url }: MemoryServer) {
   return async (line: string, transport = fetchTransport()) => {

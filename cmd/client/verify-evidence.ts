@@ -4,8 +4,8 @@
 // not be verified.
 import { type Argv } from 'yargs';
 import { fieldOf } from '../../src/base/json.ts';
-import { verifyEvidence as checkEvidence } from '../../src/protocol/evidence/verify.ts';
-import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../src/protocol/evidence/evidence.ts';
+import { verifyEvidence as checkEvidence } from '../../src/verify/evidence/verify.ts';
+import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../src/verify/evidence/evidence.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { declaredVkey } from '../../src/client/saved-proof.ts';
 import { evidenceVerdict } from '../../src/client/checks.ts';

@@ -4,9 +4,9 @@ import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
-import { addCluster } from '../cluster.ts';
-import { openCluster } from '../../src/tools/local-cluster/layout.ts';
-import { stopAll } from '../../src/tools/local-cluster/start-stop.ts';
+import { addCluster } from './cluster.ts';
+import { openCluster } from './local/layout.ts';
+import { stopAll } from './local/start-stop.ts';
 
 export function useClusterDirectory() {
   const parent = join(tmpdir(), `qed-cluster-${randomUUID()}`);

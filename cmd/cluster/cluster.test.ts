@@ -2,10 +2,10 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { parseDelay } from '../../src/tools/local-cluster/delay.ts';
-import { openCluster, pidPath, urlOf } from '../../src/tools/local-cluster/layout.ts';
-import { withClusterLock } from '../../src/tools/local-cluster/pid-files.ts';
-import { findLocalNode, inspectProcess } from '../../src/tools/local-cluster/processes.ts';
+import { parseDelay } from './local/delay.ts';
+import { openCluster, pidPath, urlOf } from './local/layout.ts';
+import { withClusterLock } from './local/pid-files.ts';
+import { findLocalNode, inspectProcess } from './local/processes.ts';
 import { useClusterDirectory } from './cluster.suite.ts';
 
 const { directory, cluster, ok } = useClusterDirectory();

@@ -3,10 +3,10 @@ import { print, type Command } from '../cli/command.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
 import { interruption, sharedOptions } from './flags.ts';
-import { parseDelay, setDelay } from '../../src/tools/local-cluster/delay.ts';
-import { runFailover, FAILURE_MODES, type FailureMode } from '../../src/tools/local-cluster/failover.ts';
-import { openCluster } from '../../src/tools/local-cluster/layout.ts';
-import { withClusterLock } from '../../src/tools/local-cluster/pid-files.ts';
+import { parseDelay, setDelay } from './local/delay.ts';
+import { runFailover, FAILURE_MODES, type FailureMode } from './local/failover.ts';
+import { openCluster } from './local/layout.ts';
+import { withClusterLock } from './local/pid-files.ts';
 import { describeFailover, describeRound, painter } from './print-status.ts';
 
 const failoverOptions = {

@@ -1,7 +1,7 @@
 // Flags and helpers shared by the qed cluster commands.
 import { type Options } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
-import { DEFAULT_DIRECTORY } from '../../src/tools/local-cluster/layout.ts';
+import { DEFAULT_DIRECTORY } from './local/layout.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 
 export const sharedOptions = {

@@ -1,10 +1,10 @@
 // qed cluster create, run, stop and clean.
 import { join, resolve } from 'node:path';
-import { startAll, stopAll } from '../../src/tools/local-cluster/start-stop.ts';
+import { startAll, stopAll } from './local/start-stop.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { print, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
-import { checkEtcd } from '../../src/tools/local-cluster/etcd.ts';
+import { checkEtcd } from './local/etcd.ts';
 import { dirFlag, sharedOptions } from './flags.ts';
 import {
   createCluster,
@@ -18,10 +18,10 @@ import {
   type Cluster,
   type ClusterNode,
   type ManagedProcess,
-} from '../../src/tools/local-cluster/layout.ts';
-import { withClusterLock } from '../../src/tools/local-cluster/pid-files.ts';
-import { clientUrl, inspectProcess } from '../../src/tools/local-cluster/processes.ts';
-import { sinksOf, startPublisher } from '../../src/tools/local-cluster/publisher.ts';
+} from './local/layout.ts';
+import { withClusterLock } from './local/pid-files.ts';
+import { clientUrl, inspectProcess } from './local/processes.ts';
+import { sinksOf, startPublisher } from './local/publisher.ts';
 
 const createOptions = {
   ...sharedOptions,

@@ -3,17 +3,10 @@ import { QedError } from '../../src/base/errors.ts';
 import { print, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { sharedOptions } from './flags.ts';
-import { startEtcd } from '../../src/tools/local-cluster/etcd.ts';
-import {
-  isEtcd,
-  openCluster,
-  runnerNamed,
-  urlOf,
-  type Cluster,
-  type Runner,
-} from '../../src/tools/local-cluster/layout.ts';
-import { withClusterLock } from '../../src/tools/local-cluster/pid-files.ts';
-import { pauseNode, resumeNode, startNode, stopNode } from '../../src/tools/local-cluster/processes.ts';
+import { startEtcd } from './local/etcd.ts';
+import { isEtcd, openCluster, runnerNamed, urlOf, type Cluster, type Runner } from './local/layout.ts';
+import { withClusterLock } from './local/pid-files.ts';
+import { pauseNode, resumeNode, startNode, stopNode } from './local/processes.ts';
 
 const nodeOptions = {
   ...sharedOptions,

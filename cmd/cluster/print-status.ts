@@ -1,9 +1,9 @@
 // Formats cluster status and drill results, with colour on a terminal.
 import { styleText } from 'node:util';
 import { formatTable } from '../cli/table.ts';
-import { type EtcdView } from '../../src/tools/local-cluster/etcd.ts';
-import { type Round, type Failover } from '../../src/tools/local-cluster/failover.ts';
-import { type NodeStatus } from '../../src/tools/local-cluster/node-status.ts';
+import { type EtcdView } from './local/etcd.ts';
+import { type Round, type Failover } from './local/failover.ts';
+import { type NodeStatus } from './local/node-status.ts';
 
 export type Colour = 'green' | 'yellow' | 'red' | 'bold';
 export type Paint = (colour: Colour, text: string) => string;

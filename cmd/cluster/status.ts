@@ -2,11 +2,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_REJECTED } from '../cli/exit-codes.ts';
-import { etcdViews } from '../../src/tools/local-cluster/etcd.ts';
+import { etcdViews } from './local/etcd.ts';
 import { interruption, sharedOptions } from './flags.ts';
-import { openCluster, type Cluster } from '../../src/tools/local-cluster/layout.ts';
+import { openCluster, type Cluster } from './local/layout.ts';
 import { describeDelays, describeEtcd, describeStatus, painter } from './print-status.ts';
-import { fetchStatuses, type NodeStatus } from '../../src/tools/local-cluster/node-status.ts';
+import { fetchStatuses, type NodeStatus } from './local/node-status.ts';
 
 const WATCH_MS = 1_000;
 const CLEAR = '\u001b[2J\u001b[H';

@@ -11,10 +11,10 @@ import { mergeTraces } from '../../src/consensus/trace/merge.ts';
 import { type Command } from '../cli/command.ts';
 import { readListenAddress, waitForShutdown, createLogger } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
-import { openCluster, urlOf, type Cluster, type ClusterNode } from '../../src/tools/local-cluster/layout.ts';
-import { inspectProcess } from '../../src/tools/local-cluster/processes.ts';
+import { openCluster, urlOf, type Cluster, type ClusterNode } from './local/layout.ts';
+import { inspectProcess } from './local/processes.ts';
 import { sharedOptions } from './flags.ts';
-import { type TraceSource } from '../../src/tools/local-cluster/watch-server.ts';
+import { type TraceSource } from './local/watch-server.ts';
 
 const options = {
   dir: sharedOptions.dir,
@@ -40,7 +40,7 @@ export const watch: Command<typeof options> = {
     const source = files.length > 0 ? fileTraceSource(files) : liveTraceSource(openCluster(flags.dir));
     const wanted = readListenAddress('--http-addr', flags['http-addr'], 8890, { allowPortFallback: true });
     const key = randomBytes(16).toString('hex');
-    const { buildWatch } = await import('../../src/tools/local-cluster/watch-server.ts');
+    const { buildWatch } = await import('./local/watch-server.ts');
     const app = await buildWatch(key, source, createLogger('warn'));
     const address = formatAddress(await listen(app, wanted));
     // The key is in the URL fragment, which browsers do not send in requests.

@@ -10,7 +10,7 @@ import { serveWitness } from '../../agents/witness/serve.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { fieldOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/client.ts';
-import { fetchTransport } from '../../src/client/transport.ts';
+import { fetchTransport } from '../../src/client/transport/transport.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { parsePolicy } from '../../src/crypto/policy.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
@@ -21,15 +21,10 @@ import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
 import { LOCAL_PREFIX } from '../../src/protocol/writer-identity.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
 import { startServer, type ServerOptions } from '../../src/server/server.ts';
-import { DEMO_TENANTS } from '../../src/tools/demo/events.ts';
-import {
-  appendHistory,
-  appendLive,
-  historyStart,
-  type SimulatedClock,
-} from '../../src/tools/demo/populate.ts';
+import { DEMO_TENANTS } from './events.ts';
+import { appendHistory, appendLive, historyStart, type SimulatedClock } from './populate.ts';
 import { readListenAddress } from '../cli/daemon.ts';
-import { software } from '../version.ts';
+import { software } from '../version/version.ts';
 
 export interface DemoOptions {
   readonly path: string;

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { addGateway } from '../gateway.ts';
+import { addGateway } from './gateway.ts';
 
 const drainAt = (line: string) =>
   runCommand(addGateway, `gateway drain --gateway-endpoint ${line}`.split(' '));

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
-import { addClient } from '../client.ts';
-import { addKey } from '../key.ts';
-import { addRetention } from '../retention.ts';
-import { addToken } from '../token.ts';
+import { addClient } from '../client/client.ts';
+import { addKey } from './key.ts';
+import { addRetention } from '../retention/retention.ts';
+import { addToken } from '../token/token.ts';
 
 function commandsOf({ url, vkey, directory }: TestServer) {
   return async (line: string, key = API_KEY, exitCode = 0): Promise<string> => {

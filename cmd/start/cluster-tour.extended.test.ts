@@ -8,7 +8,7 @@ import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
 import { runClient, runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
-import { addMember } from '../member.ts';
+import { addMember } from '../member/member.ts';
 
 interface TourNode {
   readonly http: number;

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { nodeTransport } from '../../src/client/transport-node.ts';
+import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { versionsByDigest } from '../../testutils/fixtures/versions-by-digest.ts';

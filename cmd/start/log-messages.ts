@@ -5,7 +5,7 @@ import type { MemberStatus } from '../../src/consensus/cluster-engine.ts';
 import { formatTime } from '../../src/node/safety/clock-skew.ts';
 import type { NodeEvent } from '../../src/node/node.ts';
 import type { Server } from '../../src/server/server.ts';
-import { software } from '../version.ts';
+import { software } from '../version/version.ts';
 import type { StartFlags } from './flags.ts';
 
 const REPEAT_INTERVAL_MS = 60_000;

@@ -6,7 +6,7 @@ import { until } from '../../testutils/fixtures/wait-until.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { startServer, type Server } from '../server/server.ts';
-import { restore } from '../node/recovery/restore.ts';
+import { restore } from '../recovery/restore.ts';
 import { serverOptions } from '../../testutils/fixtures/servers.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { TABLES } from '../features/tables.ts';

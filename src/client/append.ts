@@ -5,8 +5,8 @@ import { concatAll, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { copyArgument } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
 import { isObject } from '../base/json.ts';
-import { COALESCED_BYTES_MAX } from './coalesce.ts';
-import { type ApiRequest } from './request-retry.ts';
+import { COALESCED_BYTES_MAX } from './transport/coalesce.ts';
+import { type ApiRequest } from './transport/request-retry.ts';
 import { conclude, type Checked, appendCheck, type Check } from './checks.ts';
 import {
   bytesOf,

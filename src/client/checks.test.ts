@@ -18,7 +18,7 @@ import {
 } from './saved-proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { formatTlogProof, tlogProofOf, verifyTlogProof } from './tlog-proof.ts';
-import { type TransportResponse } from './transport.ts';
+import { type TransportResponse } from './transport/transport.ts';
 import { verifyFile, type FileContent, type FileRequest, type ProofFile } from './verify-file.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 

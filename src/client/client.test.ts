@@ -15,8 +15,8 @@ import { thresholdPolicy } from '../crypto/policy.ts';
 import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type ErrorCode, QedError } from '../base/errors.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type Evidence } from '../protocol/evidence/evidence.ts';
-import { type Transport, type TransportResponse } from './transport.ts';
+import { type Evidence } from '../verify/evidence/evidence.ts';
+import { type Transport, type TransportResponse } from './transport/transport.ts';
 
 const A = 'http://a.example:8800';
 const B = 'http://b.example:8800';

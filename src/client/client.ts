@@ -24,7 +24,7 @@ import {
   type AddOptions,
   type BulkOptions,
 } from './append.ts';
-import { createCoalescer } from './coalesce.ts';
+import { createCoalescer } from './transport/coalesce.ts';
 import { type Info } from './responses.ts';
 import {
   checkpoint,
@@ -44,8 +44,8 @@ import {
   type TenantReadOptions,
 } from './proof-requests.ts';
 import { membership, memberships } from './membership.ts';
-import { createCaller } from './request-retry.ts';
-import { type Evidence } from '../protocol/evidence/evidence.ts';
+import { createCaller } from './transport/request-retry.ts';
+import { type Evidence } from '../verify/evidence/evidence.ts';
 import { exportRange, type ExportOptions } from './export.ts';
 import { isLabelBound } from './bound-credential.ts';
 import { exportQuery } from './export-query.ts';
@@ -62,7 +62,7 @@ import {
   type Selection,
 } from './list.ts';
 import * as NAMES from './option-names.ts';
-import { type ReadFrom } from './node-pool.ts';
+import { type ReadFrom } from './transport/node-pool.ts';
 import { linearizableSession, tenantName, type Content, type Session, type TenantOption } from './session.ts';
 import {
   suggestLabels,
@@ -72,7 +72,7 @@ import {
 } from './suggestions.ts';
 import { createViewerToken, type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 import { createQuorumTracker } from './witness-quorum.ts';
-import { fetchTransport, type Transport } from './transport.ts';
+import { fetchTransport, type Transport } from './transport/transport.ts';
 import { type LoggedEvent } from './logged-event.ts';
 import { type LabelQuery } from './query.ts';
 import { createTenantResolver, detectMissingSuffix, readCredential } from './tenants.ts';

@@ -12,7 +12,7 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { type Transport, type TransportResponse } from './transport.ts';
+import { type Transport, type TransportResponse } from './transport/transport.ts';
 import { type ListJson } from '../protocol/proofs/list-proof.ts';
 
 const networkError = (code: string): Error => Object.assign(new Error(code), { code });

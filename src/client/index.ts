@@ -76,8 +76,8 @@ export {
   type VerifiedBundle,
 } from './saved-proof.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';
-export { falseLink, splitView, type Evidence, type FalseLink } from '../protocol/evidence/evidence.ts';
-export { verifyEvidence, type CheckedEvidence } from '../protocol/evidence/verify.ts';
+export { falseLink, splitView, type Evidence, type FalseLink } from '../verify/evidence/evidence.ts';
+export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';
 export { verifyExport, type ExportFormat, type ExportOptions, type VerifiedExport } from './export.ts';
@@ -90,9 +90,9 @@ export {
   type RangeBound,
   type Selection,
 } from './list.ts';
-export { type ReadFrom } from './node-pool.ts';
+export { type ReadFrom } from './transport/node-pool.ts';
 export { type Content, type Event, type TenantOption } from './session.ts';
-export { fetchTransport, type Transport, type TransportResponse } from './transport.ts';
+export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';
 export {
   formatTlogProof,
   parseTlogProof,

@@ -32,7 +32,7 @@ import {
 import { countPayloads, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { acceptErasures } from './erasure-snapshots.ts';
 import { asLogged, countsCheck, type LoggedEvent } from './logged-event.ts';
-import { type ApiRequest } from './request-retry.ts';
+import { type ApiRequest } from './transport/request-retry.ts';
 import { type LabelQuery } from './query.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 

@@ -14,7 +14,7 @@ import { decodeUtf8, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
-import { type ApiRequest } from './request-retry.ts';
+import { type ApiRequest } from './transport/request-retry.ts';
 import {
   conclude,
   consistencyCheck,

@@ -2,14 +2,14 @@
 import { fieldOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
-import { type Evidence } from '../protocol/evidence/evidence.ts';
+import { type Evidence } from '../verify/evidence/evidence.ts';
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
 import { checkCovers } from '../crypto/policy.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { QedError, type ErrorCode } from '../base/errors.ts';
-import { type ApiRequest, type Caller } from './request-retry.ts';
+import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from './checks.ts';
 import { toJsonValue } from './json-value.ts';
 import { rolledBack, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';

@@ -1,7 +1,7 @@
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
-import { type Transport } from './transport.ts';
+import { type Transport } from './transport/transport.ts';
 
 it('rejects the snapshot of a later batch', () =>
   withApi({}, async (api) => {

@@ -7,7 +7,7 @@ import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from
 import { isIssued, parseBoundCredential, tokenClaims } from './bound-credential.ts';
 import { NoTenantsError, queryPages } from './query-pages.ts';
 import { linearizableSession, tenantName, type Session, type TenantOption } from './session.ts';
-import { type Transport } from './transport.ts';
+import { type Transport } from './transport/transport.ts';
 
 /** Returns the secret to send, and the tenant of the client. */
 export function readCredential(apiKey: string | undefined, given: TenantOption | undefined) {

@@ -21,7 +21,7 @@ import {
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { contradiction, type Evidence } from '../protocol/evidence/evidence.ts';
+import { contradiction, type Evidence } from '../verify/evidence/evidence.ts';
 import { Recent } from '../protocol/snapshot-conflicts.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */

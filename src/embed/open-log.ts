@@ -6,7 +6,7 @@ import { pino } from 'pino';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
 import { createClient, type Client } from '../client/index-node.ts';
-import { nodeTransport } from '../client/transport-node.ts';
+import { nodeTransport } from '../client/transport/transport-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { startServer } from '../server/server.ts';
 import { openGuarded } from '../storage/disk.ts';

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../client/client.ts';
-import { type Transport } from '../client/transport.ts';
+import { type Transport } from '../client/transport/transport.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { type App } from '../http/create-server.ts';

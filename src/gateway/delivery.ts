@@ -8,7 +8,7 @@
 //
 // There is no other state: after a crash, a lost response or an error, it restarts at `locate`.
 import { ownerOf, SECRET_BYTES } from '../protocol/gateway-owner.ts';
-import { isRejection } from '../client/classify-response.ts';
+import { isRejection } from '../client/transport/classify-response.ts';
 import { decodeHex, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';

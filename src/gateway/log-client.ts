@@ -3,8 +3,8 @@
 import { z } from 'zod';
 import { parseAppendResponse } from '../protocol/proofs/receipt-verify.ts';
 import { type Trust } from '../protocol/proofs/verify.ts';
-import { createCaller, type Caller, type CallerOptions } from '../client/request-retry.ts';
-import { isRejection } from '../client/classify-response.ts';
+import { createCaller, type Caller, type CallerOptions } from '../client/transport/request-retry.ts';
+import { isRejection } from '../client/transport/classify-response.ts';
 import { createClient, openSession } from '../client/client.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
 import { get, postJson, type Session } from '../client/session.ts';

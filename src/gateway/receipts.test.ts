@@ -3,7 +3,7 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { type Transport, type TransportResponse } from '../client/transport.ts';
+import { type Transport, type TransportResponse } from '../client/transport/transport.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { createGateway, type Gateway, type GatewayOptions } from './gateway.ts';

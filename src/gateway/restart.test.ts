@@ -5,7 +5,7 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { type Transport } from '../client/transport.ts';
+import { type Transport } from '../client/transport/transport.ts';
 import { createVerifier, formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { createGateway } from './gateway.ts';
 

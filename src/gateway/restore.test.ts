@@ -4,9 +4,9 @@ import { joining, withTestCluster, type TestCluster } from '../../testutils/fixt
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../archive/directory.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
-import { restore } from '../node/recovery/restore.ts';
+import { restore } from '../recovery/restore.ts';
 import { createClient } from '../client/client.ts';
-import { fetchTransport, type Transport } from '../client/transport.ts';
+import { fetchTransport, type Transport } from '../client/transport/transport.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';

@@ -5,7 +5,7 @@ import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { type Transport } from '../client/transport.ts';
+import { type Transport } from '../client/transport/transport.ts';
 import { createGateway } from './gateway.ts';
 
 function withBoundKey(

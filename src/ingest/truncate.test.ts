@@ -1,7 +1,7 @@
 import { referenceLabels } from '../../testutils/reference/label-rules.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { openExport, readEvents } from '../otlp/events.ts';
-import { readJson } from '../otlp/json.ts';
+import { openExport, readEvents } from './otlp/events.ts';
+import { readJson } from './otlp/json.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import { truncateRecord } from './truncate.ts';
 

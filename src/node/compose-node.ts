@@ -6,8 +6,8 @@ import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
-import { createCatchUpServer } from './recovery/catch-up-server.ts';
-import { catchUp } from './recovery/catch-up.ts';
+import { createCatchUpServer } from './catch-up/catch-up-server.ts';
+import { catchUp } from './catch-up/catch-up.ts';
 import { registerClusterMetrics } from './cluster-metrics.ts';
 import { AHEAD_MS_MAX, createClockSkewGuard, type ClockSkewGuard } from './safety/clock-skew.ts';
 import { createCosigning } from './publish/cosigning.ts';
@@ -40,7 +40,7 @@ import {
 import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
 import { withheldPayloadService } from './read/withheld-payloads.ts';
-import { holdPurgeLease } from './recovery/purge-lease.ts';
+import { holdPurgeLease } from './catch-up/purge-lease.ts';
 
 export interface NodeParts {
   readonly identity: Identity;

@@ -11,7 +11,7 @@ import {
   falseTime,
   hyperMismatch,
   type Evidence,
-} from '../protocol/evidence/evidence.ts';
+} from '../verify/evidence/evidence.ts';
 import { type Appended } from '../trees/history/append.ts';
 import { decodeEntry, encodeEntry, ENTRY_BYTES } from '../trees/history/entry.ts';
 import { consistencyProof, inclusionProof, type HistoryView } from '../trees/history/reader.ts';
@@ -28,7 +28,7 @@ import { readEvents, type ReplayedEvent } from './events.ts';
 import { type LogSource } from './log-source.ts';
 import { type Violation } from './public-rules.ts';
 import { assert, QedError } from '../base/errors.ts';
-import { indexUpdates } from '../protocol/evidence/index-update.ts';
+import { indexUpdates } from '../verify/evidence/index-update.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { TREE_ITEMS_MAX } from '../protocol/proofs/multiproof.ts';
 import { keysQuery } from '../trees/hyper/multiproof.ts';

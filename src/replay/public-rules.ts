@@ -2,7 +2,7 @@
 import { QedError, type ErrorCode } from '../base/errors.ts';
 import { equalBytes, readU64 } from '../crypto/encoding.ts';
 import { shapeViolation } from '../protocol/batch-rules.ts';
-import { type Evidence } from '../protocol/evidence/evidence.ts';
+import { type Evidence } from '../verify/evidence/evidence.ts';
 import { decodeEntry, ENTRY_BYTES, ENTRY_TIME_AT, type Entry } from '../trees/history/entry.ts';
 import { type ReplayBatch } from './segments.ts';
 

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { makeCertificates } from '../http/certificates.ts';
 import { type Server } from './server.ts';
-import { addMember } from '../../cmd/member.ts';
+import { addMember } from '../../cmd/member/member.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';

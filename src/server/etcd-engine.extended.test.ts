@@ -17,12 +17,12 @@ import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harnes
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { restore } from '../node/recovery/restore.ts';
+import { restore } from '../recovery/restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { inspectEtcd, replaceEpoch } from '../consensus/etcd/registration.ts';
 import { etcdTarget } from '../node/startup/open-etcd.ts';
-import { recover } from './recover.ts';
+import { recover } from '../recovery/recover.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { TABLES } from '../features/tables.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';

@@ -9,7 +9,7 @@ import { LIST_ENTRIES_MAX } from '../protocol/proofs/list-proof.ts';
 import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { PRESETS } from '../features/label-rules/presets.ts';
-import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
+import { readProtobuf, writeProtobuf } from '../ingest/otlp/protobuf.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 

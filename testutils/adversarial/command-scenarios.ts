@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { modules } from '../../cmd/main.ts';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { rangesOf } from '../../src/tools/erase-label.ts';
+import { rangesOf } from '../../cmd/erase/erase-label.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
 import { LABEL, TENANTS_API_KEY } from './logs.ts';

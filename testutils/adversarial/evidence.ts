@@ -1,6 +1,6 @@
 // Builds evidence from genuine responses and edits each field. None of it may convict the log.
 import { writeFileSync } from 'node:fs';
-import { inconsistent, splitView } from '../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView } from '../../src/verify/evidence/evidence.ts';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { qed } from './command-scenarios.ts';

@@ -1,7 +1,7 @@
 // An in-process proxy that records exchanges and applies mutations. Its clock is virtual, so
 // backoff and timeouts take no time.
 import { setImmediate } from 'node:timers/promises';
-import { type Transport, type TransportResponse } from '../../src/client/transport.ts';
+import { type Transport, type TransportResponse } from '../../src/client/transport/transport.ts';
 import { QedError } from '../../src/base/errors.ts';
 
 export interface Request {

@@ -2,7 +2,7 @@
 // result is true of the real log or it is not a success, and no evidence convicts the honest log.
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { NOW, type Log, type Logs } from './logs.ts';

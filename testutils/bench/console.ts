@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Browser, type Page } from 'playwright-core';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { demoEvents } from '../../src/tools/demo/events.ts';
+import { demoEvents } from '../../cmd/demo/events.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';

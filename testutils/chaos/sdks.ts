@@ -7,14 +7,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { urlOf, type Cluster, type ClusterNode } from '../../src/tools/local-cluster/layout.ts';
-import { killNode, startNode } from '../../src/tools/local-cluster/processes.ts';
-import {
-  fetchJson,
-  findLeader,
-  untilAgree,
-  fetchStatuses,
-} from '../../src/tools/local-cluster/node-status.ts';
+import { urlOf, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
+import { killNode, startNode } from '../../cmd/cluster/local/processes.ts';
+import { fetchJson, findLeader, untilAgree, fetchStatuses } from '../../cmd/cluster/local/node-status.ts';
 import { formatNodesPolicy } from '../../src/crypto/policy.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { withCluster } from '../e2e/harness/cluster.ts';

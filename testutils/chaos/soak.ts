@@ -6,7 +6,7 @@
 // The test passes if memory grows only by a certain number of bytes for each event. Runs of less
 // than five minutes mostly show how caches fill.
 import { parseArgs } from 'node:util';
-import { nodeTransport, type NodeTransport } from '../../src/client/transport-node.ts';
+import { nodeTransport, type NodeTransport } from '../../src/client/transport/transport-node.ts';
 import { formatTilePath } from '../../src/trees/history/tlog-tiles.ts';
 import { describeMachine, megabytes, ownBytesOf, slope } from '../bench/machine.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';

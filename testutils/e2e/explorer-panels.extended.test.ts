@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { createClient } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
-import { demoEvents } from '../../src/tools/demo/events.ts';
+import { demoEvents } from '../../cmd/demo/events.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 import { withholdPayloads, withPageAt } from './browser.ts';
 import { describeInBrowser, findA11yViolations, waitForText, builtConsole } from './pages.ts';

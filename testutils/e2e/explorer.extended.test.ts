@@ -9,7 +9,7 @@ import { sleep } from '../../src/base/sleep.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
-import { demoEvents } from '../../src/tools/demo/events.ts';
+import { demoEvents } from '../../cmd/demo/events.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { API_KEY, NOW, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { startBrowser } from './browser.ts';

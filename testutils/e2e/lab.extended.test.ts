@@ -1,6 +1,6 @@
 // End-to-end lab tests: a cluster in the tabs of a real browser.
 import { type Browser, type BrowserContext, type Page } from 'playwright-core';
-import { readLab } from '../../src/tools/lab-relay/serve.ts';
+import { readLab } from '../../cmd/lab/serve.ts';
 import { found } from '../fixtures/wait-until.ts';
 import { startBrowser } from './browser.ts';
 import { qedProcesses } from './harness/processes.ts';

@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { verifyEvidence } from '../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { verifyBundle } from '../../src/client/saved-proof.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';

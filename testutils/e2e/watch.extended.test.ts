@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { type Browser, type Page } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
-import { buildWatch, type TraceSource } from '../../src/tools/local-cluster/watch-server.ts';
+import { buildWatch, type TraceSource } from '../../cmd/cluster/local/watch-server.ts';
 import { silent } from '../fixtures/silent-logger.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';

@@ -1,5 +1,5 @@
 // A client transport that calls an in-process API without a network.
-import { type Transport } from '../../src/client/transport.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { type App } from '../../src/http/create-server.ts';
 
 export function injectTransport(app: Pick<App, 'inject'>): Transport {

@@ -8,7 +8,7 @@ import {
 } from '../../src/protocol/proofs/proof.ts';
 import { signSnapshot } from '../../src/protocol/proofs/sign-snapshot.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
-import { type Transport, type TransportResponse } from '../../src/client/transport.ts';
+import { type Transport, type TransportResponse } from '../../src/client/transport/transport.ts';
 import { concat, decodeHex, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';

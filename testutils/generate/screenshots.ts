@@ -6,7 +6,7 @@ import { type Browser, type Page } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
-import { demoEvents } from '../../src/tools/demo/events.ts';
+import { demoEvents } from '../../cmd/demo/events.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { ROOT } from '../project/sources.ts';
 import { seededRandom } from '../fixtures/random.ts';

@@ -1,7 +1,7 @@
 // Runs shuffled rounds of operations, compares all queries with the model after each operation,
 // then audits the log.
 import assert from 'node:assert/strict';
-import { addAudit } from '../../cmd/audit.ts';
+import { addAudit } from '../../cmd/audit/audit.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { fieldOf } from '../../src/base/json.ts';
 import { openEtcd } from '../e2e/harness/etcd.ts';

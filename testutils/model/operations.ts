@@ -1,8 +1,8 @@
 // Each operation changes the deployment and the model, and compares their results.
 import assert from 'node:assert/strict';
-import { addErase } from '../../cmd/erase.ts';
-import { addArchive } from '../../cmd/archive.ts';
-import { addRetention } from '../../cmd/retention.ts';
+import { addErase } from '../../cmd/erase/erase.ts';
+import { addArchive } from '../../cmd/archive/archive.ts';
+import { addRetention } from '../../cmd/retention/retention.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { digestOf } from '../../src/server/append-bodies.ts';
 import { runCommand } from '../fixtures/run-client.ts';

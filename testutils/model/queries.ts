@@ -4,7 +4,7 @@ import { type Client } from '../../src/client/client.ts';
 import { verifyExport } from '../../src/client/export.ts';
 import { type LoggedEvent } from '../../src/client/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
-import { readPolicies } from '../../src/tools/retention-policies.ts';
+import { readPolicies } from '../../cmd/retention/retention-policies.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
 import { LABELS, TENANTS, type Context } from './context.ts';
 import { type NodeName } from './deployment.ts';

@@ -20,7 +20,7 @@ const valid = {
   'src/server/serve.ts': from('fastify') + from('node:fs') + from('../features/index.ts'),
   'src/features/index.ts': '',
   'src/client/index.ts': from('../protocol/verify.ts') + from('@noble/hashes/sha2.js'),
-  'src/client/transport-node.ts': from('undici'),
+  'src/client/transport/transport-node.ts': from('undici'),
   'src/storage/store.suite.ts': '',
   'src/protocol/verify.ts': `${from('../crypto/hash.ts')}// Buffer, Date.now and testutils in a comment.`,
   'src/protocol/verify.test.ts': from('../storage/level.ts') + from('../../testutils/demo.ts'),

@@ -9,6 +9,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['crypto'],
   ['trees'],
   ['protocol'],
+  ['verify'],
   ['storage'],
   ['state'],
   ['replay'],
@@ -16,13 +17,12 @@ const LAYERS: readonly (readonly string[])[] = [
   ['consensus'],
   ['gossip'],
   ['archive'],
-  ['otlp', 'ingest'],
+  ['ingest'],
   ['node'],
   ['features'],
   ['server', 'client'],
-  ['gateway', 'embed'],
+  ['gateway', 'embed', 'recovery'],
   ['web', 'index'],
-  ['tools'],
   ['agents'],
   ['cmd'],
 ];
@@ -32,7 +32,7 @@ const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 
 /** Pure code receives time, randomness and I/O as arguments. */
 const PURE =
-  /^src\/(trees\/|protocol\/|otlp\/|ingest\/|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
+  /^src\/(trees\/|protocol\/|verify\/|ingest\/|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
 const SIDE_EFFECT =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|fetch\(|getRandomValues)/;
 

@@ -11,7 +11,7 @@ const RULES = [
       'src/storage/disk.ts',
       // These move existing files or directories.
       'src/consensus/trace/trace-file.ts',
-      'src/node/recovery/rebuild.ts',
+      'src/node/startup/rebuild.ts',
       'src/node/startup/data-directory.ts',
       'src/state/hyper-disk/tree-store.ts',
     ],
@@ -24,8 +24,8 @@ const RULES = [
     // Browser code and specialised transports.
     exceptions: [
       'src/web/',
-      'src/client/http-transport-node.ts',
-      'src/client/transport-node.ts',
+      'src/client/transport/http-transport-node.ts',
+      'src/client/transport/transport-node.ts',
       'src/archive/s3.ts',
       'src/consensus/etcd/client.ts',
       'src/consensus/peers/',

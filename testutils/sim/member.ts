@@ -11,8 +11,8 @@ import { openLog, type ReplicatedLog, type LogOptions } from '../../src/consensu
 import { type Engine } from '../../src/consensus/engine.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type Added, type AddRequest, type Proposer } from '../../src/node/write/proposer.ts';
-import { createCatchUpServer } from '../../src/node/recovery/catch-up-server.ts';
-import { catchUp } from '../../src/node/recovery/catch-up.ts';
+import { createCatchUpServer } from '../../src/node/catch-up/catch-up-server.ts';
+import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { type Applier } from '../../src/node/write/applier.ts';
 import { openPipeline } from '../../src/node/write/pipeline.ts';
 import { type MemberRecord } from '../../src/consensus/peers/members.ts';

@@ -9,7 +9,7 @@ import { IdempotencyIndex } from '../../src/state/idempotency-index.ts';
 import { encodeHex, readU64, writeU64 } from '../../src/crypto/encoding.ts';
 import { RaftStorage } from '../../src/consensus/embedded/raft-storage.ts';
 import { type Engine } from '../../src/consensus/engine.ts';
-import { decodeHead, encodeHead } from '../../src/node/recovery/catch-up-protocol.ts';
+import { decodeHead, encodeHead } from '../../src/node/catch-up/catch-up-protocol.ts';
 import { isTransfer } from '../../src/consensus/raft/campaign.ts';
 import { RaftLog } from '../../src/consensus/raft/log.ts';
 import { noBytes, NONE, message, type Message } from '../../src/consensus/raft/message.ts';

@@ -14,7 +14,7 @@ import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { referenceHistory, referenceLeaf } from '../../../testutils/reference/history.ts';
 import { createArchiver } from '../../../src/archive/archiver.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
-import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import { concat, encodeBase64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { sign } from '../../../src/crypto/ed25519-node.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';

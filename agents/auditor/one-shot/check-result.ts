@@ -1,5 +1,5 @@
 // The result of one check in an audit.
-import { type Evidence } from '../../../src/protocol/evidence/evidence.ts';
+import { type Evidence } from '../../../src/verify/evidence/evidence.ts';
 import { checkFromError, type CheckResult } from '../../../src/base/verdict.ts';
 import { QedError } from '../../../src/base/errors.ts';
 

@@ -1,7 +1,7 @@
 // Verifies checkpoints and published snapshots from nodes, stores and archives against the
 // replayed tree. One signature over a different history proves a fork.
 import { fieldOf } from '../../../src/base/json.ts';
-import { inconsistent, splitView } from '../../../src/protocol/evidence/evidence.ts';
+import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';

@@ -1,6 +1,6 @@
 // Alerts are signed, deduplicated and delivered to each receiver independently.
 import { parseVkey, type Verifier } from '../../../src/crypto/vkey.ts';
-import { type Transport } from '../../../src/client/transport.ts';
+import { type Transport } from '../../../src/client/transport/transport.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../../src/storage/memory.ts';
 import { alertUrl, openAlerts, signAlert, type Alert, type Alerts } from './alerts.ts';
 import { openAgentIdentity } from '../identity.ts';

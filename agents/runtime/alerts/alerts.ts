@@ -18,7 +18,7 @@ import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { formatNote } from '../../../src/crypto/note.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError, reasonOf, type ErrorCode } from '../../../src/base/errors.ts';
-import { type Transport } from '../../../src/client/transport.ts';
+import { type Transport } from '../../../src/client/transport/transport.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
 import { type AgentIdentity } from '../identity.ts';

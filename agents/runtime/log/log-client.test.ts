@@ -1,7 +1,7 @@
 // Tests the classification of valid, missing and invalid responses and local failures.
 import { QedError, type ErrorCode } from '../../../src/base/errors.ts';
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { type Transport } from '../../../src/client/transport.ts';
+import { type Transport } from '../../../src/client/transport/transport.ts';
 import { createSnapshotSource } from './snapshot-source.ts';
 import { createLogClient, classifyFailure, type LogClient } from './log-client.ts';
 

@@ -6,8 +6,8 @@ import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/
 import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { formatTilePath, type TileName } from '../../../src/trees/history/tlog-tiles.ts';
-import { type ApiRequest, type Caller } from '../../../src/client/request-retry.ts';
-import { type TransportResponse } from '../../../src/client/transport.ts';
+import { type ApiRequest, type Caller } from '../../../src/client/transport/request-retry.ts';
+import { type TransportResponse } from '../../../src/client/transport/transport.ts';
 import { type SnapshotSource } from './snapshot-source.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 

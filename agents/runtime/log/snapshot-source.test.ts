@@ -1,5 +1,5 @@
 // Tests which URLs agents query and which receive the API key.
-import { type Transport } from '../../../src/client/transport.ts';
+import { type Transport } from '../../../src/client/transport/transport.ts';
 import { createSnapshotSource, type SnapshotSource } from './snapshot-source.ts';
 
 function sourceOf(

@@ -7,8 +7,8 @@ import { fieldOf, fieldsOf } from '../../../src/base/json.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { QedError } from '../../../src/base/errors.ts';
-import { createCaller, type Caller } from '../../../src/client/request-retry.ts';
-import { type Transport } from '../../../src/client/transport.ts';
+import { createCaller, type Caller } from '../../../src/client/transport/request-retry.ts';
+import { type Transport } from '../../../src/client/transport/transport.ts';
 
 export interface SnapshotSourceOptions {
   readonly urls: readonly string[];

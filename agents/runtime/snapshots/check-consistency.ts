@@ -6,7 +6,7 @@ import {
   inconsistent,
   splitView,
   type Evidence,
-} from '../../../src/protocol/evidence/evidence.ts';
+} from '../../../src/verify/evidence/evidence.ts';
 import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
 import { parseIncremental, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { verifyIncremental, type Primitives } from '../../../src/protocol/proofs/verify.ts';

@@ -1,7 +1,7 @@
 // Builds the alert for two inconsistent snapshots: `tampering` if the evidence is conclusive,
 // otherwise `inconsistent`. All forks share one alert subject, because a forked log keeps signing.
-import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
-import { splitView, type Evidence } from '../../../src/protocol/evidence/evidence.ts';
+import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
+import { splitView, type Evidence } from '../../../src/verify/evidence/evidence.ts';
 import { type Primitives, type Trust } from '../../../src/protocol/proofs/verify.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';

@@ -1,4 +1,4 @@
-import { addErase } from '../../../cmd/erase.ts';
+import { addErase } from '../../../cmd/erase/erase.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';

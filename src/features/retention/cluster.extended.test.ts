@@ -6,7 +6,7 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { setRetention } from './service.ts';
 import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
 import { addRandom, expireAndJoin, nodesWith } from './cluster.suite.ts';
-import { addErase } from '../../../cmd/erase.ts';
+import { addErase } from '../../../cmd/erase/erase.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 
 itUnless(etcdMissing)('expires payloads but no erasures, so that new nodes can join', () =>

@@ -4,7 +4,7 @@ import { withTimeout } from '../../base/clock.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
 import { type Node, type NodeContext, type Service } from '../../node/node.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
-import { createPurgeLease } from '../../node/recovery/purge-lease.ts';
+import { createPurgeLease } from '../../node/catch-up/purge-lease.ts';
 import { confirmCurrent } from '../../node/safety/confirm-current.ts';
 
 const POLL_MS = 250;

@@ -1,4 +1,4 @@
-import { addRetention } from '../../../cmd/retention.ts';
+import { addRetention } from '../../../cmd/retention/retention.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';

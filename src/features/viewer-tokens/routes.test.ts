@@ -1,5 +1,5 @@
 import { decodeJwt, SignJWT } from 'jose';
-import { addToken } from '../../../cmd/token.ts';
+import { addToken } from '../../../cmd/token/token.ts';
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';

@@ -1,6 +1,6 @@
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
-import { encodePayloadPage } from '../recovery/catch-up-protocol.ts';
+import { encodePayloadPage } from '../catch-up/catch-up-protocol.ts';
 import { createPeerPayloads } from './peer-payloads.ts';
 
 it('fetches missing payloads with one request per peer, and backs off from a hung peer', async () => {

@@ -1,6 +1,6 @@
 // Fetches a range of payloads from the other nodes.
 import { type ClusterEngine } from '../../consensus/cluster-engine.ts';
-import { decodePayloadPage, PAGE_BYTES_MAX, type PayloadPage } from '../recovery/catch-up-protocol.ts';
+import { decodePayloadPage, PAGE_BYTES_MAX, type PayloadPage } from '../catch-up/catch-up-protocol.ts';
 
 /** The rows are unverified, and cover the versions from `from` up to the page's `next`. */
 export type PeerPayloads = (from: number, to: number) => Promise<PayloadPage>;

@@ -52,7 +52,7 @@ import {
   type EngineName,
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
-import { checkStopped, setAside } from '../recovery/rebuild.ts';
+import { checkStopped, setAside } from './rebuild.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';

@@ -4,7 +4,7 @@ import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { describeVerdict, type ClientVerdict } from '../../client/checks.ts';
 import { type QedError } from '../../base/errors.ts';
-import { type Evidence } from '../../protocol/evidence/evidence.ts';
+import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { type Path } from './proof-path.ts';
 import { formatAgo, formatFullTime, shorten } from './format.ts';
 

@@ -1,7 +1,7 @@
 // Connects to the serving node through the standard client library, so every proof is verified in
 // the browser.
 import { type Trust } from '../../protocol/proofs/verify.ts';
-import { type Evidence } from '../../protocol/evidence/evidence.ts';
+import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { type Info } from '../../client/responses.ts';
 import { createClient, type Client } from '../../client/client.ts';
 import { QedError } from '../../base/errors.ts';

@@ -1,6 +1,6 @@
 // The explorer as an operator sees it: for client events, or for administrative events.
 import { hasTenant } from '../../client/query.ts';
-import { type Evidence } from '../../protocol/evidence/evidence.ts';
+import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { type LogConnection } from './connect.ts';

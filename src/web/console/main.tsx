@@ -2,7 +2,7 @@
 // routes between the explorer and the other pages.
 import { render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type Evidence } from '../../protocol/evidence/evidence.ts';
+import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { type QedError } from '../../base/errors.ts';
 import { connect, type LogConnection } from './connect.ts';
 import { asQedError, useRoute } from './hooks.tsx';

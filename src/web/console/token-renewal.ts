@@ -2,7 +2,7 @@
 // token is replaced below it, in the transport.
 import { fieldsOf } from '../../base/json.ts';
 import { parseBoundCredential, tokenClaims } from '../../client/bound-credential.ts';
-import { type Transport } from '../../client/transport.ts';
+import { type Transport } from '../../client/transport/transport.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 
 const RENEW_BEFORE_MS = 30_000;

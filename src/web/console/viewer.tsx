@@ -3,9 +3,9 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { createClient, type Client } from '../../client/client.ts';
-import { fetchTransport } from '../../client/transport.ts';
+import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
-import { type Evidence } from '../../protocol/evidence/evidence.ts';
+import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';

@@ -5,7 +5,7 @@ import { openTestApi } from '../../../testutils/fixtures/test-node.ts';
 import { createClient } from '../../client/client.ts';
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
-import { splitView } from '../../protocol/evidence/evidence.ts';
+import { splitView } from '../../verify/evidence/evidence.ts';
 import { parseMembership } from '../../protocol/proofs/proof.ts';
 import { formatMembershipBundle } from '../../client/saved-proof.ts';
 import { formatTlogProof, tlogProofOf } from '../../client/tlog-proof.ts';

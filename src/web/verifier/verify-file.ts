@@ -1,6 +1,6 @@
 // Verifies a saved proof, label proof, evidence file or export offline against the trusted key.
-import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../protocol/evidence/evidence.ts';
-import { verifyEvidence } from '../../protocol/evidence/verify.ts';
+import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../verify/evidence/evidence.ts';
+import { verifyEvidence } from '../../verify/evidence/verify.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
 import { declaredVkey } from '../../client/saved-proof.ts';
 import { evidenceVerdict, type ClientVerdict } from '../../client/checks.ts';

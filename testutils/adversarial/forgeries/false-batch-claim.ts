@@ -1,13 +1,13 @@
 // Builds `false-batch` evidence from authentic entries, as any reader of the log could. It must be
 // conclusive only if the named tree is incorrect for those entries.
-import { type IndexBefore, falseBatch, type Evidence } from '../../../src/protocol/evidence/evidence.ts';
+import { type IndexBefore, falseBatch, type Evidence } from '../../../src/verify/evidence/evidence.ts';
 import { concat } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { appendEntries, emptyHistory } from '../../../src/trees/history/append.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
 import { HyperTree } from '../../../src/trees/hyper/tree.ts';
 import { type SignedLog } from '../../fixtures/signed-log.ts';
-import { indexUpdates } from '../../../src/protocol/evidence/index-update.ts';
+import { indexUpdates } from '../../../src/verify/evidence/index-update.ts';
 import { decodeHeader } from '../../../src/protocol/header.ts';
 import { headerRunOf, LabelIndex } from '../../../src/state/label-index.ts';
 import { versionsFrom } from '../../../src/state/payloads.ts';

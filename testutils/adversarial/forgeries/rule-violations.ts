@@ -1,7 +1,7 @@
 // One small log for each rule of the format, with honest controls. Batches are one second apart.
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
-import { type EvidenceKind } from '../../../src/protocol/evidence/evidence.ts';
+import { type EvidenceKind } from '../../../src/verify/evidence/evidence.ts';
 import { type LabelLink } from '../../../src/protocol/header.ts';
 import { labelDigest } from '../../../src/protocol/labels.ts';
 import { type AppendRequest } from '../../../src/state/request.ts';

@@ -5,9 +5,9 @@
 //   npm run chaos crash-server -- --rounds 20 --seed 1 --life 1500
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { verifyLoad, type Verdict } from '../../../src/tools/local-cluster/verify-load.ts';
-import { startLoad } from '../../../src/tools/local-cluster/load.ts';
-import { killNode, startNode } from '../../../src/tools/local-cluster/processes.ts';
+import { verifyLoad, type Verdict } from '../../../cmd/cluster/local/verify-load.ts';
+import { startLoad } from '../../../cmd/cluster/local/load.ts';
+import { killNode, startNode } from '../../../cmd/cluster/local/processes.ts';
 import { withCluster } from '../../e2e/harness/cluster.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 

@@ -3,17 +3,17 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { checkServed } from '../../../src/tools/local-cluster/verify-load.ts';
-import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../src/tools/local-cluster/layout.ts';
+import { checkServed } from '../../../cmd/cluster/local/verify-load.ts';
+import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import {
   killNode,
   pauseNode,
   resumeNode,
   startNode,
   stopNode,
-} from '../../../src/tools/local-cluster/processes.ts';
+} from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
-import { sendAdminCommand, until, fetchStatus } from '../../../src/tools/local-cluster/node-status.ts';
+import { sendAdminCommand, until, fetchStatus } from '../../../cmd/cluster/local/node-status.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { detachArchive, killGateway, loseQuorum, replace } from './feature-cases.ts';

@@ -3,13 +3,8 @@ import { execFile } from 'node:child_process';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
-import {
-  dataPath,
-  type Cluster,
-  type ClusterNode,
-  type Program,
-} from '../../../src/tools/local-cluster/layout.ts';
-import { until } from '../../../src/tools/local-cluster/node-status.ts';
+import { dataPath, type Cluster, type ClusterNode, type Program } from '../../../cmd/cluster/local/layout.ts';
+import { until } from '../../../cmd/cluster/local/node-status.ts';
 import { type LoggedEvent } from '../../../src/client/logged-event.ts';
 import { openLevelStore } from '../../../src/storage/level.ts';
 import { nodeDisk } from '../../../src/storage/disk.ts';

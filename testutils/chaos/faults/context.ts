@@ -1,5 +1,5 @@
 // Context and helpers shared by the fault cases.
-import { type Cluster, type ClusterNode, type Runner } from '../../../src/tools/local-cluster/layout.ts';
+import { type Cluster, type ClusterNode, type Runner } from '../../../cmd/cluster/local/layout.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { type Gateway } from './deployment.ts';
 import { type FullDisk } from './disk.ts';

@@ -17,8 +17,8 @@ import {
   type Cluster,
   type ClusterNode,
   type Program,
-} from '../../../src/tools/local-cluster/layout.ts';
-import { isResponding, launch } from '../../../src/tools/local-cluster/processes.ts';
+} from '../../../cmd/cluster/local/layout.ts';
+import { isResponding, launch } from '../../../cmd/cluster/local/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');

@@ -1,10 +1,10 @@
 // etcd faults: members crash, pause, or are partitioned from each other or from the nodes.
 import { setTimeout as pause } from 'node:timers/promises';
-import { etcdViews, startEtcd } from '../../../src/tools/local-cluster/etcd.ts';
-import { type Cluster, type EtcdMember } from '../../../src/tools/local-cluster/layout.ts';
-import { killNode, pauseNode, resumeNode } from '../../../src/tools/local-cluster/processes.ts';
+import { etcdViews, startEtcd } from '../../../cmd/cluster/local/etcd.ts';
+import { type Cluster, type EtcdMember } from '../../../cmd/cluster/local/layout.ts';
+import { killNode, pauseNode, resumeNode } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
-import { until } from '../../../src/tools/local-cluster/node-status.ts';
+import { until } from '../../../cmd/cluster/local/node-status.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
 
 export type EtcdCaseName = 'etcd-kill' | 'etcd-pause' | 'etcd-partition';

@@ -2,10 +2,10 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { dataPath, urlOf } from '../../../src/tools/local-cluster/layout.ts';
-import { killNode, pauseNode, resumeNode, startNode } from '../../../src/tools/local-cluster/processes.ts';
+import { dataPath, urlOf } from '../../../cmd/cluster/local/layout.ts';
+import { killNode, pauseNode, resumeNode, startNode } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
-import { until } from '../../../src/tools/local-cluster/node-status.ts';
+import { until } from '../../../cmd/cluster/local/node-status.ts';
 import { setArchiveAvailable } from './deployment.ts';
 import { APPEND_LIMIT_MS, isReady, RECOVERY } from './liveness.ts';
 import { tryRequest } from './requests.ts';

@@ -2,14 +2,14 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { urlOf, type Cluster, type ClusterNode } from '../../../src/tools/local-cluster/layout.ts';
+import { urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import {
   fetchJson,
   fetchSnapshot,
   until,
   untilAgree,
   untilSettled,
-} from '../../../src/tools/local-cluster/node-status.ts';
+} from '../../../cmd/cluster/local/node-status.ts';
 import { archivePath, type Gateway } from './deployment.ts';
 import { tryRequest } from './requests.ts';
 

@@ -10,9 +10,9 @@ import {
   type Launcher,
   type Program,
   type Runner,
-} from '../../../src/tools/local-cluster/layout.ts';
-import { inspectProcess } from '../../../src/tools/local-cluster/processes.ts';
-import { sendAdminCommand } from '../../../src/tools/local-cluster/node-status.ts';
+} from '../../../cmd/cluster/local/layout.ts';
+import { inspectProcess } from '../../../cmd/cluster/local/processes.ts';
+import { sendAdminCommand } from '../../../cmd/cluster/local/node-status.ts';
 
 export interface FaultNetwork {
   /** The injection method and the reason for any fallback, for the report. */

@@ -1,5 +1,5 @@
 // Requests of the fault suite to nodes and to the gateway.
-import { urlOf, type Cluster, type ClusterNode } from '../../../src/tools/local-cluster/layout.ts';
+import { urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import { createClient, type Client, type ClientOptions } from '../../../src/client/client.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';

@@ -1,9 +1,9 @@
 // The rate-limited load of the fault suite. It records every response for the final checks.
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { urlOf, type Cluster, type ClusterNode } from '../../../src/tools/local-cluster/layout.ts';
-import { noteSnapshot } from '../../../src/tools/local-cluster/load.ts';
-import { until } from '../../../src/tools/local-cluster/node-status.ts';
+import { urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
+import { noteSnapshot } from '../../../cmd/cluster/local/load.ts';
+import { until } from '../../../cmd/cluster/local/node-status.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { encodeHex } from '../../../src/crypto/encoding.ts';

@@ -1,13 +1,13 @@
 // Fuzz targets for single proofs, saved proofs and evidence.
 import { isDeepStrictEqual } from 'node:util';
-import { verifyEvidence } from '../../../src/protocol/evidence/verify.ts';
+import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import {
   falseTime,
   hyperMismatch,
   inconsistent,
   splitView,
   type Evidence,
-} from '../../../src/protocol/evidence/evidence.ts';
+} from '../../../src/verify/evidence/evidence.ts';
 import {
   formatIncremental,
   formatMembership,

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createClient } from '../../../src/client/client.ts';
-import { nodeTransport } from '../../../src/client/transport-node.ts';
+import { nodeTransport } from '../../../src/client/transport/transport-node.ts';
 import { withTempDir } from '../../fixtures/temp.ts';
 import { until } from '../../fixtures/wait-until.ts';
 import { describeMachine } from '../../bench/machine.ts';

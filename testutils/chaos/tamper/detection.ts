@@ -11,7 +11,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
-import { verifyEvidence, type CheckedEvidence } from '../../../src/protocol/evidence/verify.ts';
+import { verifyEvidence, type CheckedEvidence } from '../../../src/verify/evidence/verify.ts';
 import { parseVkey } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { waitForResponse, withProcesses, type Processes } from '../../e2e/harness/processes.ts';

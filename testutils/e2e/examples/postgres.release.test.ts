@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../../src/client/index.ts';
-import { nodeTransport } from '../../../src/client/transport-node.ts';
+import { nodeTransport } from '../../../src/client/transport/transport-node.ts';
 import { withProcesses } from '../harness/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { API_KEY, withTestServer } from '../../fixtures/test-server.ts';

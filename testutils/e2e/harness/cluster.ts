@@ -1,6 +1,6 @@
 // Runs a real cluster for benchmarks and chaos tests, using the `qed cluster` code.
-import { createCluster, type Cluster, type ClusterNode } from '../../../src/tools/local-cluster/layout.ts';
-import { startAll, stopAll } from '../../../src/tools/local-cluster/start-stop.ts';
+import { createCluster, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
+import { startAll, stopAll } from '../../../cmd/cluster/local/start-stop.ts';
 import { withTempDir } from '../../fixtures/temp.ts';
 import { programArgs } from './programs.ts';
 

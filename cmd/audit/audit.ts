@@ -1,0 +1,220 @@
+// qed audit: replays a log from a node, mirror or archive and reports a verdict.
+import { readFile, stat, writeFile } from 'node:fs/promises';
+import { hostname, userInfo } from 'node:os';
+import { resolve } from 'node:path';
+import { type InferredOptionTypes } from 'yargs';
+import type { Audit } from '../../agents/auditor/one-shot/audit.ts';
+import type { ExternalSource } from '../../agents/auditor/one-shot/external-checkpoints.ts';
+import type { Files } from '../../src/storage/archive-files.ts';
+import { shellQuote } from '../../src/crypto/private-key.ts';
+import { reasonOf } from '../../src/base/errors.ts';
+import { isUrl, openFiles, locationOptions } from '../archive/locations.ts';
+import { openProgressBar } from '../cli/progress-bar.ts';
+import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
+import { commandAdder, formatJson, type Command } from '../cli/command.ts';
+import { readPolicy, readSeconds, readVkey, splitList, usage } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { software } from '../version/version.ts';
+import { printVerdict } from '../archive/print-verdict.ts';
+import { readScope, scopeOptions } from '../agent/audit-flags.ts';
+
+const options = {
+  vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
+  compare: {
+    type: 'string',
+    array: true,
+    // Otherwise yargs would consume the target as another value.
+    nargs: 1,
+    describe: 'Other checkpoint sources to compare: nodes, stores or archives',
+  },
+  'state-dir': {
+    type: 'string',
+    describe: 'State directory from which the next audit resumes',
+  },
+  report: { type: 'string', describe: 'Write an HTML report to this file' },
+  evidence: {
+    type: 'string',
+    default: 'qed-evidence.json',
+    describe: 'Output file for verifiable evidence of tampering',
+  },
+  'history-only': {
+    type: 'boolean',
+    default: false,
+    describe: 'Check only the history tree, which needs no memory per event',
+  },
+  foreign: {
+    type: 'boolean',
+    default: false,
+    describe: 'The target is a C2SP tiled log of another implementation: check only its history',
+  },
+  ...scopeOptions,
+  policy: { type: 'string', describe: 'Policy file whose quorum must have cosigned the checkpoint' },
+  wait: {
+    type: 'number',
+    default: 10,
+    describe: 'Seconds to wait for the target to reach the largest compared checkpoint',
+  },
+  json: { type: 'boolean', default: false, describe: 'Print JSON' },
+  ...locationOptions,
+} as const;
+
+const auditCommand: Command<typeof options> = {
+  command: 'audit <target>',
+  describe: 'Replay and verify a log from a node, mirror or archive',
+  options,
+  positional: (command) =>
+    command
+      .positional('target', {
+        type: 'string',
+        describe: 'URL of a node or of a mirror, s3://bucket/prefix, or a directory',
+      })
+      .epilogue('Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.'),
+  examples: [
+    ['$0 audit http://log:8800 --vkey log.pub', 'a node'],
+    ['$0 audit s3://backups/audit --vkey log.pub --report audit.html', 'an archive, with an HTML report'],
+    [
+      '$0 audit http://log:8800 --vkey log.pub --state-dir ./audited --compare http://store:8888',
+      'every night, by cron',
+    ],
+  ],
+  async run(flags, context) {
+    context.hideArguments('qed audit');
+    const named = flags['target'];
+    if (typeof named !== 'string') throw usage('<target> is required');
+    // Use an absolute path, since the report is read elsewhere.
+    const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
+    const log = readVkey(flags.vkey);
+    const policy = readPolicy(flags.policy, '--policy');
+    const waitMs = readSeconds(flags.wait, '--wait', 0);
+    const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
+    const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
+    const opened: Files[] = [];
+    async function open(location: string, flag: string): Promise<Files> {
+      const files = await openFiles(location, flag, flags, context.network);
+      opened.push(files);
+      return files;
+    }
+    const narrower = (['foreign', 'history-only'] as const).find((name) => flags[name]);
+    const scope = readScope(flags, narrower);
+    const bar = await openProgressBar(context, 'events');
+    try {
+      const files = await open(target, 'TARGET');
+      const others = [await checkpointSourceOf(files, target, flags.foreign)];
+      for (const one of splitList(flags.compare)) {
+        const other = await open(one, '--compare');
+        const { paths, publishes } = await checkpointSourceOf(other, one, flags.foreign);
+        others.push({ files: other, paths: ['checkpoint', ...paths], publishes });
+      }
+      const audited = await audit({
+        files,
+        log,
+        hash,
+        others,
+        ...scope,
+        policy,
+        waitMs,
+        sleep: context.network?.sleep,
+        foreign: flags.foreign,
+        isArchive: 'list' in files,
+        statePath: flags['state-dir'],
+        historyOnly: flags['history-only'],
+        now: context.now,
+        onProgress: bar.update,
+      });
+      bar.stop();
+      await reportAudit(audited, { ...flags, target }, context);
+    } finally {
+      bar.stop();
+      await Promise.all(opened.map((one) => one.close()));
+    }
+  },
+};
+
+/** Additional checkpoints at a location: `next`, and published snapshots. */
+async function checkpointSourceOf(files: Files, target: string, isForeign: boolean): Promise<ExternalSource> {
+  const { NEXT } = await import('../../src/archive/signed-notes.ts');
+  const publishes = isUrl(target);
+  return { files, paths: isForeign && publishes ? [] : [NEXT], publishes };
+}
+
+type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };
+
+/** The command that repeats this audit with the same scope. */
+function commandLine(vkey: string, flags: ReportFlags): string {
+  return [
+    `qed audit ${shellQuote(flags.target)} --vkey '${vkey}'`,
+    ...splitList(flags.compare).map((location) => `--compare ${shellQuote(location)}`),
+    ...(flags.policy === undefined ? [] : [`--policy ${shellQuote(flags.policy)}`]),
+    ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
+    ...(flags['public-only'] ? ['--public-only'] : []),
+    ...(flags.foreign ? ['--foreign'] : []),
+    ...(flags['history-only'] ? ['--history-only'] : []),
+  ].join(' ');
+}
+
+async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessContext): Promise<void> {
+  const { formatReport, summary, verdictOf } = await import('../../agents/auditor/one-shot/html-report.ts');
+  const evidence = audit.checks.flatMap((check) => check.evidence ?? []);
+  const evidencePaths: string[] = [];
+  /** A file that cannot be written must not hide the verdict. */
+  async function write(path: string, text: string, flag: string): Promise<boolean> {
+    try {
+      await writeFile(path, `${text.trimEnd()}\n`);
+      return true;
+    } catch (cause) {
+      context.err(`qed: error: ${flag}: ${path} cannot be written: ${reasonOf(cause)}`);
+      return false;
+    }
+  }
+
+  for (const one of evidence) {
+    const path = await evidencePath(flags.evidence, formatJson(one));
+    if (await write(path, formatJson(one), '--evidence')) evidencePaths.push(path);
+    // The log may never serve it again.
+    else context.err(formatJson(one));
+  }
+  const command = commandLine(audit.vkey, flags);
+  const by = `${userName()} on ${hostname()}`;
+  const isReported =
+    flags.report !== undefined &&
+    (await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report'));
+  const { note: checkpoint, status, checks, notChecked, ...details } = audit;
+  printVerdict(
+    context,
+    flags.json,
+    { status, checks, notChecked },
+    {
+      json: { ...details, checkpoint, evidence: evidencePaths },
+      heading: `${audit.origin}: ${summary(audit)}`,
+      footer: [
+        verdictOf(audit),
+        ...evidencePaths.map(
+          (path) => `Evidence is in ${path}. To check it: qed client verify-evidence ${path} --vkey …`,
+        ),
+      ],
+    },
+  );
+  if (isReported) context.err(`The report is in ${flags.report}.`);
+  else if (flags.report !== undefined && status === 'verified') context.exit(EXIT_INCOMPLETE);
+}
+
+/** The first of FILE.json, FILE-2.json and so on that holds no other evidence. */
+async function evidencePath(first: string, text: string): Promise<string> {
+  for (let number = 1; ; number++) {
+    const path = number === 1 ? first : first.replace(/(\.json)?$/, `-${number}.json`);
+    const file = await stat(path).catch(() => undefined);
+    if (!file?.isFile() || file.size === 0) return path;
+    if ((await readFile(path, 'utf8').catch(() => '')).trimEnd() === text.trimEnd()) return path;
+  }
+}
+
+/** A container may run with a user id that has no name. */
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    return `user ${process.getuid?.()}`;
+  }
+}
+
+export const addAudit = commandAdder(auditCommand);

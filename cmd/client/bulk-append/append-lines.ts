@@ -1,0 +1,243 @@
+// Appends lines in chunks, in order, and resumes interrupted runs.
+//
+// With a progress file, a successful run has logged every line exactly once, regardless of earlier
+// failures. See progress-file.ts.
+import { createHash, hash, type Hash } from 'node:crypto';
+import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
+import { encodeHex } from '../../../src/crypto/encoding.ts';
+import { UNCHECKED, type ClientVerdict } from '../../../src/client/checks.ts';
+import { type Client } from '../../../src/client/client.ts';
+import { tenantName } from '../../../src/client/session.ts';
+import { LABELS_MAX } from '../../../src/protocol/labels.ts';
+import { REQUEST_LABELS_MAX } from '../../../src/protocol/limits.ts';
+import { QedError, usage } from '../../../src/base/errors.ts';
+import { type EventReader, type InputEvent } from './stream-input.ts';
+import { findChunk, readSize } from './find-chunk.ts';
+import { chunkKey, keyFingerprint, writeProgress, type Progress } from './progress-file.ts';
+
+/** Fits the body limit with one more event of maximum size, even if escaping doubles both. */
+const CHUNK_BYTES_MAX = 768 * 1024;
+/** How long a line waits for its chunk to fill. */
+const FLUSH_MS = 500;
+/** Half of the time for which a log retains idempotency keys, which leaves time for retries. */
+const RESEND_MS = 5 * 60_000;
+
+export interface Source {
+  readonly reader: EventReader;
+  readonly progressPath: string | undefined;
+}
+
+export interface BulkResult {
+  readonly progress: Progress;
+  readonly signedSnapshot: SignedSnapshot | undefined;
+  readonly verdict: ClientVerdict;
+}
+
+export interface ProgressBar {
+  readonly read: (bytes: number) => void;
+  readonly advance: (events: number) => void;
+  readonly stop: () => void;
+}
+
+interface AppendOptions {
+  readonly client: Client;
+  readonly apiKey: string | undefined;
+  readonly bar: ProgressBar;
+  readonly chunkEvents: number;
+  readonly now: () => number;
+  /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
+  readonly resend: boolean;
+}
+
+export async function appendLines(
+  { reader, progressPath }: Source,
+  before: Progress,
+  { client, apiKey, bar, chunkEvents, now, resend }: AppendOptions,
+): Promise<BulkResult> {
+  const runningHash = createHash('sha256');
+  await skipDone(reader, before, runningHash, bar);
+  let done = await earlierResult(client, before);
+  const sender = progressPath === undefined ? '' : keyFingerprint(before.run, apiKey);
+  let progress = before;
+  let resumedAt = before.events;
+  const saveProgress = (next: Progress): void => {
+    progress = next;
+    if (progressPath !== undefined) writeProgress(progressPath, next);
+  };
+  for (;;) {
+    const chunk = await readChunk(reader, progress, chunkEvents);
+    const pending = {
+      events: chunk.events.length,
+      digest: encodeHex(hash('sha256', chunk.digests, 'buffer')),
+    };
+    checkPending(progress, pending);
+    if (chunk.events.length === 0) return { ...done, progress };
+    const tenants = chunk.events.map((event) => tenantOf(event, client));
+    const payloads = chunk.events.map(({ payload }) => payload);
+    const labels = chunk.events.map((event) => event.labels ?? []);
+    if (progressPath !== undefined && progress.events === 0 && !progress.pending) {
+      // Saved first, so that the run can be resumed if the log is unreachable.
+      saveProgress(progress);
+      progress = { ...progress, sizeBefore: await readSize(client) };
+    }
+    const after = progress.versionLast ?? (progress.sizeBefore ?? Infinity) - 1;
+    const sentAt = progress.pending ? progress.sentAt : now();
+    const sentBy = progress.pending && progress.sentBy !== sender ? '' : sender;
+    const mayResize = progress.pending === null || resend;
+    const onFailure = (error: unknown): never => {
+      // Nothing was logged, so a resumed run can send smaller chunks.
+      if (mayResize && error instanceof QedError && error.code === 'body-too-large')
+        saveProgress({ ...progress, pending: null });
+      throw error;
+    };
+    saveProgress({ ...progress, pending, sentAt, sentBy });
+    const idempotencyKey = chunkKey(progress.run, progress.events);
+    const found =
+      resend || (sentBy === sender && now() - sentAt < RESEND_MS)
+        ? undefined
+        : await findChunk(client, {
+            payloads,
+            labels,
+            tenants,
+            sendEvents: progress.sendEvents,
+            sentAt,
+            after,
+            hasReceipt: progress.versionLast !== null,
+          });
+    if (found) resumedAt += pending.events;
+    const { versionFirst, versionLast, signedSnapshot, verdict } =
+      found ??
+      (await client
+        .addBulk(payloads, { labels, tenants, idempotencyKey, keyCreatedAt: sentAt })
+        .catch(onFailure));
+    const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
+    runningHash.update(chunk.digests);
+    saveProgress({
+      ...progress,
+      pending: null,
+      incomplete: progress.incomplete ?? open?.message ?? null,
+      head: {
+        events: signedSnapshot.snapshot.version + 1,
+        digest: encodeHex(signedSnapshot.snapshot.historyDigest),
+      },
+      events: progress.events + pending.events,
+      digest: digestSoFar(runningHash),
+      versionFirst: progress.versionFirst ?? versionFirst,
+      versionLast,
+    });
+    const wasIncomplete = done.signedSnapshot !== undefined && done.verdict.status !== 'verified';
+    done = {
+      progress,
+      signedSnapshot,
+      verdict: wasIncomplete ? done.verdict : verdictOfRun(verdict, resumedAt, progress.events),
+    };
+    bar.advance(chunk.events.length);
+  }
+}
+
+/** A log that was restored since the interruption may have lost the events that are skipped. */
+async function earlierResult(client: Client, progress: Progress): Promise<BulkResult> {
+  const { head, events, incomplete } = progress;
+  if (head === null) return { progress, signedSnapshot: undefined, verdict: UNCHECKED };
+  const found = await client.snapshot(head.events - 1, { linearizable: true }).catch((error: unknown) => {
+    if (error instanceof QedError && ['version-unknown', 'log-empty'].includes(error.code)) return undefined;
+    throw error;
+  });
+  if (!found || encodeHex(found.snapshot.historyDigest) !== head.digest)
+    throw usage(`the log no longer has the history in which it acknowledged the first ${events} events`, {
+      hint: 'It was restored or rolled back. Check which events remain, remove the progress file, and add the others.',
+    });
+  const verdict = verdictOfRun(found.verdict, events, events);
+  if (incomplete === null) return { progress, signedSnapshot: found, verdict };
+  const checks = [...verdict.checks, { name: 'append', status: 'incomplete', message: incomplete } as const];
+  return { progress, signedSnapshot: found, verdict: { ...verdict, status: 'incomplete', checks } };
+}
+
+/** Skips events that were already added, verifying that they are unchanged. */
+async function skipDone(
+  reader: EventReader,
+  { events, digest }: Progress,
+  runningHash: Hash,
+  bar: ProgressBar,
+): Promise<void> {
+  for (let count = 0; count < events; count++) {
+    const value = await reader.next();
+    if (value === undefined) throw changed();
+    runningHash.update(digestOf(value));
+    bar.advance(1);
+  }
+  if (digestSoFar(runningHash) !== digest) throw changed();
+}
+
+async function readChunk(
+  reader: EventReader,
+  { pending }: Progress,
+  chunkEvents: number,
+): Promise<{ events: InputEvent[]; digests: Uint8Array }> {
+  const events: InputEvent[] = [];
+  let [bytes, labels] = [0, 0];
+  // A chunk that was sent before must be sent with the same events again.
+  const isFull = (): boolean =>
+    pending === null
+      ? events.length === chunkEvents || bytes >= CHUNK_BYTES_MAX || labels + LABELS_MAX > REQUEST_LABELS_MAX
+      : events.length === pending.events;
+  let timer: NodeJS.Timeout | undefined;
+  let flush: Promise<undefined> | undefined;
+  while (!isFull()) {
+    const value = await reader.next(flush);
+    if (value === undefined) break;
+    events.push(value);
+    bytes += value.payload.length + Buffer.byteLength(namesOf(value));
+    labels += value.labels?.length ?? 0;
+    if (pending === null)
+      flush ??= new Promise((resolve) => (timer = setTimeout(resolve, FLUSH_MS, undefined)));
+  }
+  clearTimeout(timer);
+  return { events, digests: Buffer.concat(events.map((event) => digestOf(event))) };
+}
+
+/** An exported event never moves from one named tenant to another. */
+function tenantOf({ tenant }: InputEvent, client: Client): string | undefined {
+  const own = tenantName(client.tenant);
+  if (own === undefined) return tenant;
+  if (tenant === undefined || tenant === own) return undefined;
+  throw usage(`cannot import an event of the tenant ${tenant} into the tenant ${own}`);
+}
+
+function namesOf({ labels, tenant }: InputEvent): string {
+  return labels ? JSON.stringify([tenant ?? null, labels]) : '';
+}
+
+function digestOf(event: InputEvent): Uint8Array {
+  const bytes = event.labels ? Buffer.concat([Buffer.from(namesOf(event)), event.payload]) : event.payload;
+  return hash('sha256', bytes, 'buffer');
+}
+
+function checkPending(
+  { pending }: Progress,
+  chunk: { readonly events: number; readonly digest: string },
+): void {
+  if (pending !== null && (pending.events !== chunk.events || pending.digest !== chunk.digest))
+    throw changed();
+}
+
+function digestSoFar(runningHash: Hash): string {
+  return runningHash.copy().digest('hex');
+}
+
+function changed(): QedError {
+  return usage('the input has changed since the interrupted run', {
+    hint: 'Lines may be appended to the file, but existing lines must not change.',
+  });
+}
+
+/** Extends the verdict of the last chunk to the earlier ones, which were all verified. */
+function verdictOfRun(last: ClientVerdict, resumedAt: number, events: number): ClientVerdict {
+  if (last.status !== 'verified') return last;
+  const message = `events ${resumedAt + 1} to ${events} of the input are logged`;
+  return {
+    ...last,
+    checks: last.checks.map((check) => (check.name === 'append' ? { ...check, message } : check)),
+    notChecked: resumedAt === 0 ? last.notChecked : [...last.notChecked, 'events added by earlier runs'],
+  };
+}

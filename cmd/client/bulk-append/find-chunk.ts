@@ -1,0 +1,107 @@
+// Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
+import { QedError, usage } from '../../../src/base/errors.ts';
+import { type ClientVerdict } from '../../../src/client/checks.ts';
+import { type Client } from '../../../src/client/client.ts';
+import { SKEW_MS } from '../../../src/protocol/limits.ts';
+import { MEMBERSHIPS_MAX } from '../../../src/protocol/proofs/multiproof.ts';
+
+interface SentChunk {
+  readonly payloads: readonly Uint8Array[];
+  readonly labels: readonly (readonly string[])[];
+  readonly sendEvents: boolean;
+  readonly tenants: readonly (string | undefined)[];
+  readonly sentAt: number;
+  /** Events up to this version were logged before the chunk was sent. */
+  readonly after: number;
+  /** Whether a receipt proves `after`. Any other response may have been replayed. */
+  readonly hasReceipt: boolean;
+}
+
+/** Returns undefined if the chunk is absent. Throws if neither outcome can be proven. */
+export async function findChunk(client: Client, chunk: SentChunk) {
+  const { payloads, tenants, sentAt, after, hasReceipt } = chunk;
+  // Without a receipt, events from before the request are probably those of an earlier run.
+  const timeMin = hasReceipt ? sentAt - SKEW_MS : sentAt;
+  // The version at which the chunk starts, according to each event.
+  const starts = new Set<number>();
+  let proven;
+  for (const tenant of new Set(tenants)) {
+    const offsets = [...payloads.keys()].filter((i) => tenants[i] === tenant);
+    while (offsets.length > 0) {
+      const page = offsets.splice(0, MEMBERSHIPS_MAX);
+      proven = await client
+        .memberships(
+          page.map((i) => payloads[i]!),
+          { tenant, linearizable: true },
+        )
+        .catch(unlessEmpty);
+      if (!proven) return undefined;
+      if (client.trust && !proven.verified) throw unknownOutcome('the lookup is not verified');
+      for (const [i, found] of proven.events.entries()) {
+        // A request is atomic, so one absent event suffices.
+        if (!found) return undefined;
+        starts.add(found.time < timeMin ? -1 : found.version - page[i]!);
+      }
+    }
+  }
+  const [versionFirst = -1] = starts;
+  // Membership proves only the first version of a payload.
+  if (!proven || starts.size > 1 || versionFirst <= after)
+    throw unknownOutcome('it may repeat earlier events');
+  if (!(await hasContent(client, chunk, versionFirst).catch(unlessEmpty)))
+    throw unknownOutcome('its digests are logged, but not with its payloads, labels and tenants');
+  const versionLast = versionFirst + payloads.length - 1;
+  const verdict = hasReceipt ? proven.verdict : unattributed(proven.verdict, versionFirst, versionLast);
+  return { versionFirst, versionLast, signedSnapshot: proven.signedSnapshot, verdict };
+}
+
+/** The log's clock may be ahead, so a time after the request does not exclude an earlier run. */
+function unattributed(verdict: ClientVerdict, from: number, to: number): ClientVerdict {
+  if (verdict.status !== 'verified') return verdict;
+  const message = `versions ${from} to ${to} match the first request, which was not repeated, but may be from an earlier run`;
+  const checks = [...verdict.checks, { name: 'append', status: 'incomplete', message } as const];
+  return { ...verdict, status: 'incomplete', checks };
+}
+
+/** Any writer can log the same digests without payloads, or with other labels or tenants. */
+async function hasContent(
+  client: Client,
+  { labels, tenants, sendEvents }: SentChunk,
+  from: number,
+): Promise<boolean> {
+  for (const tenant of new Set(tenants)) {
+    const open = new Set([...tenants.keys()].filter((i) => tenants[i] === tenant));
+    const to = from + tenants.length - 1;
+    for await (const event of client.list({ tenant, from, to, linearizable: true })) {
+      const i = event.version - from;
+      const sent = labels[i]!;
+      const hasLabels =
+        event.givenLabelCount === sent.length && sent.every((label, j) => event.labels?.[j] === label);
+      if (hasLabels && (!sendEvents || event.payload === 'present')) open.delete(i);
+    }
+    if (open.size > 0) return false;
+  }
+  return true;
+}
+
+/** Returns null if the size cannot be read, because appending needs no read permission. */
+export async function readSize(client: Client): Promise<number | null> {
+  try {
+    return (await client.snapshot(undefined, { linearizable: true })).snapshot.version + 1;
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind === 'verification' || error.code === 'unreachable')
+      throw error;
+    return error.code === 'log-empty' ? 0 : null;
+  }
+}
+
+function unlessEmpty(error: unknown): undefined {
+  if (error instanceof QedError && error.code === 'log-empty') return undefined;
+  throw error instanceof QedError && error.kind === 'caller' ? unknownOutcome(error.message) : error;
+}
+
+function unknownOutcome(reason: string): QedError {
+  return usage(`cannot determine whether the last request of the interrupted run was logged: ${reason}`, {
+    hint: 'Add --resend to send it again, which may duplicate its events.',
+  });
+}

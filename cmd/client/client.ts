@@ -1,0 +1,46 @@
+// qed client: adds events, and fetches and verifies proofs.
+import { type Argv } from 'yargs';
+import { addCommand } from '../cli/command.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { add } from './add.ts';
+import { addBulk } from './add-bulk.ts';
+import { importFiles } from './import.ts';
+import { exportEvents } from './export.ts';
+import { find } from './find.ts';
+import { get } from './get.ts';
+import { incremental } from './incremental.ts';
+import { info } from './info.ts';
+import { list } from './list.ts';
+import { membership } from './membership.ts';
+import { tail } from './tail.ts';
+import { verify } from './verify.ts';
+import { verifyEvidence } from './verify-evidence.ts';
+
+const EPILOGUE =
+  'Exit codes: 0 verified, 1 rejected, 2 incomplete, 64 usage error.\n' +
+  'Every flag is also read from the environment: --api-key as QED_API_KEY.';
+
+export function addClient(main: Argv, context: ProcessContext): Argv {
+  return main.command(
+    'client',
+    'Add events, and fetch and verify proofs',
+    (client) => {
+      context.hideArguments('qed client');
+      addCommand(client, add, context);
+      addCommand(client, addBulk, context);
+      addCommand(client, importFiles, context);
+      addCommand(client, membership, context);
+      addCommand(client, find, context);
+      addCommand(client, list, context);
+      addCommand(client, tail, context);
+      addCommand(client, exportEvents, context);
+      addCommand(client, incremental, context);
+      addCommand(client, get, context);
+      addCommand(client, verify, context);
+      addCommand(client, verifyEvidence, context);
+      addCommand(client, info, context);
+      return client.demandCommand(1).epilogue(EPILOGUE);
+    },
+    () => undefined,
+  );
+}

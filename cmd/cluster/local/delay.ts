@@ -1,0 +1,25 @@
+// qed cluster delay: injects latency between nodes. The nodes apply it, so no privileges are
+// needed.
+import { usage } from '../../../src/base/errors.ts';
+import { type Cluster } from './layout.ts';
+import { inspectProcess } from './processes.ts';
+import { sendAdminCommand } from './node-status.ts';
+
+const DELAY_MAX_MS = 10_000;
+
+/** Reads `50ms`, `0.2s` or a bare number of milliseconds. */
+export function parseDelay(text: string): number {
+  const match = /^(\d{1,6}(?:\.\d{1,3})?)(ms|s)?$/.exec(text);
+  const ms = Number(match?.[1]) * (match?.[2] === 's' ? 1000 : 1);
+  if (match !== null && ms > 0 && ms <= DELAY_MAX_MS) return ms;
+  throw usage(
+    `${JSON.stringify(text.slice(0, 40))} is not a valid delay: use a value such as 50ms or 0.2s; at most ${DELAY_MAX_MS / 1000} s`,
+  );
+}
+
+/** Delays all peer messages in both directions. Returns the nodes that applied the delay. */
+export async function setDelay(cluster: Cluster, delayMs: number): Promise<string[]> {
+  const running = cluster.nodes.filter((node) => inspectProcess(cluster, node).state === 'running');
+  await Promise.all(running.map((node) => sendAdminCommand(cluster, node, '/drills/delay', { delayMs })));
+  return running.map(({ nodeId }) => nodeId);
+}

@@ -1,0 +1,71 @@
+// Runs the etcd members of a local cluster, using the installed `etcd` binary.
+import { spawnSync } from 'node:child_process';
+import { z } from 'zod';
+import { usage } from '../../../src/base/errors.ts';
+import { decodeJson } from '../../../src/crypto/encoding.ts';
+import { httpRequest } from '../../../src/base/http-client.ts';
+import { dataPath, type Cluster, type EtcdMember } from './layout.ts';
+import { isResponding, clientUrl, launch, inspectProcess, type NodeProcess } from './processes.ts';
+
+/** Why etcd is unavailable, or undefined if it is available. */
+export function missingEtcd(): string | undefined {
+  const { status, error } = spawnSync('etcd', ['--version'], { stdio: 'ignore' });
+  return status === 0 ? undefined : `cannot run etcd (${error?.message ?? 'it failed'})`;
+}
+
+export function checkEtcd(): void {
+  const missing = missingEtcd();
+  if (missing === undefined) return;
+  throw usage(`--engine etcd: ${missing}`, {
+    hint: 'Install it, on Debian with: apt-get install etcd-server. Version 3.4 or later will do.',
+  });
+}
+
+const peerUrl = ({ host, ports }: EtcdMember): string => `http://${host}:${ports.peer}`;
+
+/** Resolves once the member has joined and etcd has a leader. */
+export async function startEtcd(cluster: Cluster, member: EtcdMember): Promise<void> {
+  const { etcd, etcdLauncher } = cluster;
+  const [client, peer] = [clientUrl(member), peerUrl(member)];
+  const program = [
+    ...etcdLauncher(member),
+    ...['etcd', '--name', member.nodeId, '--data-dir', dataPath(cluster, member)],
+    ...['--listen-client-urls', client, '--advertise-client-urls', client],
+    ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+    ...['--initial-cluster', etcd.map((one) => `${one.nodeId}=${peerUrl(one)}`).join(',')],
+    // Without compaction, the etcd database eventually exceeds its quota.
+    ...['--auto-compaction-mode', 'revision', '--auto-compaction-retention', '10000'],
+    ...['--snapshot-count', '1000', '--log-level', 'warn', '--logger', 'zap'],
+  ];
+  await launch(cluster, member, program, () => isResponding(`${client}/health`));
+}
+
+export interface EtcdView extends NodeProcess {
+  readonly nodeId: string;
+  readonly isLeader: boolean;
+  /** True if it responds and has a leader. */
+  readonly isHealthy: boolean;
+}
+
+const statusSchema = z.looseObject({
+  header: z.looseObject({ member_id: z.string() }),
+  leader: z.string().optional(),
+});
+
+export async function etcdViews(cluster: Cluster): Promise<EtcdView[]> {
+  return Promise.all(
+    cluster.etcd.map(async (member) => {
+      const seen = inspectProcess(cluster, member);
+      const status = seen.state === 'running' ? await statusOf(member).catch(() => undefined) : undefined;
+      const { leader, header } = status ?? {};
+      const isLeader = leader !== undefined && leader === header?.member_id;
+      return { nodeId: member.nodeId, ...seen, isLeader, isHealthy: leader !== undefined };
+    }),
+  );
+}
+
+async function statusOf(member: EtcdMember): Promise<z.output<typeof statusSchema>> {
+  const url = `${clientUrl(member)}/v3/maintenance/status`;
+  const { bytes } = await httpRequest(url, { body: '{}', timeoutMs: 2_000 });
+  return statusSchema.parse(decodeJson(bytes));
+}

@@ -1,0 +1,125 @@
+// Load generator for drills. Each worker appends sequentially and retries with the same idempotency
+// key until it gets a response.
+//
+// Acknowledgments and signed snapshots are recorded for verify-load.ts.
+import { randomBytes } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
+import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
+import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
+import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { createClient } from '../../../src/client/client.ts';
+import { nodeTransport } from '../../../src/client/transport/transport-node.ts';
+import { QedError } from '../../../src/base/errors.ts';
+import { urlOf, type Cluster } from './layout.ts';
+
+/** Short, because a paused node accepts connections but never responds. */
+const ATTEMPT_MS = 1_000;
+const DEADLINE_MS = 60_000;
+
+export interface Load {
+  /** Acknowledged versions, by hex event digest. */
+  readonly acknowledged: ReadonlyMap<string, number>;
+  /** The signed snapshots by version. */
+  readonly snapshots: ReadonlyMap<number, SignedSnapshot>;
+  /** Conflicting snapshots, and errors not attributable to a node failure. */
+  readonly problems: readonly string[];
+  /** Number of appends that timed out. Their outcome is unknown. */
+  readonly timedOut: number;
+  /** The longest time without an acknowledgment since the last call, in milliseconds. */
+  readonly takeGap: () => number;
+  readonly stop: () => Promise<void>;
+}
+
+export interface LoadOptions {
+  readonly workers: number;
+  /** Appends per second across all workers; 0 is unlimited. */
+  readonly rate: number;
+}
+
+/** Records a snapshot and reports any conflict with another of the same version. */
+export function noteSnapshot(
+  signed: SignedSnapshot,
+  snapshots: Map<number, SignedSnapshot>,
+  problems: string[],
+): void {
+  const { version, historyDigest, hyperDigest } = signed.snapshot;
+  const before = snapshots.get(version)?.snapshot;
+  if (
+    before &&
+    !(equalBytes(before.historyDigest, historyDigest) && equalBytes(before.hyperDigest, hyperDigest))
+  )
+    problems.push(`two different snapshots of version ${version} were signed`);
+  snapshots.set(version, signed);
+}
+
+export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions): Load {
+  const acknowledged = new Map<string, number>();
+  const snapshots = new Map<number, SignedSnapshot>();
+  const problems: string[] = [];
+  const run = randomBytes(8).toString('hex');
+  const http = nodeTransport({ connections: workers });
+  const client = createClient({
+    endpoints: cluster.nodes.map((node) => urlOf(node)),
+    apiKey: cluster.apiKey,
+    // Responses are verified after the run.
+    trust: 'none',
+    primitives: { hash: nativeHash, verify: nativeVerify },
+    transport: http.transport,
+    attemptMs: ATTEMPT_MS,
+    deadlineMs: DEADLINE_MS,
+  });
+  let [number, timedOut, isStopped] = [0, 0, false];
+  let [last, gap] = [performance.now(), 0];
+
+  function note(eventDigest: Uint8Array, version: number, signed: SignedSnapshot): void {
+    const now = performance.now();
+    gap = Math.max(gap, now - last);
+    last = now;
+    acknowledged.set(encodeHex(eventDigest), version);
+    noteSnapshot(signed, snapshots, problems);
+  }
+
+  async function work(at: number): Promise<void> {
+    const everyMs = rate === 0 ? 0 : (workers * 1000) / rate;
+    for (
+      let due = performance.now() + (at * everyMs) / workers;
+      !isStopped;
+      due = Math.max(due + everyMs, performance.now() - everyMs)
+    ) {
+      const wait = due - performance.now();
+      if (everyMs > 0 && wait > 0) await pause(wait);
+      try {
+        const { eventDigest, version, signedSnapshot } = await client.add(`drill ${run} ${number++}`);
+        note(eventDigest, version, signedSnapshot);
+      } catch (error) {
+        if (error instanceof QedError && error.kind === 'unavailable') timedOut += 1;
+        else {
+          problems.push(String(error));
+          await pause(ATTEMPT_MS);
+        }
+      }
+    }
+  }
+
+  const all = Promise.all(Array.from({ length: workers }, (_, at) => work(at)));
+  let ending: Promise<void> | undefined;
+  return {
+    acknowledged,
+    snapshots,
+    problems,
+    get timedOut() {
+      return timedOut;
+    },
+    takeGap() {
+      const taken = Math.max(gap, performance.now() - last);
+      gap = 0;
+      return taken;
+    },
+    stop() {
+      isStopped = true;
+      ending ??= all.then(() => http.close());
+      return ending;
+    },
+  };
+}

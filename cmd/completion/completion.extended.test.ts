@@ -1,0 +1,41 @@
+// Runs the generated completion scripts in real shells.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { completionScript, SHELLS } from '../cli/completion-script.ts';
+import { describeCommands } from '../main.ts';
+
+/** Each calls the registered function as the shell's line editor would, with the words in "$@". */
+const DRIVERS = {
+  bash: `eval "$(cat)"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1))
+    registered=($(complete -p qed)); "\${registered[4]}"; echo "\${COMPREPLY[@]}"`,
+  zsh: `compdef() { registered=$1; }; _files() { :; }
+    compadd() { shift; print -r -- \${(M)@:#\${words[CURRENT]}*}; }
+    eval "$(cat)"; words=("$@"); CURRENT=$#; $registered`,
+};
+
+describe.each(SHELLS)('%s', (shell) => {
+  const isMissing = spawnSync(shell, ['-c', ':']).error !== undefined;
+  let script = '';
+  beforeAll(async () => {
+    script = completionScript(shell, await describeCommands());
+  });
+
+  (isMissing ? it.skip : it).each([
+    ['qed ar', 'archive'],
+    ['qed archive ', 'sync serve restore clean'],
+    ['qed key c', 'create confirm'],
+    ['qed archive --vk', '--vkey'],
+    ['qed member list --m', '--mgmt-endpoint'],
+    ['qed gateway --pol', '--policy'],
+    ['qed gateway status --pol', ''],
+    ['qed agent --alertsUrls status mon', 'monitor'],
+    ['qed client add --no-v', '--no-verify'],
+    ['qed client export --format ', 'ndjson csv'],
+    ['qed client export --format csv --ord', '--order'],
+    ['qed start -l e', 'error'],
+    ['qed start --path ', ''],
+    ['qed completion ', 'bash zsh'],
+  ])(`completes "%s" with "%s"${isMissing ? ` (skipped: ${shell} is not installed)` : ''}`, (line, words) => {
+    const output = execFileSync(shell, ['-c', DRIVERS[shell], shell, ...line.split(' ')], { input: script });
+    expect(output.toString().trim()).toBe(words);
+  });
+});

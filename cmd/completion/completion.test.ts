@@ -1,0 +1,13 @@
+// The content of the completion scripts. completion.extended.test.ts runs them in real shells.
+import { completionScript, SHELLS } from '../cli/completion-script.ts';
+import { describeCommands } from '../main.ts';
+
+const commands = await describeCommands();
+
+it.each(SHELLS)('offers subcommands, flags and choices in %s', (shell) => {
+  const script = completionScript(shell, commands);
+  expect(script).toContain("' key') commands='create list ");
+  expect(script).toMatch(/' client add'\) .*flags='[^']*--no-verify/);
+  expect(script).toContain("--format) choices='ndjson csv'");
+  expect(script).toMatch(/ _qed qed$/);
+});

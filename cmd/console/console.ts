@@ -1,0 +1,273 @@
+// qed console: an interactive prompt for adding and querying events. Also reads commands from a
+// pipe.
+import { appendFileSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { makeDirectorySync } from '../../src/base/make-directory.ts';
+import { checkFromError, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { type Client } from '../../src/client/client.ts';
+import { QedError } from '../../src/base/errors.ts';
+import { commandAdder, type Command } from '../cli/command.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
+import { counted, eventLine } from '../client/print-events.ts';
+import { formatVerdict } from '../client/print.ts';
+import { type ClientVerdict } from '../../src/client/checks.ts';
+import { DEFAULT_DIRECTORY } from '../cluster/local/layout.ts';
+import { findLocalNode } from '../cluster/local/processes.ts';
+
+const PROMPT = 'enter command > ';
+const HISTORY_LINES = 1_000;
+const BATCH_MAX = 1_000;
+const EPILOGUE =
+  'On a node of the cluster in ./cluster, the API key defaults to that of the cluster.\nPiped commands run in order. Exit codes: 0 success, 1 rejected, 2 incomplete.';
+
+interface ConsoleCommand {
+  readonly use: string;
+  readonly what: string;
+  readonly run: (client: Client, words: readonly string[], context: ProcessContext) => Promise<void>;
+}
+
+const commands: Readonly<Record<string, ConsoleCommand>> = {
+  add_log: {
+    use: 'add_log KEY VALUE',
+    what: 'add {"key":KEY,"value":VALUE}, labelled KEY',
+    async run(client, [key, ...rest], context) {
+      if (key === undefined || rest.length === 0) throw usageError('add_log');
+      await addAll(client, [{ key, value: rest.join(' ') }], context);
+    },
+  },
+  get_log: {
+    use: 'get_log N',
+    what: 'show the event at version N',
+    async run(client, words, context) {
+      const event = await client.event(versionOf('get_log', words));
+      context.out(eventLine(event));
+      reportIncomplete(client, event.verdict, context);
+    },
+  },
+  find: {
+    use: 'find LABEL',
+    what: 'show all events with a label, newest first',
+    async run(client, words, context) {
+      if (words.length === 0) throw usageError('find');
+      const found = client.find(words.join(' '));
+      let count = 0;
+      for await (const event of found) {
+        context.out(eventLine(event));
+        count += 1;
+      }
+      context.out(
+        `${counted(count, 'event')}, ${found.verdict.status === 'verified' ? 'complete' : 'not verified'}`,
+      );
+      reportIncomplete(client, found.verdict, context);
+    },
+  },
+  verify: {
+    use: 'verify N',
+    what: 'prove that the event at version N is in the log',
+    async run(client, words, context) {
+      const { verdict } = await client.event(versionOf('verify', words));
+      context.out(formatVerdict(verdict));
+      reportIncomplete(client, verdict, context);
+    },
+  },
+  info: {
+    use: 'info',
+    what: 'show node information',
+    async run(client, _words, context) {
+      const { all } = await client.info();
+      for (const [name, value] of Object.entries(all))
+        context.out(` ${name}: ${String(value).replace(/\p{Control}/gu, '?')}`);
+    },
+  },
+  help: {
+    use: 'help',
+    what: 'show this list',
+    run(_client, _words, context) {
+      for (const { use, what } of Object.values(commands)) context.out(`  ${use.padEnd(18)} ${what}`);
+      context.out(`  ${'exit'.padEnd(18)} or Ctrl-D: leave`);
+      return Promise.resolve();
+    },
+  },
+};
+
+// The console has no JSON output.
+const { json: _json, ...options } = { ...sendOptions, ...tenantOptions, ...connectionOptions };
+
+const console: Command<typeof options> = {
+  command: 'console',
+  describe: 'Add and query events interactively or from a pipe',
+  options,
+  positional: (command) => command.epilogue(EPILOGUE),
+  examples: [
+    ['$0 console --endpoint http://localhost:8081', 'on any node; help lists the commands'],
+    ["echo 'add_log super test' | $0 console", 'each line is a command'],
+  ],
+  async run(flags, outer) {
+    const context = keepingFailure(outer);
+    const local = flags['api-key'] === undefined ? localClusterFlags(flags.endpoint) : {};
+    const { client, close } = await connect({ ...flags, ...local, json: false }, context, {
+      sendEvents: flags['send-events'],
+    });
+    try {
+      if (context.isStdinTerminal) {
+        for await (const line of typedLines(context)) {
+          if (/^(?:exit|quit)$/.test(line)) break;
+          await execute(line, client, context);
+        }
+      } else for await (const lines of pipedLines(context.stdin)) await executeAll(lines, client, context);
+    } finally {
+      await close();
+    }
+  },
+};
+
+/** Supplies the API key of `qed cluster create` if the only endpoint is one of its nodes. */
+function localClusterFlags(given: readonly string[]) {
+  const [endpoint, ...others] = readEndpoints(given);
+  const node = others.length === 0 ? findLocalNode(DEFAULT_DIRECTORY, endpoint!) : undefined;
+  return node ? { endpoint: [node.url], 'api-key': node.apiKey } : {};
+}
+
+/** A later line that cannot be completed must not hide a failed verification. */
+function keepingFailure(context: ProcessContext): ProcessContext {
+  let hasFailed = false;
+  return {
+    ...context,
+    exit(code) {
+      if (!hasFailed) context.exit(code);
+      hasFailed ||= code === VERDICT_EXIT_CODES.failed;
+    },
+  };
+}
+
+/** Executes one line. Errors do not end the session, but set the exit code for piped input. */
+async function execute(line: string, client: Client, context: ProcessContext): Promise<void> {
+  const [name = '', ...words] = line.split(/\s+/);
+  if (name === '') return;
+  try {
+    const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
+    if (!command) throw new QedError('option-malformed', `unknown command ${name}; try help`);
+    await command.run(client, words, context);
+  } catch (error) {
+    reportError(error, context);
+  }
+}
+
+function reportError(error: unknown, context: ProcessContext): void {
+  const { status, message } = checkFromError('command', error);
+  context.err(`${status === 'failed' ? 'rejected' : 'error'}: ${message}`);
+  if (!context.isStdinTerminal) context.exit(VERDICT_EXIT_CODES[status]);
+}
+
+function reportIncomplete({ trust }: Client, { checks }: ClientVerdict, context: ProcessContext): void {
+  if (!trust) return;
+  for (const { status, message } of checks)
+    if (status !== 'verified') reportError(new Error(message), context);
+}
+
+interface Pair {
+  readonly key: string;
+  readonly value: string;
+}
+
+async function addAll(client: Client, pairs: readonly Pair[], context: ProcessContext): Promise<void> {
+  const { versions, verified, verdict } = await client.addBulk(
+    pairs.map(({ key, value }) => ({ key, value })),
+    { labels: pairs.map(({ key }) => [key]) },
+  );
+  for (const version of versions)
+    context.out(`added as version ${version}${verified ? '' : ', not verified'}`);
+  reportIncomplete(client, verdict, context);
+}
+
+/** Executes lines that arrived together, batching consecutive adds for throughput. */
+async function executeAll(lines: readonly string[], client: Client, context: ProcessContext): Promise<void> {
+  const pairs = lines.map((line) => /^add_log\s+(?<key>\S+)\s+(?<value>.*)$/.exec(line)?.groups);
+  for (let at = 0; at < lines.length;) {
+    let end = at;
+    while (end < lines.length && pairs[end] && end - at < BATCH_MAX) end += 1;
+    const batch = pairs.slice(at, end).map((pair) => ({ key: pair!['key']!, value: pair!['value']! }));
+    if (batch.length < 2) end = at + 1;
+    // One invalid event fails the whole batch, so fall back to adding them individually.
+    if (batch.length < 2 || !(await isDone(addAll(client, batch, context), context)))
+      for (const line of lines.slice(at, end)) await execute(line, client, context);
+    at = end;
+  }
+}
+
+/** Resolves with false on a caller error. Reports all other errors. */
+async function isDone(adding: Promise<void>, context: ProcessContext): Promise<boolean> {
+  try {
+    await adding;
+  } catch (error) {
+    if (error instanceof QedError && error.kind === 'caller') return false;
+    reportError(error, context);
+  }
+  return true;
+}
+
+/** Yields the complete lines of each input chunk. */
+async function* pipedLines(stdin: AsyncIterable<Uint8Array>): AsyncGenerator<readonly string[]> {
+  const decoder = new TextDecoder();
+  let partial = '';
+  for await (const part of stdin) {
+    const lines = (partial + decoder.decode(part, { stream: true })).split('\n');
+    partial = lines.pop()!;
+    yield lines.map((line) => line.trim());
+  }
+  yield [partial.trim()];
+}
+
+async function* typedLines(context: ProcessContext): AsyncGenerator<string> {
+  const path = join(context.configHome, 'qed', 'console_history');
+  const names = Object.keys(commands).map((name) => `${name} `);
+  const prompt = createInterface({
+    input: process.stdin,
+    output: process.stdout,
+    prompt: PROMPT,
+    history: readHistory(path),
+    historySize: HISTORY_LINES,
+    completer: (partial: string) => [names.filter((name) => name.startsWith(partial)), partial],
+  });
+  prompt.on('SIGINT', () => prompt.close());
+  prompt.prompt();
+  for await (const typed of prompt) {
+    const line = typed.trim();
+    if (line !== '') appendHistory(path, line);
+    yield line;
+    prompt.prompt();
+  }
+  context.out('');
+}
+
+/** Newest first, as readline expects. */
+function readHistory(path: string): string[] {
+  try {
+    return readFileSync(path, 'utf8').trimEnd().split('\n').slice(-HISTORY_LINES).reverse();
+  } catch {
+    return [];
+  }
+}
+
+/** Errors are ignored, because the console also works without a history. */
+function appendHistory(path: string, line: string): void {
+  try {
+    makeDirectorySync(dirname(path));
+    appendFileSync(path, `${line}\n`, { mode: 0o600 });
+  } catch {
+    return;
+  }
+}
+
+function versionOf(name: string, [text = '', ...more]: readonly string[]): number {
+  if (/^[0-9]{1,15}$/.test(text) && more.length === 0) return Number(text);
+  throw usageError(name);
+}
+
+function usageError(name: string): QedError {
+  return new QedError('option-malformed', `usage: ${commands[name]!.use}`);
+}
+
+export const addConsole = commandAdder(console);

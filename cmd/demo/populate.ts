@@ -1,0 +1,97 @@
+// Fills a demonstration log: three days of history, and then new events as time passes.
+import { sleep } from '../../src/base/sleep.ts';
+import { concat, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { issueKey } from '../../src/features/credentials/service.ts';
+import { eraseEvents } from '../../src/features/erasure/service.ts';
+import { setRetention } from '../../src/features/retention/service.ts';
+import { type Node } from '../../src/node/node.ts';
+import { RELEASED } from '../../src/node/safety/clock-skew.ts';
+import { type Scope } from '../../src/protocol/system-events/log-view.ts';
+import { DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
+
+const HOUR_MS = 3_600_000;
+const HISTORY_MS = 72 * HOUR_MS;
+const STEP_MS = 10 * 60_000;
+const READY_POLL_MS = 50;
+const LIVE_INTERVAL_MS = 2_000;
+/** This user's events in the first tenant are erased, and no further ones are generated. */
+const ERASED = { tenant: DEMO_TENANTS[0], label: 'actor:noah' };
+const [ADMIN, WRITER] = ['operator', 'backend'];
+
+type TenantEvent = DemoEvent & { readonly tenant: string };
+
+/** Replaces the node's clock while `time` is defined, because the log dates the events. */
+export interface SimulatedClock {
+  time: number | undefined;
+}
+
+export const historyStart = (): number => Math.max(RELEASED, Date.now() - HISTORY_MS);
+
+/** Advances the clock to the present. Returns the key of an administrator. */
+export async function appendHistory(node: Node, clock: SimulatedClock, signal: AbortSignal): Promise<string> {
+  const create = async (name: string, scope: Scope, writer = ADMIN) =>
+    (await issueKey(node, { action: 'create', name, scopes: [scope] }, writer)).key;
+  // A node accepts no appends until its witness has responded.
+  while (!node.health.status().isReady && !signal.aborted) await sleep(READY_POLL_MS, signal);
+  signal.throwIfAborted();
+  const key = await create(ADMIN, 'admin', '');
+  await create(WRITER, 'append');
+  await setRetention(node, { tenant: DEMO_TENANTS[2], lifetimeMs: 48 * HOUR_MS }, ADMIN);
+  const generate = createGenerator(1);
+  const erased: number[] = [];
+  for (
+    clock.time = historyStart();
+    clock.time < Date.now() && !signal.aborted;
+    clock.time += Math.round(STEP_MS * (0.5 + Math.random()))
+  ) {
+    // Activity peaks in the early afternoon.
+    const daylight = Math.sin((Math.PI * (new Date(clock.time).getHours() - 1)) / 24) ** 4;
+    const events = generate(clock.time, 1 + Math.round(30 * daylight * Math.random()));
+    const first = await append(node, events);
+    erased.push(...events.flatMap((event, i) => (isErased(event) ? [first + i] : [])));
+  }
+  clock.time = undefined;
+  const ranges = erased.map((version): [number, number] => [version, version]);
+  if (ranges.length > 0)
+    await eraseEvents(node, { ranges, tenant: ERASED.tenant, reason: 'erasure request DSR-1042' }, ADMIN);
+  return key;
+}
+
+export async function appendLive(node: Node, signal: AbortSignal): Promise<void> {
+  const generate = createGenerator(2);
+  while (!signal.aborted) {
+    const events = generate(Date.now(), 3).filter((event) => !isErased(event));
+    if (events.length > 0) await append(node, events);
+    await sleep(LIVE_INTERVAL_MS, signal);
+  }
+}
+
+/** Half of the events belong to the first tenant. */
+function createGenerator(seed: number): (time: number, length: number) => TenantEvent[] {
+  const sources = DEMO_TENANTS.map((tenant, i) => ({ tenant, next: demoEvents(10 * seed + i, tenant) }));
+  let count = 0;
+  return (time, length) =>
+    Array.from({ length }, () => {
+      const { tenant, next } = sources[[0, 1, 0, 2, 0, 1][count++ % 6]!]!;
+      return { tenant, ...next(time) };
+    });
+}
+
+function isErased({ tenant, labels }: TenantEvent): boolean {
+  return tenant === ERASED.tenant && labels.includes(ERASED.label);
+}
+
+/** Returns the first version. */
+async function append(node: Node, events: readonly TenantEvent[]): Promise<number> {
+  const payloads = events.map(({ event }) => encodeUtf8(event));
+  const { versionFirst } = await node.writer.add({
+    key: undefined,
+    writer: WRITER,
+    eventDigests: concat(...payloads.map((payload) => nativeDigest(payload))),
+    events: payloads,
+    labels: events.map(({ labels }) => labels),
+    tenants: events.map(({ tenant }) => tenant),
+  });
+  return versionFirst;
+}

@@ -1,0 +1,342 @@
+// qed gateway: runs or manages a sidecar that spools events and delivers each exactly once.
+import { z } from 'zod';
+import { type Argv, type InferredOptionTypes } from 'yargs';
+import { RANGE_MAX } from '../../src/protocol/writer-identity.ts';
+import { parseBoundCredential } from '../../src/client/bound-credential.ts';
+import { QedError } from '../../src/base/errors.ts';
+import { fieldsOf } from '../../src/base/json.ts';
+import { singleKey } from '../../src/http/auth.ts';
+import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
+import type { GatewayEvent } from '../../src/gateway/gateway.ts';
+import { addCommand, print, type Command } from '../cli/command.ts';
+import { createLogger, hardenProcess, logOption, waitForShutdown } from '../cli/daemon.ts';
+import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
+import { readPolicy, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
+import { withSettings } from '../cli/settings.ts';
+import { formatTable } from '../cli/table.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import {
+  adminOptions,
+  apiOptions,
+  apiRequest,
+  parseResponse,
+  requestVia,
+  withExitCodes,
+} from '../cli/admin.ts';
+import { software } from '../version/version.ts';
+import { checkCovers } from '../../src/crypto/policy.ts';
+
+const MEGABYTE = 1024 * 1024;
+const LISTEN = '127.0.0.1:9000';
+
+const options = {
+  to: {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    describe: 'Log nodes, repeated or comma-separated. Also read from NODE_URLS',
+    defaultDescription: 'http://127.0.0.1:8800',
+  },
+  listen: { type: 'string', default: LISTEN, describe: 'Listen address' },
+  range: {
+    type: 'string',
+    describe: 'Range number, or auto for the first free one. Also read from KEY_RANGE',
+    defaultDescription: 'auto',
+  },
+  spool: {
+    type: 'string',
+    describe: 'Spool directory for undelivered events',
+    defaultDescription: './qed-gateway-PORT',
+  },
+  'spool-max': { type: 'number', default: 1024, describe: 'Maximum spool size in megabytes' },
+  'api-key': {
+    alias: 'k',
+    type: 'string',
+    describe: 'API key of the log, also required from applications; prefer QED_API_KEY',
+  },
+  tenant: { type: 'string', describe: 'Tenant of events that name none; requires --api-key' },
+  'send-events': {
+    type: 'boolean',
+    default: true,
+    describe: 'Send payloads; --no-send-events sends only digests',
+  },
+  'abandon-range': {
+    type: 'boolean',
+    default: false,
+    describe: 'Once, after a failed receipt: deliver the unproven events again in a new range',
+  },
+  vkey: {
+    type: 'string',
+    describe: 'Verifier key or key file of the log',
+    defaultDescription: 'trust on first use',
+  },
+  policy: { type: 'string', describe: 'C2SP tlog-policy with the required witnesses; requires --vkey' },
+  'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
+  ...logOption,
+} as const;
+
+const gatewayOptions = {
+  'gateway-endpoint': { type: 'string', default: LISTEN, describe: 'Gateway address' },
+  ...adminOptions,
+} as const;
+const request = requestVia(
+  'gateway-endpoint',
+  'Check that the gateway is running at this address (--listen). A drain continues after a timeout: see qed gateway status.',
+);
+
+/** Unlike nodes, gateways are not replicas: the response of one says nothing about the others. */
+const gatewayRequest: typeof request = (flags, ...rest) => {
+  if (splitList(flags['gateway-endpoint']).length > 1) throw usage('--gateway-endpoint: specify one gateway');
+  return request(flags, ...rest);
+};
+
+const statusResponse = z.object({
+  range: z.int().nullable(),
+  label: z.string().nullable(),
+  next: z.int(),
+  acknowledged: z.int(),
+  waiting: z.int(),
+  retained: z.int(),
+  lostAt: z.int().nullable(),
+  bytes: z.int(),
+  bytesMax: z.int(),
+  failingSince: z.int().nullable(),
+  trouble: z.string().nullable(),
+  refused: z.int(),
+  alerts: z.int(),
+});
+
+const rangesResponse = z.object({
+  gateways: z.array(z.object({ range: z.int(), owner: z.string(), next: z.int() })),
+  free: z.int().nullable(),
+});
+
+const status: Command<typeof gatewayOptions> = {
+  command: 'status',
+  describe: 'Show delivery progress and log connectivity',
+  options: gatewayOptions,
+  positional: withExitCodes,
+  examples: [['$0 gateway status --gateway-endpoint 127.0.0.1:9001', 'query a specific gateway']],
+  async run(flags, context) {
+    const json = await gatewayRequest(flags, context, '/status');
+    print(context, flags.json, json, describeStatus(parseResponse(statusResponse, json)));
+  },
+};
+
+const drainOptions = {
+  ...gatewayOptions,
+  timeout: { type: 'number', default: 600, describe: 'Timeout in seconds' },
+} as const;
+
+const drain: Command<typeof drainOptions> = {
+  command: 'drain',
+  describe: 'Stop accepting events, deliver the spool and exit',
+  options: drainOptions,
+  positional: withExitCodes,
+  examples: [['$0 gateway drain', 'before decommissioning the host']],
+  async run(flags, context) {
+    let json: unknown;
+    try {
+      json = await gatewayRequest(flags, context, '/drain', {});
+    } catch (error) {
+      if (!(error instanceof QedError) || error.code !== 'outcome-unknown') throw error;
+      // The response comes only once the spool is empty, so a running gateway can time out.
+      const timeout = Math.min(flags.timeout, adminOptions.timeout.default);
+      json = await gatewayRequest({ ...flags, timeout }, context, '/status').catch(() => undefined);
+      if (fieldsOf(json)['isDraining'] !== true) throw error;
+      const backlog = describeStatus(parseResponse(statusResponse, json));
+      print(context, flags.json, json, `The drain has not finished, and continues.\n${backlog}`);
+      context.exit(EXIT_INCOMPLETE);
+      return;
+    }
+    const now = parseResponse(statusResponse, json);
+    const { next, label, refused } = now;
+    const missing = describeMissing(now);
+    const delivered = `Delivered ${next - refused} of ${next} events. The last label is ${label ?? 'none'}.`;
+    print(context, flags.json, json, [delivered, ...missing].join('\n'));
+    if (missing.length > 0) context.exit(EXIT_INCOMPLETE);
+  },
+};
+
+const ranges: Command<typeof apiOptions> = {
+  command: 'ranges',
+  describe: 'List the gateways registered with a log',
+  options: apiOptions,
+  positional: withExitCodes,
+  examples: [['$0 gateway ranges', 'show the owner and next offset of each range']],
+  async run(flags, context) {
+    const all: z.output<typeof rangesResponse>['gateways'] = [];
+    for (let from = 0; ;) {
+      const json = await apiRequest(flags, context, `/gateways?from=${from}`);
+      const { gateways, free } = parseResponse(rangesResponse, json);
+      all.push(...gateways);
+      const last = gateways.at(-1)?.range ?? RANGE_MAX;
+      if (last < RANGE_MAX) {
+        from = last + 1;
+        continue;
+      }
+      const rows = all.map(({ range, owner, next }) => [`${range}`, owner, `${next}`]);
+      const table = formatTable([['RANGE', 'OWNER', 'NEXT OFFSET'], ...rows]);
+      print(
+        context,
+        flags.json,
+        { gateways: all, free },
+        `${table}\nThe first free range is ${free ?? 'none'}.`,
+      );
+      return;
+    }
+  },
+};
+
+function describeStatus(now: z.output<typeof statusResponse>): string {
+  const lines = [
+    `Range:        ${now.range === null ? 'none yet' : `${now.range}; see qed client find --label ${now.label}`}`,
+    `Next offset:  ${now.next}`,
+    `Acknowledged: ${now.acknowledged}`,
+    `Waiting:      ${now.waiting} events`,
+    `Retained:     ${now.retained} events, until they are archived`,
+    `Spool:        ${megabytes(now.bytes)} of ${megabytes(now.bytesMax)}`,
+    ...describeMissing(now),
+  ];
+  // An idle gateway does not contact the log, so it cannot report that the log is reachable.
+  if (now.failingSince === null) lines.push('Log:          no delivery failure detected');
+  else
+    lines.push(`Log:          unavailable since ${new Date(now.failingSince).toISOString()}: ${now.trouble}`);
+  return lines.join('\n');
+}
+
+/** One line for each reason why accepted events are not in the log as they were sent. */
+function describeMissing(now: z.output<typeof statusResponse>): string[] {
+  const lines = [];
+  if (now.lostAt !== null)
+    lines.push(
+      `Lost:         released events were missing from the log at ${new Date(now.lostAt).toISOString()}`,
+    );
+  if (now.refused > 0) lines.push(`Rejected:     ${now.refused}; see refused.ndjson in the spool`);
+  if (now.alerts > 0) lines.push(`Alerts:       ${now.alerts} receipts had a wrong time`);
+  return lines;
+}
+
+function megabytes(bytes: number): string {
+  return `${(bytes / MEGABYTE).toFixed(1)} MB`;
+}
+
+export function addGateway(main: Argv, context: ProcessContext): Argv {
+  return main.command(
+    'gateway',
+    'Run a sidecar that spools events and delivers each exactly once',
+    (argv) => {
+      addCommand(argv, status, context);
+      addCommand(argv, drain, context);
+      addCommand(argv, ranges, context);
+      return argv.command('$0', 'Run a gateway', build, serve);
+    },
+  );
+}
+
+function build(command: Argv) {
+  return withSettings(command, options)
+    .example('$0 gateway --to http://10.0.0.1:8800 -k "$KEY"', 'applications send to http://127.0.0.1:9000')
+    .example(
+      'curl -d \'{"event":"hello"}\' -H "Content-Type: application/json" http://127.0.0.1:9000/events',
+      'add an event and get a receipt',
+    );
+}
+
+async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> {
+  hardenProcess('qed gateway');
+  const logger = createLogger(flags.log);
+  const key = flags['api-key'];
+  const wanted = readListen(flags.listen, key !== undefined);
+  const to = readUrls(
+    flags.to ?? process.env['NODE_URLS'] ?? 'http://127.0.0.1:8800',
+    flags.to ? '--to' : 'NODE_URLS',
+  );
+  if (to.length === 0) throw usage('NODE_URLS is empty');
+  const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
+  if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
+  const log = flags.vkey === undefined ? undefined : readVkey(flags.vkey);
+  const policy = readPolicy(flags.policy, '--policy');
+  if (policy && !log) throw usage('--policy needs --vkey');
+  if (log) checkCovers(policy, log);
+  const { createGateway } = await import('../../src/gateway/gateway.ts');
+  const { buildGatewayApi } = await import('../../src/gateway/api.ts');
+  let fail = (_error: QedError): void => undefined;
+  const failed = new Promise<QedError>((resolve) => (fail = resolve));
+  const gateway = await createGateway({
+    to,
+    spool: flags.spool ?? `./qed-gateway-${wanted.address.port}`,
+    range,
+    apiKey: key,
+    tenant: flags.tenant,
+    sendEvents: flags['send-events'],
+    abandonRange: flags['abandon-range'],
+    trust: log && { log, policy },
+    ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
+    bytesMax: flags['spool-max'] * MEGABYTE,
+    onEvent(event) {
+      const [level, text] = describeEvent(event);
+      logger[level](text);
+      if (event.kind === 'failed') fail(event.error);
+    },
+  });
+  // Applications may send a bound key with or without its tenant suffix.
+  const keys = key === undefined ? [] : [singleKey(key), singleKey(parseBoundCredential(key).secret)];
+  const app = await buildGatewayApi(gateway, { access: () => ({ keys, readsNeedKey: false }), logger });
+  try {
+    const address = formatAddress(await listen(app, wanted));
+    console.log(`${software} takes events for ${to.join(', ')} at http://${address}`);
+    const failure = await Promise.race([waitForShutdown(), gateway.drained, failed]);
+    if (failure) process.exitCode = EXIT_FAILED;
+  } finally {
+    await app.close();
+    await gateway.close();
+  }
+}
+
+/** A port alone means all interfaces only if there is a key. */
+function readListen(text: string, hasKey: boolean): ListenConfig {
+  const given = parseAddress(text, '--listen');
+  const address = given.host === undefined && !hasKey ? { ...given, host: '127.0.0.1' } : given;
+  if (hasKey || isLoopback(address)) return { address, flag: '--listen', allowPortFallback: false };
+  throw usage('--listen: a non-loopback address requires an API key', {
+    hint: "Set --api-key to the log's API key. Applications must send the same key.",
+  });
+}
+
+function readRange(text: string): number | undefined {
+  if (text === 'auto') return undefined;
+  if (/^[0-9]{1,5}$/.test(text) && Number(text) <= RANGE_MAX) return Number(text);
+  throw usage(`--range: neither auto nor a number from 0 to ${RANGE_MAX}`);
+}
+
+function describeEvent(event: GatewayEvent): readonly ['info' | 'warn' | 'error', string] {
+  switch (event.kind) {
+    case 'claimed':
+      return ['info', `claimed range ${event.range}: find the events with --label gateway:${event.range}`];
+    case 'left':
+      return ['error', `abandoned range ${event.range}: ${event.why}; continuing with a new range`];
+    case 'alert':
+      return ['error', [event.error.message, event.error.hint].filter(Boolean).join('. ')];
+    case 'rollback':
+      return ['error', `the log was restored or forked: ${event.error.message}`];
+    case 'rewound':
+      return ['warn', `the log is missing ${event.count} events from offset ${event.offset}; redelivering`];
+    case 'lost':
+      return [
+        'error',
+        `the log is missing events before offset ${event.offset} that are no longer in the spool`,
+      ];
+    case 'refused':
+      return [
+        'error',
+        `cannot deliver event ${event.offset}: ${event.error.message}. It is in refused.ndjson`,
+      ];
+    case 'delivery-failed':
+      return ['warn', `events are spooled but cannot be delivered: ${String(event.error)}`];
+    case 'recovered':
+      return ['info', 'delivery resumed'];
+    case 'failed':
+      return ['error', `cannot write the spool, no longer accepting events: ${event.error.message}`];
+  }
+}

@@ -1,0 +1,253 @@
+// qed key: manages logged API keys. The key of a tenant is derived here, from the proven secret.
+import { type Argv } from 'yargs';
+import { z } from 'zod';
+import { QedError } from '../../src/base/errors.ts';
+import { formatBoundCredential } from '../../src/client/bound-credential.ts';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
+import { get, postJson } from '../../src/client/session.ts';
+import { readCredential } from '../../src/client/tenants.ts';
+import { equalBytes } from '../../src/crypto/encoding.ts';
+import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { credentialEvent, type CredentialChange } from '../../src/protocol/system-events/credential.ts';
+import { SCOPES } from '../../src/protocol/system-events/log-view.ts';
+import { isTenantName } from '../../src/protocol/tenant.ts';
+import { addCommand, print, type Command } from '../cli/command.ts';
+import { splitList, usage } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { formatTable } from '../cli/table.ts';
+import { submitChange } from '../client/admin-change.ts';
+import { sendAdminRequest } from '../client/admin-request.ts';
+import { checkGivenTrust, connect, connectionOptions, type ConnectionFlags } from '../client/connect.ts';
+import { parseResponse, printUnverified } from '../cli/admin.ts';
+
+const nameOption = { type: 'string', describe: 'Name of the key' } as const;
+const withName = (command: Argv) => command.positional('name', nameOption);
+
+const namedOptions = { name: { ...nameOption, demandOption: true }, ...connectionOptions } as const;
+const createOptions = {
+  scope: {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    demandOption: true,
+    describe: `Scopes, comma-separated: ${SCOPES.join(', ')}`,
+  },
+  tenant: { type: 'string', describe: 'Bind the key to this tenant', defaultDescription: 'all tenants' },
+  ...namedOptions,
+} as const;
+const rotateOptions = {
+  tenant: {
+    type: 'string',
+    describe: 'Tenant that the key must be bound to',
+    defaultDescription: 'as logged',
+  },
+  ...namedOptions,
+} as const;
+const confirmOptions = { name: nameOption, ...connectionOptions } as const;
+
+const changed = z.looseObject({ version: z.int() });
+/** A suffix from the server would choose the tenant key. */
+const issued = changed.extend({ key: z.string().regex(/^qed_[\w-]{43}$/) });
+const listed = z.object({
+  keys: z.array(
+    z.object({
+      name: z.string(),
+      scopes: z.array(z.string()),
+      tenant: z.string().refine(isTenantName).nullable(),
+      status: z.string(),
+    }),
+  ),
+});
+
+const create: Command<typeof createOptions> = {
+  command: 'create <name>',
+  describe: 'Create a key, and print it once',
+  options: createOptions,
+  positional: withName,
+  examples: [
+    ['$0 key create backend --scope append', 'write for any tenant'],
+    ['$0 key create acme-app --tenant acme --scope append,read', 'write and read for one tenant'],
+  ],
+  async run(flags, context) {
+    const { name, tenant } = flags;
+    const scopes = flags.scope.flatMap((list) => splitList(list));
+    if (!z.array(z.enum(SCOPES)).min(1).safeParse(scopes).success)
+      throw usage(`--scope: expected some of ${SCOPES.join(', ')}`);
+    await issue(
+      flags,
+      context,
+      postJson('/keys', { name, scopes, tenant }),
+      (logged) =>
+        logged.action === 'create' &&
+        logged.tenant === (tenant ?? null) &&
+        SCOPES.every((scope) => logged.scopes.includes(scope) === scopes.includes(scope)),
+    );
+  },
+};
+
+const list: Command<typeof connectionOptions> = {
+  command: 'list',
+  describe: 'List logged keys, as the server reports them',
+  options: connectionOptions,
+  examples: [['$0 key list', 'names, scopes and tenants']],
+  async run(flags, context) {
+    context.hideArguments('qed key');
+    await checkGivenTrust(flags, context);
+    const keys = await fetchKeys(flags, context);
+    const rows = keys.map(({ name, scopes, tenant, status }) => [
+      name,
+      scopes.join(','),
+      tenant ?? '-',
+      status,
+    ]);
+    printUnverified(
+      context,
+      flags.json,
+      { keys },
+      formatTable([['NAME', 'SCOPES', 'TENANT', 'STATUS'], ...rows]),
+    );
+  },
+};
+
+const rotate: Command<typeof rotateOptions> = {
+  command: 'rotate <name>',
+  describe: 'Replace the secret of a key, and print it once',
+  options: rotateOptions,
+  positional: withName,
+  examples: [['$0 key rotate acme-app', 'the old secret and its tokens stop working']],
+  async run(flags, context) {
+    const found = await findCreation(flags, context);
+    if (flags.tenant !== undefined && flags.tenant !== found.tenant)
+      throw usage(`--tenant: ${flags.name} is not bound to ${flags.tenant}`);
+    await issue(
+      { ...flags, tenant: found.tenant ?? undefined },
+      context,
+      change(flags.name, 'rotate'),
+      ({ action }) => action === 'rotate',
+    );
+  },
+};
+
+const revoke: Command<typeof namedOptions> = {
+  command: 'revoke <name>',
+  describe: 'Revoke a key and its tokens',
+  options: namedOptions,
+  positional: withName,
+  examples: [['$0 key revoke acme-app', 'the name cannot be used again']],
+  async run(flags, context) {
+    await setStatus(flags, context, 'revoke', change(flags.name, 'revoke'), `Revoked ${flags.name}`);
+  },
+};
+
+const confirm: Command<typeof confirmOptions> = {
+  command: 'confirm [name]',
+  describe: 'Reactivate keys that a restore suspended',
+  options: confirmOptions,
+  positional: withName,
+  examples: [['$0 key confirm', 'all suspended keys; needs a local admin key']],
+  async run(flags, context) {
+    const { name } = flags;
+    const summary = `Confirmed ${name ?? 'all suspended keys'}`;
+    await setStatus(flags, context, 'confirm', postJson('/keys/confirm', { name }), summary);
+  },
+};
+
+const change = (name: string, action: string): ApiRequest =>
+  postJson(`/keys/${encodeURIComponent(name)}/${action}`, {});
+
+async function fetchKeys(flags: ConnectionFlags, context: ProcessContext) {
+  return parseResponse(listed, await send(flags, context, { ...get('/keys'), linearizable: true })).keys;
+}
+
+/** The list of keys is unsigned, and a false tenant in it would disclose that tenant's key. */
+async function findCreation(
+  flags: ConnectionFlags & { readonly name: string },
+  context: ProcessContext,
+): Promise<CredentialChange> {
+  context.hideArguments('qed key');
+  const { secret } = readCredential(flags['api-key'], undefined);
+  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+  try {
+    for await (const { event } of client.find('qed:credential', { linearizable: true })) {
+      const logged = event && credentialEvent.decode(event);
+      if (logged?.action === 'create' && logged.name === flags.name) return logged;
+    }
+  } finally {
+    await close();
+  }
+  throw new QedError('not-found', `there is no logged key ${flags.name}`);
+}
+
+function send(
+  flags: ConnectionFlags,
+  context: ProcessContext,
+  request: ApiRequest,
+  query = '',
+): Promise<unknown> {
+  context.hideArguments('qed key');
+  return sendAdminRequest(flags, context, { ...request, path: request.path + query });
+}
+
+async function setStatus(
+  flags: ConnectionFlags & { readonly name: string | undefined },
+  context: ProcessContext,
+  action: 'revoke' | 'confirm',
+  request: ApiRequest,
+  summary: string,
+): Promise<void> {
+  context.hideArguments('qed key');
+  const { json, text, exitCode } = await submitChange(flags, context, {
+    type: credentialEvent,
+    send: async (query) => parseResponse(changed, await send(flags, context, request, query)),
+    matches: (logged) => logged.action === action && logged.name === (flags.name ?? null),
+  });
+  print(context, flags.json, json, `${summary}; logged as event ${json.version}.\n${text}`);
+  context.exit(exitCode);
+}
+
+async function issue(
+  flags: ConnectionFlags & { readonly name: string },
+  context: ProcessContext,
+  request: ApiRequest,
+  isRequested: (logged: CredentialChange) => boolean,
+): Promise<void> {
+  const { name, tenant } = flags;
+  context.hideArguments('qed key');
+  const { json, text, exitCode } = await submitChange(flags, context, {
+    type: credentialEvent,
+    async send(query, client) {
+      const { key: secret, version } = parseResponse(issued, await send(flags, context, request, query));
+      if (tenant === undefined) return { key: secret, secret, version };
+      const tenantKey = await client.tenantKey(tenant).catch((error: unknown) => {
+        context.err(
+          `The key is logged, but its tenant key is not verified. Retry with qed key rotate ${name}.`,
+        );
+        throw error;
+      });
+      return { key: formatBoundCredential(secret, tenantKey), secret, version };
+    },
+    matches: (logged, { secret }) =>
+      isRequested(logged) && logged.name === name && equalBytes(logged.keyHash!, nativeDigest(secret)),
+    confirmed: ['key', 'secret'],
+    nextKey: ({ secret }) => secret,
+  });
+  // Printed even if unverified: after a rotation, it may be the only admin key.
+  const { secret: _, ...result } = json;
+  print(context, flags.json, { name, tenant: tenant ?? null, ...result }, json.key);
+  const owner = tenant === undefined ? 'all tenants' : `tenant ${tenant}`;
+  if (!flags.json)
+    context.err(
+      `Key ${name} for ${owner} is logged as event ${json.version}. It is not shown again.\n${text}`,
+    );
+  context.exit(exitCode);
+}
+
+export function addKey(main: Argv, context: ProcessContext): Argv {
+  return main.command('key', 'Create, list, rotate or revoke API keys', (command) => {
+    addCommand(command, create, context);
+    addCommand(command, list, context);
+    addCommand(command, rotate, context);
+    addCommand(command, revoke, context);
+    return addCommand(command, confirm, context).demandCommand(1);
+  });
+}

@@ -1,0 +1,37 @@
+// qed lab: a cluster whose members run in the tabs of browsers, for learning.
+import { QedError } from '../../src/base/errors.ts';
+import { commandAdder, type Command } from '../cli/command.ts';
+import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
+import { software } from '../version/version.ts';
+
+const options = {
+  'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: '127.0.0.1:8080' },
+  ...logOption,
+} as const;
+
+const lab: Command<typeof options> = {
+  command: 'lab',
+  describe: 'Run an interactive teaching cluster in browser tabs',
+  options,
+  examples: [
+    ['$0 lab', 'then open http://localhost:8080/ and follow the page'],
+    ['$0 lab --http-addr :8080', 'for members on several computers'],
+  ],
+  async run(flags, context) {
+    const wanted = readListenAddress('--http-addr', flags['http-addr'], 8080);
+    const { formatAddress, isLoopback, listen, ownHost, reachableHost } =
+      await import('../../src/http/listen.ts');
+    const { buildLab, readLab } = await import('./serve.ts');
+    const pages = readLab();
+    if (!pages)
+      throw new QedError('not-found', 'the pages of the lab were not built', { hint: 'Run npm run build.' });
+    const app = await buildLab({ pages, logger: createLogger(flags.log) });
+    const address = await listen(app, wanted);
+    const host = isLoopback(address) ? 'localhost' : reachableHost(address, ownHost());
+    context.out(`${software} serves the lab at http://${formatAddress({ ...address, host })}/`);
+    await waitForShutdown();
+    await app.close();
+  },
+};
+
+export const addLab = commandAdder(lab);

@@ -1,0 +1,157 @@
+// What the qed member commands send and print, and their exit codes. The server
+// of these tests records the requests.
+import Fastify, { type FastifyInstance } from 'fastify';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { checkPolicy, parsePolicy, thresholdPolicy } from '../../src/crypto/policy.ts';
+import { createLogSigner } from '../../src/crypto/signer.ts';
+import { singleKey } from '../../src/http/auth.ts';
+import { startServer } from '../../src/server/server.ts';
+import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
+import { keyOfSeed, witness } from '../../testutils/fixtures/signed-log.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { found } from '../../testutils/fixtures/wait-until.ts';
+import { addMember } from './member.ts';
+import { serverOptions } from '../../testutils/fixtures/servers.ts';
+
+const log = createLogSigner('example.org/log', keyOfSeed(1));
+const cosigners = ['a', 'b', 'longer-name'].map((nodeId, at) =>
+  witness(40 + at, `example.org/log/${nodeId}`),
+);
+const member = (nodeId: string, more: Record<string, unknown>) => ({
+  nodeId,
+  nodeKey: encodeHex(
+    cosigners.find(({ verifier }) => verifier.name.endsWith(`/${nodeId}`))!.verifier.publicKey,
+  ),
+  raftAddr: `${nodeId}:8500`,
+  httpAddr: `${nodeId}:8800`,
+  mgmtAddr: `${nodeId}:8700`,
+  isVoter: true,
+  isLeader: false,
+  roundTripMs: null,
+  matchIndex: null,
+  ...more,
+});
+const cluster = {
+  nodeId: 'a',
+  leaderId: 'a',
+  term: 3,
+  committedIndex: 120,
+  version: 99,
+  members: [
+    member('a', { isLeader: true, matchIndex: 120, eventsBehind: 0 }),
+    member('b', { roundTripMs: 1.23, matchIndex: 119, eventsBehind: 500 }),
+    member('longer-name', { isVoter: false }),
+  ],
+};
+
+let server: FastifyInstance;
+let address = '';
+const requested: unknown[] = [];
+beforeAll(async () => {
+  server = Fastify();
+  server.addHook('preHandler', (request, _reply, done) => {
+    requested.push([request.method, request.url, request.headers['api-key'], request.body]);
+    done();
+  });
+  server.get('/members', () => cluster);
+  server.get('/info', () => ({ origin: log.verifier.name, vkey: log.vkey }));
+  server.post('/leave', () => ({ left: 'b' }));
+  server.post('/transfer-leadership', (_request, reply) =>
+    reply.code(404).send({ code: 'not-found', message: 'there is no member x', hint: 'Members are a, b.' }),
+  );
+  address = (await server.listen({ host: '127.0.0.1', port: 0 })).replace('http://', '');
+});
+afterAll(() => server.close());
+beforeEach(() => requested.splice(0));
+
+const run = (...args: string[]): Promise<RunResult> => runCommand(addMember, ['member', ...args]);
+
+it('prints a table from the first reachable endpoint', async () => {
+  const { out, exitCode } = await run('list', '-k', 'key', '--mgmt-endpoint', `127.0.0.1:1,${address}`);
+  expect(exitCode).toBe(0);
+  expect(out.split('\n')).toEqual([
+    'NODE         ROLE      RAFT              HTTP              MANAGEMENT        ROUND TRIP   EVENTS BEHIND',
+    'a            leader    a:8500            a:8800            a:8700            self         0',
+    'b            follower  b:8500            b:8800            b:8700            1.2 ms       500',
+    'longer-name  learner   longer-name:8500  longer-name:8800  longer-name:8700  unreachable  unknown',
+    'a cannot reach longer-name. Restart any stopped nodes.',
+    '',
+  ]);
+  expect(requested).toEqual([['GET', '/members', 'key', undefined]]);
+});
+
+it('warns that a leaderless cluster cannot accept events', async () => {
+  const response = { ...cluster, leaderId: null, members: [member('a', {}), member('b', {})] };
+  const lost = Fastify();
+  lost.get('/members', () => response);
+  const { out } = await run('list', '--mgmt-endpoint', await lost.listen({ host: '127.0.0.1', port: 0 }));
+  await lost.close();
+  expect(out).toContain(
+    '\na cannot reach b. Restart any stopped nodes.\nNo leader: appends are unavailable until',
+  );
+});
+
+it('prints JSON', async () => {
+  const { out } = await run('list', '--mgmt-endpoint', `http://${address}`, '--json');
+  expect(JSON.parse(out)).toMatchObject({ leaderId: 'a', members: [{ nodeId: 'a' }, {}, {}] });
+});
+
+describe('the policy for a cluster', () => {
+  const policyOf = async (...more: string[]) =>
+    parsePolicy((await run('policy', '--mgmt-endpoint', address, ...more)).out);
+  const voters = cosigners.slice(0, 2).map(({ verifier }) => verifier);
+  const logs = [{ verifier: log.verifier, url: undefined }];
+
+  it('requires enough voters to tolerate one malicious node, or the given number', async () => {
+    expect(await policyOf()).toEqual({ ...thresholdPolicy(voters, 2), logs });
+    expect(await policyOf('--max-faulty', '0')).toEqual({ ...thresholdPolicy(voters, 2), logs });
+    expect(await run('policy', '--mgmt-endpoint', address, '--max-faulty', '2')).toMatchObject({
+      exitCode: 64,
+    });
+  });
+
+  it('is satisfied by a published checkpoint', () =>
+    withTempDir(async (path) => {
+      const node = await startServer(
+        serverOptions(path, {
+          access: () => ({ keys: [singleKey('key')], readsNeedKey: false }),
+        }),
+      );
+      try {
+        const { httpAddr, mgmtAddr } = node.addresses;
+        const { out } = await run('policy', '-k', 'key', '--mgmt-endpoint', mgmtAddr!);
+        const headers = { 'api-key': 'key' };
+        await fetch(`http://${httpAddr}/add`, { method: 'POST', headers, body: 'an event' });
+        const note = await found('something is published', async () => {
+          const response = await fetch(`http://${httpAddr}/checkpoint`);
+          return response.ok ? response.text() : undefined;
+        });
+        expect(checkPolicy(note, parsePolicy(out)).cosignatures).toHaveLength(1);
+      } finally {
+        await node.close(0);
+      }
+    }));
+});
+
+it('sends the node ID and reports rejections', async () => {
+  expect(await run('remove', 'b', '-k', 'key', '--mgmt-endpoint', address)).toMatchObject({ exitCode: 0 });
+  expect(await run('remove', '--mgmt-endpoint', address)).toMatchObject({ exitCode: 0 });
+  expect(await run('remove', '--mgmt-endpoint', `127.0.0.1:1,${address}`)).toMatchObject({ exitCode: 64 });
+  const rejected = await run('transfer-leadership', 'x', '--mgmt-endpoint', address);
+  expect(rejected.exitCode).toBe(2);
+  expect(rejected.err).toContain('there is no member x (not-found)');
+  expect(rejected.err).toContain('Members are a, b.');
+  expect(requested).toEqual([
+    ['POST', '/leave', 'key', { nodeId: 'b' }],
+    ['POST', '/leave', undefined, {}],
+    ['POST', '/transfer-leadership', undefined, { nodeId: 'x' }],
+  ]);
+});
+
+it('distinguishes usage errors from unreachable nodes', async () => {
+  expect(await run('list', '--mgmt-endpoint', 'nonsense')).toMatchObject({ exitCode: 64 });
+  expect(await run('list', '--mgmt-endpoint', '127.0.0.1:1')).toMatchObject({ exitCode: 2 });
+  expect(await run('list', '--mgmt-endpoint', address, '--tls-ca', '/nowhere')).toMatchObject({
+    exitCode: 64,
+  });
+});

@@ -1,0 +1,43 @@
+// qed notifierstore: the demo store for snapshots and alerts, in memory.
+import { type Argv } from 'yargs';
+import { readCount, readVkey } from '../cli/flags.ts';
+import { withSettings } from '../cli/settings.ts';
+import { runStore, serveOptions } from '../store/store.ts';
+
+const options = {
+  ...serveOptions,
+  vkey: { type: 'string', describe: 'Accept only snapshots signed by this vkey or key file' },
+  'snapshots-max': {
+    type: 'number',
+    default: 100_000,
+    describe: 'Snapshots to retain; the oldest are evicted',
+  },
+  'alerts-max': {
+    type: 'number',
+    default: 10_000,
+    describe: 'Latest alerts to retain, besides the first 32 proofs of tampering',
+  },
+} as const;
+
+function build(command: Argv) {
+  return withSettings(command, options)
+    .example('$0 notifierstore', 'for demos; data is lost on exit')
+    .epilogue('For production use qed store, which is persistent and always verifies signatures.');
+}
+
+export function addNotifierstore(main: Argv): Argv {
+  return main.command(
+    'notifierstore',
+    'Run a demo store for snapshots and alerts, in memory',
+    build,
+    async (flags) => {
+      const { openMemoryStore } = await import('../../src/storage/memory.ts');
+      await runStore(flags, 'memory', {
+        store: openMemoryStore(),
+        trust: flags.vkey === undefined ? undefined : { log: readVkey(flags.vkey) },
+        snapshotsMax: readCount(flags.snapshotsMax, '--snapshots-max'),
+        alertsMax: readCount(flags.alertsMax, '--alerts-max'),
+      });
+    },
+  );
+}

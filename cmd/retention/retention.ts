@@ -1,0 +1,160 @@
+// qed retention set and show: manage the lifetime, minimum age and legal hold of payloads.
+import { type Argv } from 'yargs';
+import { z } from 'zod';
+import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
+import { readWholeCredential } from '../../src/client/tenants.ts';
+import { retentionEvent } from '../../src/protocol/system-events/retention.ts';
+import { readPolicies } from './retention-policies.ts';
+import { addCommand, print, type Command } from '../cli/command.ts';
+import { usage, parseDuration, UNIT_MS } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { formatTable } from '../cli/table.ts';
+import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
+import { connect, connectionOptions } from '../client/connect.ts';
+import { apiRequest, parseResponse, withExitCodes } from '../cli/admin.ts';
+
+const tenantOption = {
+  type: 'string',
+  describe: 'Name of the tenant',
+  defaultDescription: 'the default tenant',
+} as const;
+
+const setOptions = {
+  lifetime: { type: 'string', describe: 'Time after which new payloads expire, such as 365d, or "forever"' },
+  'minimum-age': {
+    type: 'string',
+    describe: 'Earliest erasure or expiry, such as 90d, or 0; a lower value applies after seven days',
+  },
+  hold: { type: 'boolean', describe: 'Suspend erasure and deletion; lift with --no-hold' },
+  tenant: tenantOption,
+  ...changeOptions,
+} as const;
+export const showOptions = { ...connectionOptions, tenant: tenantOption } as const;
+
+const policySchema = z.object({ lifetimeMs: z.int(), minimumAgeMs: z.int(), hold: z.boolean() });
+const NO_POLICY = { lifetimeMs: 0, minimumAgeMs: 0, hold: false };
+const setResponse = z.looseObject({
+  version: z.int(),
+  policy: policySchema,
+  unaffectedTenants: z.array(z.string()),
+});
+
+const set: Command<typeof setOptions> = {
+  command: 'set',
+  describe: 'Log a retention policy; omitted settings keep their values',
+  options: setOptions,
+  positional: withExitCodes,
+  examples: [
+    ['$0 retention set --lifetime 365d --minimum-age 90d -k "$KEY"', 'store new payloads for a year'],
+    ['$0 retention set --hold -k "$KEY"', 'place a legal hold'],
+  ],
+  async run(flags, context) {
+    const change = {
+      lifetimeMs: readDuration(flags.lifetime, '--lifetime', 'forever'),
+      minimumAgeMs: readDuration(flags['minimum-age'], '--minimum-age', '0'),
+      hold: flags.hold,
+    };
+    if (Object.values(change).every((value) => value === undefined))
+      throw usage('specify --lifetime, --minimum-age, --hold or --no-hold');
+    context.hideArguments('qed retention');
+    const { response, json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
+      type: retentionEvent,
+      tenant: flags.tenant,
+      send: async (query) =>
+        parseResponse(
+          setResponse,
+          await apiRequest(flags, context, `/retention${query}`, { ...change, tenant: flags.tenant }),
+        ),
+      confirmed: ['policy'],
+      async matches(logged, { policy, version }, client) {
+        // Omitted settings are compared too, because a proxy could add them to the request.
+        const { history, verdict } = await readPolicies(client, flags.tenant, context.now());
+        const previous = history.findLast((one) => one.version < version) ?? NO_POLICY;
+        return (
+          verdict.status === 'verified' &&
+          policySchema
+            .keyof()
+            .options.every(
+              (name) => logged[name] === policy[name] && logged[name] === (change[name] ?? previous[name]),
+            )
+        );
+      },
+    });
+    const { version, policy, unaffectedTenants } = response;
+    const lines = [
+      `Logged as event ${version}: ${formatPolicy(policy)}.`,
+      'Earlier events keep their expiry, and a lower minimum age applies after seven days.',
+    ];
+    if (unaffectedTenants.length > 0)
+      lines.push(
+        `The node reports that it skips tenants with their own policy: ${unaffectedTenants.join(', ')}`,
+      );
+    print(context, flags.json, json, [...lines, text].join('\n'));
+    context.exit(exitCode);
+  },
+};
+
+const show: Command<typeof showOptions> = {
+  command: 'show',
+  describe: 'Show and verify the retention policy and its history',
+  options: showOptions,
+  positional: withExitCodes,
+  examples: [['$0 retention show --vkey log_key.pem.pub -k "$KEY"', 'needs the scope read']],
+  async run(flags, context) {
+    context.hideArguments('qed retention show');
+    // The client has no tenant, because the policies of the default tenant are needed too.
+    const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
+    const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+    const result = await readPolicies(client, tenant, context.now()).finally(close);
+    const { policy, minimumAgeInForceMs, history, verdict } = result;
+    const rows = history.map((one) => [
+      `${one.version}`,
+      new Date(one.time).toISOString(),
+      one.tenant ?? '-',
+      one.writer ?? '',
+      formatPolicy(one),
+    ]);
+    const lines = [
+      `Policy: ${policy ? formatPolicy(policy) : 'none; payloads are stored until they are erased'}`,
+    ];
+    if (minimumAgeInForceMs > (policy?.minimumAgeMs ?? 0))
+      lines.push(`An earlier minimum age of ${formatDuration(minimumAgeInForceMs, '0')} still applies.`);
+    if (rows.length > 0)
+      lines.push('', formatTable([['VERSION', 'TIME', 'TENANT', 'WRITER', 'POLICY'], ...rows]));
+    const verified = verdict.status === 'verified';
+    lines.push(...verdictLines(verdict));
+    print(context, flags.json, { verified, ...result }, lines.join('\n'));
+    if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);
+  },
+};
+
+export function verdictLines({ status, checks }: Verdict): string[] {
+  const open = checks.filter((check) => check.status !== 'verified').map(({ message }) => `  ${message}`);
+  return ['', `Verify: ${status === 'verified' ? 'OK' : status}`, ...open];
+}
+
+/** Only the word `zero` yields 0, which a lifetime uses for "never expires". */
+function readDuration(text: string | undefined, flag: string, zero: string): number | undefined {
+  if (text === undefined) return undefined;
+  if (text === zero) return 0;
+  const ms = parseDuration(text);
+  if (ms !== undefined) return ms;
+  throw usage(`${flag}: ${JSON.stringify(text)} is not a duration`, {
+    hint: `Example: 365d, 12h, 30m, 90s or ${zero}.`,
+  });
+}
+
+function formatDuration(ms: number, zero: string): string {
+  const [unit, unitMs] = [...UNIT_MS].find(([, size]) => ms % size === 0) ?? ['ms', 1];
+  return ms === 0 ? zero : `${ms / unitMs}${unit}`;
+}
+
+function formatPolicy({ lifetimeMs, minimumAgeMs, hold }: z.output<typeof policySchema>): string {
+  return `lifetime ${formatDuration(lifetimeMs, 'forever')}, minimum age ${formatDuration(minimumAgeMs, '0')}, ${hold ? 'on hold' : 'no hold'}`;
+}
+
+export function addRetention(main: Argv, context: ProcessContext): Argv {
+  return main.command('retention', 'Set or show how long payloads are stored', (command) =>
+    addCommand(addCommand(command, set, context), show, context).demandCommand(1),
+  );
+}

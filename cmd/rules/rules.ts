@@ -1,0 +1,183 @@
+// qed rules set, show and test: manage the rules that derive labels from payloads.
+import { isDeepStrictEqual } from 'node:util';
+import { type Argv, type InferredOptionTypes } from 'yargs';
+import { z } from 'zod';
+import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { postJson } from '../../src/client/session.ts';
+import { readWholeCredential } from '../../src/client/tenants.ts';
+import { PRESET_NAMES, PRESETS } from '../../src/features/label-rules/presets.ts';
+import { previewRules } from '../../src/features/label-rules/preview.ts';
+import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
+import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
+import { readRecords } from '../client/import/read-records.ts';
+import { readSettingHistory } from '../client/setting-history.ts';
+import { addCommand, print, type Command } from '../cli/command.ts';
+import { usage } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { formatTable } from '../cli/table.ts';
+import { submitChange } from '../client/admin-change.ts';
+import { sendAdminRequest } from '../client/admin-request.ts';
+import { connect } from '../client/connect.ts';
+import { parseResponse, withExitCodes } from '../cli/admin.ts';
+import { showOptions, verdictLines } from '../retention/retention.ts';
+
+const ruleOptions = {
+  rule: { type: 'string', array: true, describe: 'NAME=POINTER: label each value at a JSON Pointer' },
+  date: {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    describe: 'NAME=POINTER: label the UTC month and day of an RFC 3339 field',
+  },
+  preset: {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    choices: PRESET_NAMES,
+    describe: 'Include the rules for a log format',
+  },
+} as const;
+const setOptions = {
+  ...ruleOptions,
+  none: { type: 'boolean', default: false, describe: 'Remove all rules' },
+  ...showOptions,
+} as const;
+const testOptions = {
+  file: { type: 'string', demandOption: true, describe: 'Records in any format of qed client import' },
+  ...ruleOptions,
+  ...showOptions,
+} as const;
+
+const setResponse = z.looseObject({ version: z.int(), unaffectedTenants: z.array(z.string()) });
+
+const set: Command<typeof setOptions> = {
+  command: 'set [rule..]',
+  describe: 'Replace the label rules for later events',
+  options: setOptions,
+  positional: withExitCodes,
+  examples: [
+    ['$0 rules set actor=/user/name --date date=/time', 'yields actor:alice and date:2026-03-01'],
+    ['$0 rules set --preset cloudtrail --tenant acme', 'for one tenant'],
+  ],
+  async run(flags, context) {
+    const rules = readRules(flags);
+    if (flags.none !== (rules.length === 0))
+      throw usage('specify either rules (NAME=POINTER, --date, --preset) or --none');
+    context.hideArguments('qed rules');
+    const body = { rules, tenant: flags.tenant };
+    const { response, json, text, exitCode } = await submitChange(flags, context, {
+      type: rulesEvent,
+      tenant: flags.tenant,
+      send: async (query) =>
+        parseResponse(setResponse, await sendAdminRequest(flags, context, postJson(`/rules${query}`, body))),
+      matches: (logged) => isDeepStrictEqual(logged.rules, rules),
+    });
+    const { version, unaffectedTenants } = response;
+    const lines = [
+      `Logged as event ${version}: ${formatRules(rules)}`,
+      'This replaces the previous rules. Earlier events keep their labels.',
+    ];
+    if (unaffectedTenants.length > 0)
+      lines.push(
+        `The node reports that it skips tenants with their own rules: ${unaffectedTenants.join(', ')}`,
+      );
+    print(context, flags.json, json, [...lines, text].join('\n'));
+    context.exit(exitCode);
+  },
+};
+
+const show: Command<typeof showOptions> = {
+  command: 'show',
+  describe: 'Show and verify the label rules and their history',
+  options: showOptions,
+  positional: withExitCodes,
+  examples: [['$0 rules show --vkey log_key.pem.pub -k "$KEY"', 'needs the scope read']],
+  async run(flags, context) {
+    const result = await fetchRules(flags, context);
+    const rows = result.history.map(({ version, time, tenant, writer, rules }) => [
+      `${version}`,
+      new Date(time).toISOString(),
+      tenant ?? '-',
+      writer ?? '',
+      formatRules(rules),
+    ]);
+    const lines = [`Rules: ${formatRules(result.rules)}`];
+    if (rows.length > 0)
+      lines.push('', formatTable([['VERSION', 'TIME', 'TENANT', 'WRITER', 'RULES'], ...rows]));
+    print(context, flags.json, result, [...lines, ...verdictLines(result.verdict)].join('\n'));
+  },
+};
+
+const test: Command<typeof testOptions> = {
+  command: 'test <file> [rule..]',
+  describe: "Preview the labels of a file: offline with the given rules, or with the log's",
+  options: testOptions,
+  examples: [['$0 rules test trail.json.gz --preset cloudtrail', 'appends nothing']],
+  async run(flags, context) {
+    const given = readRules(flags);
+    const logged = given.length > 0 ? undefined : await fetchRules(flags, context);
+    const rules = logged?.rules ?? given;
+    if (rules.length === 0) throw usage('the log has no rules: specify NAME=POINTER, --date or --preset');
+    const preview = await previewRules(rules, readRecords(flags.file));
+    const rows = preview.rules.map((rule) => [formatRules([rule]), `${rule.matched} of ${preview.records}`]);
+    const lines = [
+      ...preview.samples.map((labels, i) => `Record ${i + 1}: ${labels.map(quote).join(' ') || 'no labels'}`),
+      '',
+      formatTable([['RULE', 'MATCHING RECORDS'], ...rows]),
+      ...(logged ? verdictLines(logged.verdict) : []),
+    ];
+    print(context, flags.json, { ...preview, verdict: logged?.verdict }, lines.join('\n'));
+    for (const warning of preview.warnings) context.err(`qed: warning: ${escapeControls(warning)}`);
+  },
+};
+
+/** Also sets the exit code. */
+async function fetchRules(flags: InferredOptionTypes<typeof showOptions>, context: ProcessContext) {
+  context.hideArguments('qed rules');
+  // The client has no tenant, because the rules of the default tenant are needed too.
+  const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
+  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+  const { history, verdict } = await readSettingHistory(client, rulesEvent, tenant).finally(close);
+  if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);
+  return { verified: verdict.status === 'verified', rules: history.at(-1)?.rules ?? [], history, verdict };
+}
+
+function readRules({ preset = [], rule = [], date = [] }: InferredOptionTypes<typeof ruleOptions>) {
+  const rules = [
+    ...PRESET_NAMES.filter((name) => preset.includes(name)).flatMap((name) => PRESETS[name]),
+    ...rule.map((text) => parseRule(text, 'value')),
+    ...date.map((text) => parseRule(text, 'date')),
+  ];
+  if (rules.length > RULES_MAX) throw usage(`got ${rules.length} rules; the maximum is ${RULES_MAX}`);
+  return rules;
+}
+
+function parseRule(text: string, type: LabelRule['type']): LabelRule {
+  const [, name, pointer] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
+  if (isRuleName(name) && isPointer(pointer)) return { name, pointer, type };
+  throw usage(`invalid rule ${JSON.stringify(text)}`, {
+    hint: 'Write NAME=POINTER, such as actor=/user/name. The names "qed" and "gateway" are reserved.',
+  });
+}
+
+function formatRules(rules: readonly LabelRule[]): string {
+  const words = rules.map(
+    ({ name, pointer, type }) => (type === 'date' ? '--date ' : '') + quote(`${name}=${pointer}`),
+  );
+  return words.join(' ') || 'none';
+}
+
+function quote(text: string): string {
+  return /[\s"\p{C}]/u.test(text) ? escapeControls(JSON.stringify(text)) : text;
+}
+
+/** Payloads and logged pointers must not control the terminal. */
+function escapeControls(text: string): string {
+  return text.replaceAll(/\p{C}/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
+}
+
+export function addRules(main: Argv, context: ProcessContext): Argv {
+  return main.command('rules', 'Set, show or test the rules that derive labels', (command) =>
+    addCommand(addCommand(addCommand(command, set, context), show, context), test, context).demandCommand(1),
+  );
+}

@@ -1,0 +1,224 @@
+// qed start and qed rebuild: run a node until it is stopped.
+import { setFlagsFromString } from 'node:v8';
+import { type Logger } from 'pino';
+import { type Argv } from 'yargs';
+import { createLogger, hardenProcess, waitForShutdown } from '../cli/daemon.ts';
+import { withSettings } from '../cli/settings.ts';
+import {
+  readAccess,
+  readAllowedHosts,
+  readBootstrap,
+  readEmbedOrigins,
+  readGossip,
+  readHost,
+  readJoin,
+  readListeners,
+  readOrigins,
+  readRateLimit,
+  readTenantRateLimit,
+  readTls,
+  readTrace,
+  startOptions,
+  type StartFlags,
+  readNodeOptions,
+} from './flags.ts';
+import { formatBanner, logEvent, throttleEvents } from './log-messages.ts';
+import { software } from '../version/version.ts';
+
+/** Groups options in the help. Ungrouped options are listed first. */
+function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
+  return command
+    .group(
+      ['http-addr', 'mgmt-addr', 'metrics-addr', 'raft-addr', 'gossip-addr', 'advertise-host', 'console'],
+      'Addresses:',
+    )
+    .group(
+      [
+        'api-key',
+        'api-keys-file',
+        'denied-keys-file',
+        'key-grace',
+        'read-key-required',
+        'public-payloads',
+        'allow-unauthenticated',
+        'rate-limit',
+        'tenant-rate-limit',
+        'log-access',
+        'cors-origin',
+        'embed-origin',
+        'allowed-host',
+      ],
+      'Access control:',
+    )
+    .group(
+      [
+        'engine',
+        'etcd-endpoints',
+        'etcd-allow-http',
+        'etcd-prefix',
+        'etcd-user',
+        'etcd-password',
+        'etcd-ca',
+        'etcd-cert',
+        'etcd-key',
+      ],
+      'Engine:',
+    )
+    .group(['tls-cert', 'tls-key', 'tls-ca'], 'TLS:')
+    .group(['archive', 'archive-every', 'conditional-writes', 'bootstrap-from'], 'Archive:')
+    .group(
+      [
+        'join-addr',
+        'bootstrap-node',
+        'gossip-join-addr',
+        'witness-policy',
+        'witness-fail-open',
+        'drills',
+        'trace',
+      ],
+      'Cluster, agents and witnesses:',
+    );
+}
+
+function build(command: Argv) {
+  return inGroups(withSettings(command, startOptions))
+    .example('$0 start', 'a log in ./qed-data, for this machine only')
+    .example('$0 start -k "$KEY" --http-addr :8800', 'accept remote clients; requires an API key')
+    .example(
+      '$0 start -p /var/lib/qed -y ~/.ssh/qed_ed25519 --origin example.org/audit',
+      'use a custom origin and key',
+    )
+    .example(
+      'QED_API_KEY=… QED_LOG=warn $0 start --config qed.json',
+      'flags override variables, which override the file',
+    )
+    .example(
+      '$0 start -k "$KEY" -p data2 -y log_key.pem --http-addr :8802 --mgmt-addr :8702 --raft-addr :8502 --join-addr :8700',
+      'join a second node; restarts do not need --join-addr',
+    )
+    .example(
+      '$0 start -k "$KEY" -y log_key.pem --engine etcd --etcd-endpoints https://10.0.0.1:2379,https://10.0.0.2:2379',
+      'run on etcd; start the other nodes the same way',
+    )
+    .epilogue('Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR.');
+}
+
+function buildRebuild(command: Argv) {
+  return inGroups(withSettings(command, startOptions))
+    .example(
+      '$0 rebuild -k "$KEY" -p /var/lib/qed -y log_key.pem --join-addr 10.0.0.1:8700,10.0.0.2:8700',
+      "use the node's usual flags plus its peers' addresses",
+    )
+    .epilogue(
+      'Use this when a node is corrupt or has diverged. Once its peers can replace them, the database and WAL ' +
+        'are moved aside and the node rejoins, fetching and verifying all entries. It keeps ' +
+        'its keys and ID. Keep the old data until qed audit of the node exits with 0. ' +
+        'Use qed start for later restarts.',
+    );
+}
+
+export function addStart(main: Argv): Argv {
+  return main
+    .command('start', 'Start a server', build, (flags) => runServer(flags, 'start'))
+    .command('rebuild', 'Resync a node from its cluster and start it', buildRebuild, (flags) =>
+      runServer(flags, 'rebuild'),
+    );
+}
+
+/**
+ * Makes V8 compile each function on its first call. Otherwise warm-up takes minutes at a few
+ * hundred requests per second, with 25% higher append latency. Unknown flags only cause a warning.
+ */
+function enableEagerCompilation(): void {
+  setFlagsFromString('--always-sparkplug');
+  setFlagsFromString('--no-lazy-feedback-allocation');
+}
+
+/**
+ * Lets the heap triple between major GCs, which otherwise run back to back during bulk appends
+ * because the heap is small. Large structures such as the hyper tree are off-heap.
+ */
+function reduceGcFrequency(): void {
+  setFlagsFromString('--heap-growing-percent=200');
+}
+
+async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promise<void> {
+  hardenProcess(`qed ${command}`);
+  const logger = createLogger(flags.log);
+  let access = readAccess(flags, logger);
+  const listeners = readListeners(flags, access);
+  const tls = readTls(flags);
+  // Without a listener, SIGHUP would terminate a node that is still starting.
+  let earlyReloads = 0;
+  let reload = (): void => void (earlyReloads += 1);
+  process.on('SIGHUP', () => reload());
+  enableEagerCompilation();
+  reduceGcFrequency();
+  // Imported lazily so that usage errors are reported quickly.
+  const { startServer } = await import('../../src/server/server.ts');
+  const { readConsole } = await import('../../src/server/console-routes.ts');
+  const pages = flags.console ? readConsole() : undefined;
+  if (flags.console && !pages) logger.info('the console is not built: run npm run build');
+  const stopping = new AbortController();
+  const stopped = waitForShutdown().then(() => stopping.abort());
+  const starting = startServer({
+    ...(await readNodeOptions(flags)),
+    storeEvents: flags['store-events'],
+    now: Date.now,
+    onEvent: throttleEvents((event) => logEvent(logger, event)),
+    ...listeners,
+    advertisedHost: readHost(flags['advertise-host']),
+    join: readJoin(flags, tls !== undefined),
+    engine: flags.engine,
+    signal: stopping.signal,
+    hasDrills: flags.drills,
+    isRebuilt: command === 'rebuild',
+    gossip: readGossip(flags),
+    bootstrapFrom: await readBootstrap(flags),
+    access: () => access,
+    tls,
+    httpLimits: { rateMax: readRateLimit(flags) },
+    tenantRateMax: readTenantRateLimit(flags),
+    logsAccess: flags['log-access'],
+    corsOrigins: readOrigins(flags['cors-origin']),
+    embedOrigins: readEmbedOrigins(flags),
+    allowedHosts: readAllowedHosts(flags),
+    console: pages,
+    tracePath: readTrace(flags),
+    logger,
+    software,
+  });
+  const server = await starting.catch((error: unknown) => {
+    // The node was stopped while it waited for a cluster to join.
+    if (stopping.signal.aborted) return undefined;
+    throw error;
+  });
+  if (!server) return;
+  console.log(formatBanner(server, flags, { isTls: tls !== undefined, hasConsole: pages !== undefined }));
+  reload = () =>
+    reloadEach(logger, {
+      'API keys': () => (access = readAccess(flags, logger)),
+      certificates() {
+        const renewed = readTls(flags);
+        if (renewed) server.renewTls(renewed);
+      },
+    });
+  if (earlyReloads > 0) reload();
+  await stopped;
+  logger.info('stopping: draining in-flight requests');
+  await server.close();
+}
+
+/** A failed step does not prevent the others. */
+function reloadEach(logger: Logger, steps: Readonly<Record<string, () => unknown>>): void {
+  let hasFailed = false;
+  for (const [name, step] of Object.entries(steps)) {
+    try {
+      step();
+    } catch (error) {
+      hasFailed = true;
+      logger.error({ err: error }, `cannot reload the ${name}; keeping the previous ones`);
+    }
+  }
+  if (!hasFailed) logger.info('reloaded keys and certificates');
+}

@@ -1,0 +1,50 @@
+// qed token: creates viewer tokens and console links.
+import { type Argv } from 'yargs';
+import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
+import { addCommand, formatJson, type Command } from '../cli/command.ts';
+import { parseDuration, readUrls, usage } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { checkGivenTrust, connect, connectionOptions, tenantOptions } from '../client/connect.ts';
+
+const options = {
+  ...tenantOptions,
+  label: { type: 'string', describe: 'Restrict the token to the events with this label' },
+  ttl: { type: 'string', default: '15m', describe: 'Lifetime, at most 1h' },
+  link: { type: 'boolean', default: false, describe: 'Print a console link instead of the token' },
+  'console-url': {
+    type: 'string',
+    describe: "The node's URL in the link",
+    defaultDescription: 'the first endpoint',
+  },
+  ...connectionOptions,
+} as const;
+
+const create: Command<typeof options> = {
+  command: 'create',
+  describe: 'Create a short-lived token that reads one tenant or label',
+  options,
+  examples: [
+    ['$0 token create --tenant acme --link', "a link to acme's audit trail"],
+    ['$0 token create --tenant acme --label actor:alice --ttl 5m', "a token for alice's events"],
+  ],
+  async run(flags, context) {
+    const ttlSeconds = (parseDuration(flags.ttl) ?? Infinity) / 1000;
+    if (ttlSeconds > TOKEN_SECONDS_MAX) throw usage('--ttl: expected a duration from 1s to 1h, such as 15m');
+    const [consoleUrl] = readUrls(flags['console-url'], '--console-url');
+    await checkGivenTrust(flags, context);
+    const { client, close } = await connect(flags, context);
+    try {
+      const created = await client.createViewerToken({ label: flags.label, ttlSeconds, consoleUrl });
+      context.out(flags.json ? formatJson(created) : created[flags.link ? 'link' : 'token']);
+    } finally {
+      await close();
+    }
+  },
+};
+
+export function addToken(main: Argv, context: ProcessContext): Argv {
+  return main.command('token', 'Create viewer tokens and console links', (command) => {
+    context.hideArguments('qed token');
+    return addCommand(command, create, context).demandCommand(1);
+  });
+}

@@ -1,0 +1,194 @@
+// Classifies the outcome of a request as success, retryable failure or permanent failure.
+//
+// A server-reported error never has kind `verification`, which is reserved for local verification.
+import { fieldOf } from '../../base/json.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
+import { errorTable, isErrorCode, QedError, reasonOf, type ErrorCode } from '../../base/errors.ts';
+import { type TransportResponse } from './transport.ts';
+
+export type AttemptResult = AttemptSuccess | Failure;
+
+/** A part of a coalesced response is already parsed. */
+export interface ParsedResponse extends TransportResponse {
+  readonly json?: unknown;
+}
+
+export interface AttemptSuccess {
+  readonly kind: 'success';
+  readonly response: TransportResponse;
+  /** Undefined unless JSON was requested. */
+  readonly json: unknown;
+}
+
+export interface Failure {
+  /**
+   * - `invalid`: every node would reject the request.
+   * - `lost`: the request or its response did not arrive completely.
+   * - `unavailable`: the node cannot serve the request now.
+   * - `broken`: the node has a fault that is unlikely to clear soon.
+   */
+  readonly kind: 'invalid' | 'lost' | 'unavailable' | 'broken';
+  readonly error: QedError;
+  /** True if the request may have taken effect. */
+  readonly maybeDone: boolean;
+  /** The delay from the Retry-After header. */
+  readonly retryAfterMs?: number;
+  /** A rate limit applies to the caller, so the delay also holds for other nodes. */
+  readonly isRateLimit?: boolean;
+  readonly isTimeout?: boolean;
+}
+
+const RETRY_AFTER_MAX_MS = 30_000;
+
+export function classifyResponse(response: ParsedResponse, url: string, isJson: boolean): AttemptResult {
+  const { status } = response;
+  if (status === 202) {
+    const hint = 'The endpoint may be a gateway, which returns no proofs. Use a node.';
+    const error = new QedError('server-failed', `${url} accepted the request without a proof`, { hint });
+    return { kind: 'invalid', error, maybeDone: true };
+  }
+  if (status >= 200 && status < 300) {
+    const json = isJson ? (response.json ?? readJson(response)) : undefined;
+    if (isJson && json === undefined)
+      return { kind: 'broken', error: notJson(response, url), maybeDone: true };
+    return { kind: 'success', response, json };
+  }
+  const error = serverError(response, url);
+  // The timeout of an unused connection can overlap the request, so the outcome is unknown.
+  if (status === 408) return { kind: 'lost', error, maybeDone: true };
+  if (status === 429 || status === 502 || status === 503 || status === 504) {
+    // All other qed codes guarantee that the request had no effect. A proxy error does not.
+    const maybeDone = error.code === 'outcome-unknown' || error.code === 'server-failed';
+    const delayMs = retryAfterMs(response.headers['retry-after']);
+    if (status === 429 && delayMs !== undefined)
+      return { kind: 'unavailable', error, maybeDone, retryAfterMs: delayMs, isRateLimit: true };
+    // An election takes about a second, but another node may already have the new leader.
+    const shouldBackOff = delayMs !== undefined && error.code !== 'no-leader';
+    return {
+      kind: 'unavailable',
+      error,
+      maybeDone,
+      ...(shouldBackOff ? { retryAfterMs: Math.min(delayMs, RETRY_AFTER_MAX_MS) } : {}),
+    };
+  }
+  if (status >= 500) return { kind: 'broken', error, maybeDone: true };
+  return { kind: 'invalid', error, maybeDone: false };
+}
+
+const REJECTIONS: readonly ErrorCode[] = [
+  'bad-request',
+  'body-too-large',
+  'batch-too-large',
+  'digest-malformed',
+];
+
+/** True if an append failed because of its content, so that the same request can never succeed. */
+export function isRejection(error: unknown): error is QedError {
+  return error instanceof QedError && REJECTIONS.includes(error.code);
+}
+
+/** Accepts only delay-seconds. An HTTP date would be subject to clock skew. */
+function retryAfterMs(text: string | undefined): number | undefined {
+  if (text === undefined || !/^[0-9]{1,6}$/.test(text)) return undefined;
+  return Number(text) * 1000;
+}
+
+/** Parses an error response. Codes of kind `verification` or `bug` become `server-failed`. */
+function serverError(response: TransportResponse, url: string): QedError {
+  const reported = readError(response.bytes);
+  const where = `${url} returned ${response.status}`;
+  if (reported === undefined && response.status === 413)
+    return new QedError('body-too-large', `${where}: request body too large`, {
+      hint: 'Send fewer events per request, or raise the body size limit of the proxy.',
+    });
+  if (reported === undefined)
+    return new QedError(
+      response.status === 404 ? 'not-found' : 'server-failed',
+      `${where} without error details`,
+    );
+  const options = reported.hint === undefined ? {} : { hint: reported.hint };
+  const { kind } = errorTable[reported.code];
+  if (kind === 'caller' || kind === 'unavailable')
+    return new QedError(reported.code, reported.message, options);
+  return new QedError('server-failed', `${where}: ${reported.code}: ${reported.message}`, options);
+}
+
+const MESSAGE_CHARS_MAX = 1_000;
+
+function readError(bytes: Uint8Array): { code: ErrorCode; message: string; hint?: string } | undefined {
+  const json = decodeJson(bytes);
+  if (typeof json !== 'object' || json === null || !('code' in json) || !('message' in json))
+    return undefined;
+  const { code, message } = json;
+  if (!isErrorCode(code) || typeof message !== 'string') return undefined;
+  const hint = 'hint' in json && typeof json.hint === 'string' ? { hint: printable(json.hint) } : {};
+  return { code, message: printable(message), ...hint };
+}
+
+/** Truncates untrusted text and strips control characters, for terminals and logs. */
+function printable(text: string): string {
+  return text.slice(0, MESSAGE_CHARS_MAX).replace(/\p{Control}/gu, ' ');
+}
+
+/** Undefined if the response is not JSON. */
+export function readJson({ headers, bytes }: TransportResponse): unknown {
+  return /^application\/json(?:;|$)/i.test((headers['content-type'] ?? '').trim())
+    ? decodeJson(bytes)
+    : undefined;
+}
+
+function notJson({ headers }: TransportResponse, url: string): QedError {
+  const type = printable(headers['content-type'] ?? '') || 'untyped';
+  return new QedError('server-failed', `the response from ${url} is not JSON (content type: ${type})`, {
+    hint: 'Check that this address is a qed server, and that no proxy alters its responses.',
+  });
+}
+
+// Node.js network error codes that guarantee that the request was not sent.
+const NEVER_SENT = new Set([
+  'ECONNREFUSED',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'EHOSTUNREACH',
+  'UND_ERR_CONNECT_TIMEOUT',
+  'CERT_HAS_EXPIRED',
+  'CERT_NOT_YET_VALID',
+  'DEPTH_ZERO_SELF_SIGNED_CERT',
+  'ERR_TLS_CERT_ALTNAME_INVALID',
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+]);
+
+/** Classifies a transport error. A QedError means an unusable response, any other means none. */
+export function classifyFailure(cause: unknown, url: string, timedOut: boolean): Failure {
+  if (cause instanceof QedError) return { kind: 'broken', error: cause, maybeDone: true };
+  const code = timedOut ? 'timed out' : (codeOf(cause) ?? codeOf(fieldOf(cause, 'cause')));
+  const { origin } = new URL(url);
+  const error = timedOut
+    ? new QedError('unreachable', `request to ${origin} ${code}`, {
+        cause,
+        hint:
+          corsHint(url) ??
+          'The node may be overloaded, or the cluster may have no leader. Run qed member list.',
+      })
+    : new QedError('unreachable', `${origin} could not be reached: ${reasonOf(cause)}`, {
+        cause,
+        hint: corsHint(url) ?? 'Check that the server is running, or add other nodes as endpoints.',
+      });
+  return { kind: 'lost', error, maybeDone: code === undefined || !NEVER_SENT.has(code), isTimeout: timedOut };
+}
+
+/** Browsers do not distinguish a network failure from a CORS rejection. */
+function corsHint(url: string): string | undefined {
+  const { location } = globalThis as { readonly location?: { readonly origin: string } };
+  if (location === undefined || location.origin === new URL(url).origin) return undefined;
+  // File and sandboxed pages have an opaque origin.
+  const origin = location.origin === 'null' ? "'*'" : location.origin;
+  return `Check that the node is running with --cors-origin ${origin}. Cross-origin pages can read, but cannot add events.`;
+}
+
+function codeOf(error: unknown): string | undefined {
+  const code = fieldOf(error, 'code');
+  return typeof code === 'string' ? code : undefined;
+}

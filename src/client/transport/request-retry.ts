@@ -1,0 +1,240 @@
+// Retries a request with failover between nodes and exponential backoff between rounds, all under
+// one deadline. Invalid requests fail immediately.
+//
+// A write that may have taken effect without a response fails with `outcome-unknown`. Writes carry
+// an idempotency key, so retrying them on any node is safe.
+import { backoffMs } from '../../base/retry.ts';
+import type { Clock } from '../../base/clock.ts';
+import { QedError } from '../../base/errors.ts';
+import { type Call, type Coalesce } from './coalesce.ts';
+import { createDiscovery } from './node-discovery.ts';
+import { createNodePool, type KnownNode, type ReadFrom } from './node-pool.ts';
+import { type Transport, type TransportResponse } from './transport.ts';
+import {
+  classifyResponse,
+  classifyFailure,
+  readJson,
+  type AttemptSuccess,
+  type Failure,
+  type AttemptResult,
+} from './classify-response.ts';
+
+export interface ApiRequest {
+  readonly method: 'GET' | 'HEAD' | 'POST';
+  /** Begins with a slash. */
+  readonly path: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+  /** True for a write, which can take effect even if its response is lost. */
+  readonly isWrite?: boolean;
+  /** Requests a linearizable read. Applies only to log queries. */
+  readonly linearizable?: boolean;
+  /** Disables retries and returns the response regardless of its status. */
+  readonly once?: boolean;
+  /** Additional timeout for long polling. */
+  readonly waitMs?: number;
+  readonly signal?: AbortSignal | undefined;
+  /** Set for an append that may share an HTTP request with others. */
+  readonly coalescible?: Pick<Call, 'item' | 'headers'> | undefined;
+}
+
+/** Injected dependencies: network, clock, randomness and timers. */
+export interface RetryDependencies {
+  readonly transport: Transport;
+  /** Unix time in milliseconds. */
+  readonly now: () => number;
+  /** From 0 (inclusive) to 1 (exclusive). */
+  readonly jitter: () => number;
+  /** Resolves after that time, or at once when the signal is aborted. Never rejects. */
+  readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;
+}
+
+export interface CallerOptions extends RetryDependencies {
+  /** At least one base URL, without a trailing slash. */
+  readonly endpoints: readonly string[];
+  readonly apiKey: string | undefined;
+  /** Timeout per attempt. */
+  readonly attemptMs: number;
+  readonly readFrom?: ReadFrom | undefined;
+  /** Enables discovery of other cluster members. */
+  readonly discover?: boolean | undefined;
+  readonly coalesce?: Coalesce | undefined;
+  /** The timer for attempts. Default: `sleep`, which needs a costly AbortSignal to be cancelled. */
+  readonly after?: Clock['after'] | undefined;
+}
+
+export interface Caller {
+  /** `until` is the absolute deadline. */
+  readonly call: (request: ApiRequest, until: number) => Promise<TransportResponse>;
+  /** Like `call`, but parses the response as JSON. */
+  readonly callJson: (request: ApiRequest, until: number) => Promise<unknown>;
+  /** Makes the next call begin with another node. */
+  readonly rotate: () => void;
+}
+
+const BACKOFF = { initialMs: 50, maxMs: 5_000 };
+/**
+ * The fraction of the attempt timeout used in the first round if there are several nodes, so that
+ * the client fails over quickly from a paused node.
+ */
+const FIRST_TIMEOUT_FRACTION = 0.3;
+
+export function createCaller(options: CallerOptions): Caller {
+  const { now, sleep, attemptMs, after = timerOf(sleep) } = options;
+  const nodes = createNodePool(options.endpoints, options.readFrom ?? 'stay', now);
+  const discover = options.discover === true ? createDiscovery(nodes, fetchJson, now) : () => undefined;
+
+  async function send(first: ApiRequest, until: number, isJson: boolean): Promise<AttemptSuccess> {
+    let request = first;
+    let maybeDone = false;
+    let error: QedError | undefined;
+    let queue: readonly KnownNode[] = [];
+    let failures: readonly Failure[] = [];
+    discover('when old');
+    for (let round = 0; ;) {
+      if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
+      const [node, ...others] = queue;
+      const roundTimeoutMs = nodes.count > 1 ? attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round : attemptMs;
+      const [timeoutMs, remainingMs] = [Math.min(roundTimeoutMs, attemptMs), until - now()];
+      const result = await tryNode(node!, request, Math.min(timeoutMs, remainingMs), isJson);
+      if (result.kind === 'success') return result;
+      // An attempt that the deadline cut short must not hide why the earlier ones failed.
+      if (!error || !(result.isTimeout === true && remainingMs < timeoutMs)) error = result.error;
+      queue = others;
+      if (result.isRateLimit === true) [queue, failures] = [[], []];
+      if (result.kind === 'invalid' && mayLag(result.error, request)) {
+        request = { ...request, linearizable: true };
+        [queue, error] = [[], undefined];
+        continue;
+      }
+      maybeDone ||= request.isWrite === true && result.maybeDone;
+      const wait = queue.length > 0 ? 0 : waitMs([...failures, result], round, options.jitter);
+      const isLast = request.once === true || request.signal?.aborted === true;
+      const isOver = result.kind === 'invalid' || isLast || now() + wait >= until;
+      if (isOver || wait === Infinity) throw maybeDone ? outcomeUnknown(error, request) : error;
+      discover('soon');
+      failures = queue.length > 0 ? [...failures, result] : [];
+      if (queue.length > 0) continue;
+      await sleep(wait, request.signal);
+      round += 1;
+    }
+  }
+
+  /** True if replication lag could explain the error, so a linearizable retry may succeed. */
+  function mayLag({ code }: QedError, { linearizable, isWrite }: ApiRequest): boolean {
+    const isBehind = code === 'version-unknown' || code === 'log-empty';
+    return isBehind && linearizable !== true && isWrite !== true;
+  }
+
+  async function tryNode(
+    node: KnownNode,
+    request: ApiRequest,
+    timeoutMs: number,
+    isJson: boolean,
+  ): Promise<AttemptResult> {
+    const longestMs = Math.max(timeoutMs, 0) + (request.waitMs ?? 0);
+    const result = await attempt(node, request, longestMs, isJson);
+    if (result.kind === 'success') nodes.succeeded(node);
+    else if (result.kind !== 'invalid' && result.isRateLimit !== true)
+      nodes.failed(node, result.retryAfterMs);
+    return result;
+  }
+
+  /** For discovery requests, whose success does not change the preferred node. */
+  async function fetchJson(node: KnownNode, path: string, timeoutMs: number): Promise<unknown> {
+    const result = await attempt(node, { method: 'GET', path }, timeoutMs, true);
+    if (result.kind === 'success') return result.json;
+    if (result.kind === 'lost') nodes.failed(node);
+    return undefined;
+  }
+
+  async function attempt(
+    node: KnownNode,
+    request: ApiRequest,
+    timeoutMs: number,
+    isJson: boolean,
+  ): Promise<AttemptResult> {
+    const url = node.url + pathOf(request);
+    const timeout = new AbortController();
+    const abort = (): void => timeout.abort();
+    const cancelTimer = after(timeoutMs, abort);
+    request.signal?.addEventListener('abort', abort);
+    try {
+      if (request.signal?.aborted) abort();
+      const response = await orAborted(transmit(node, url, request, timeout.signal), timeout.signal);
+      return request.once === true
+        ? { kind: 'success', response, json: isJson ? readJson(response) : undefined }
+        : classifyResponse(response, url, isJson);
+    } catch (error) {
+      return classifyFailure(error, url, timeout.signal.aborted);
+    } finally {
+      request.signal?.removeEventListener('abort', abort);
+      cancelTimer();
+    }
+  }
+
+  function transmit(node: KnownNode, url: string, request: ApiRequest, signal: AbortSignal) {
+    const credential = authorization(options.apiKey);
+    const sendAlone = () =>
+      options.transport(request.method, url, { ...request.headers, ...credential }, request.body, signal);
+    if (!request.coalescible || !options.coalesce) return sendAlone();
+    const { item, headers } = request.coalescible;
+    return options.coalesce(node.url, { item, headers: { ...headers, ...credential }, signal, sendAlone });
+  }
+
+  return {
+    call: async (request, until) => (await send(request, until, false)).response,
+    callJson: async (request, until) => (await send(request, until, true)).json,
+    rotate: nodes.rotate,
+  };
+}
+
+function timerOf(sleep: RetryDependencies['sleep']): Clock['after'] {
+  return (ms, run) => {
+    const cancelled = new AbortController();
+    void sleep(ms, cancelled.signal).then(() => cancelled.signal.aborted || run());
+    // Without a reason, `abort` would create an exception with a stack trace.
+    return () => cancelled.abort('cancelled');
+  };
+}
+
+function isForLeader({ isWrite, linearizable }: ApiRequest): boolean {
+  return isWrite === true || linearizable === true;
+}
+
+function pathOf({ path, linearizable, isWrite }: ApiRequest): string {
+  return linearizable === true && isWrite !== true
+    ? `${path}${path.includes('?') ? '&' : '?'}linearizable=true`
+    : path;
+}
+
+/** Rejects when the signal is aborted, even if the transport ignores the signal. */
+function orAborted<Result>(sent: Promise<Result>, signal: AbortSignal): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener('abort', () => reject(new Error('request timed out')), { once: true });
+    sent.then(resolve, reject);
+  });
+}
+
+function authorization(apiKey: string | undefined): Record<string, string> {
+  return apiKey === undefined ? {} : { 'api-key': apiKey };
+}
+
+/**
+ * The backoff after a failed round, or Infinity if retrying is pointless. Half of it is jitter, to
+ * avoid synchronised retries.
+ */
+function waitMs(failures: readonly Failure[], round: number, jitter: () => number): number {
+  if (failures.every(({ kind }) => kind === 'broken')) return Infinity;
+  const requestedMs = Math.min(...failures.map(({ retryAfterMs = 0 }) => retryAfterMs));
+  return Math.max(requestedMs, backoffMs(round, BACKOFF, jitter));
+}
+
+function outcomeUnknown(error: QedError, request: ApiRequest): QedError {
+  const key = request.headers?.['idempotency-key'];
+  const again = `Retry with the same idempotency key${key === undefined ? '' : `, ${key}`}: the request is logged only once.`;
+  return new QedError('outcome-unknown', `${error.message}; the events may or may not have been logged`, {
+    cause: error,
+    hint: error.hint === undefined ? again : `${error.hint} ${again}`,
+  });
+}

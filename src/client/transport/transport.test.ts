@@ -1,0 +1,170 @@
+// Runs all transports against the same servers. They must behave identically.
+import { generateKeyPairSync } from 'node:crypto';
+import { createServer, type RequestListener } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
+import { freePort } from '../../../testutils/fixtures/temp.ts';
+import { classifyFailure } from './classify-response.ts';
+import { createClient } from '../client.ts';
+import { httpTransport } from './http-transport-node.ts';
+import { nodeTransport } from './transport-node.ts';
+import { RESPONSE_BYTES_MAX, fetchTransport, responseBytesMax, type Transport } from './transport.ts';
+import { chunkPath, encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
+import { CHUNK_BYTES } from '../../archive/private-reader.ts';
+import { selfSigned } from '../../consensus/peers/certificate.ts';
+import { RULES_MAX } from '../../protocol/label-rules/rule.ts';
+import { HEADER_BYTES_MAX } from '../../protocol/header.ts';
+import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX } from '../../protocol/limits.ts';
+
+async function withServer<Result>(
+  response: RequestListener,
+  work: (url: string) => Promise<Result>,
+): Promise<Result> {
+  const server = createServer(response);
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  try {
+    return await work(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
+}
+
+const { privateKey } = generateKeyPairSync('ed25519');
+const credentials = {
+  cert: selfSigned(privateKey, 'test'),
+  key: privateKey.export({ format: 'pem', type: 'pkcs8' }),
+};
+
+const labels = Array.from({ length: RULES_MAX }, () => 'a'.repeat(EVENT_BYTES_MAX));
+const largestChunk = encodeChunk(PAYLOADS, [
+  { payload: new Uint8Array(CHUNK_BYTES), labels: [] },
+  { payload: new Uint8Array(EVENT_BYTES_MAX), labels },
+]);
+
+const node = nodeTransport();
+afterAll(() => node.close());
+
+describe.each<[string, Transport]>([
+  ['fetch', fetchTransport()],
+  ['node:http', httpTransport],
+  ['undici', node.transport],
+])('%s', (_name, transport) => {
+  const send = (url: string, body?: Uint8Array, signal = new AbortController().signal) =>
+    transport(
+      body === undefined ? 'GET' : 'POST',
+      url,
+      { 'content-type': 'application/octet-stream' },
+      body,
+      signal,
+    );
+
+  it('rejects a protocol upgrade', () =>
+    withServer(
+      ({ socket }) =>
+        socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: other\r\n\r\n'),
+      (url) => expect(send(url)).rejects.toBeDefined(),
+    ));
+
+  it('preserves bodies, status and headers', async () => {
+    const bytes = Uint8Array.from({ length: 70_000 }, (_, i) => (i * 7) & 0xff);
+    const echo: RequestListener = (request, response) => {
+      response.writeHead(418, { 'Retry-After': '7', 'X-Path': request.url, 'X-Method': request.method });
+      request.pipe(response);
+    };
+    await withServer(echo, async (url) => {
+      const response = await send(`${url}/a/b?c=d`, bytes);
+      expect(response).toMatchObject({
+        status: 418,
+        headers: { 'retry-after': '7', 'x-path': '/a/b?c=d', 'x-method': 'POST' },
+      });
+      expect(response.bytes).toEqual(bytes);
+      expect((await send(url)).bytes).toEqual(new Uint8Array(0));
+    });
+  });
+
+  it('does not follow redirects', async () => {
+    const paths: (string | undefined)[] = [];
+    const redirect: RequestListener = (request, response) => {
+      paths.push(request.url);
+      response.writeHead(302, { location: '/elsewhere' }).end();
+    };
+    await withServer(redirect, async (url) => {
+      expect((await send(`${url}/here`)).status).toBe(302);
+      expect(paths).toEqual(['/here']);
+    });
+  });
+
+  it('limits the response size', async () => {
+    const flood: RequestListener = (_request, response) => {
+      const part = Buffer.alloc(1024 * 1024);
+      const more = (): void => {
+        while (response.write(part));
+      };
+      response.on('drain', more);
+      more();
+    };
+    await withServer(flood, async (url) => {
+      await expect(send(url)).rejects.toMatchObject({
+        code: 'server-failed',
+        message: expect.stringContaining(String(RESPONSE_BYTES_MAX)) as string,
+      });
+    });
+  });
+
+  it('reads the receipt of a full batch with the most derived labels', async () => {
+    expect(responseBytesMax('/events/bulk')).toBeGreaterThan((BATCH_EVENTS_MAX * HEADER_BYTES_MAX * 4) / 3);
+    await withServer(
+      (_request, response) => response.end(Buffer.alloc(2 * RESPONSE_BYTES_MAX)),
+      async (url) => expect((await send(`${url}/events/bulk`)).bytes.length).toBe(2 * RESPONSE_BYTES_MAX),
+    );
+  });
+
+  it('reads a payload chunk with the longest derived label names', async () => {
+    await withServer(
+      (_request, response) => void response.end(largestChunk),
+      async (url) => {
+        expect((await send(`${url}/${chunkPath(PAYLOADS, 0)}`)).bytes.length).toBe(largestChunk.length);
+      },
+    );
+  });
+
+  it('rejects a truncated body', async () => {
+    const truncated: RequestListener = (request, response) => {
+      response.writeHead(200, { 'content-length': 10 }).write('abc', () => request.socket.destroy());
+    };
+    await withServer(truncated, (url) => expect(send(url)).rejects.toBeDefined());
+  });
+
+  it('stops when aborted', async () => {
+    const silent: RequestListener = () => undefined;
+    await withServer(silent, async (url) => {
+      const stop = new AbortController();
+      const sent = send(url, new Uint8Array(1), stop.signal);
+      stop.abort();
+      await expect(sent).rejects.toBeDefined();
+    });
+  });
+
+  it('knows that nothing was sent to a server with an untrusted certificate', async () => {
+    const server = createTlsServer(credentials);
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const cause: unknown = await send(url, new Uint8Array(1)).catch((error: unknown) => error);
+    await new Promise((resolve) => server.close(resolve));
+    expect(classifyFailure(cause, url, false).maybeDone).toBe(false);
+  });
+
+  it('distinguishes a refused connection from a dropped one', async () => {
+    const dies: RequestListener = (request) => void request.socket.destroy();
+    // The deadline passes once an attempt has failed. A real one could interrupt the connection.
+    let time = Date.now();
+    const once: Transport = (...request) => transport(...request).finally(() => (time += 3_600_000));
+    const add = (url: string) =>
+      createClient({ endpoints: [url], trust: 'none', transport: once, now: () => time }).add('event');
+    await withServer(dies, async (url) => {
+      await expect(add(url)).rejects.toMatchObject({ code: 'outcome-unknown' });
+    });
+    await expect(add(`http://127.0.0.1:${await freePort()}`)).rejects.toMatchObject({ code: 'unreachable' });
+  });
+});

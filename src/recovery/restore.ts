@@ -1,0 +1,305 @@
+// Restores a data directory from an archive. Entries are read from verified tiles and replayed
+// with their headers, and must reproduce the links and roots of the log. An interrupted
+// restore can be resumed.
+//
+// An archive contains no keys, record order or idempotency keys. The restored node bootstraps a new
+// cluster, whose replicated log starts after the restored data.
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { renameDurably, writeFileAtomic } from '../base/atomic-file.ts';
+import { hyperOnDisk, type BalloonEvent } from '../state/hyper-disk/open-hyper.ts';
+import { decodeHeader } from '../protocol/header.ts';
+import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
+import { nativeVerify } from '../crypto/ed25519-node.ts';
+import { equalBytes } from '../crypto/encoding.ts';
+import { type Hash } from '../crypto/hash.ts';
+import { formatVkey, type Verifier } from '../crypto/vkey.ts';
+import { QedError } from '../base/errors.ts';
+import { TILE_WIDTH } from '../trees/history/position.ts';
+import { readRestored, RESTORED_FILE, RESTORING_FILE } from '../node/startup/data-directory.ts';
+import { clearMarkers, setMarker } from '../node/safety/marker-files.ts';
+import { type StateMachine } from '../state/state-machine.ts';
+import { openStateMachine } from '../state/open-state-machine.ts';
+import { openLevelStore } from '../storage/level.ts';
+import { makeDirectory } from '../base/make-directory.ts';
+import { type Progress } from '../archive/archiver.ts';
+import { missingFile, type Files } from '../storage/archive-files.ts';
+import { openTree, type Tree } from '../replay/tile-reader.ts';
+import { type TableType } from '../state/table.ts';
+import { replay, payloadRows } from '../replay/replay.ts';
+import { IMPORT_ENTRIES, stateReplica } from '../replay/replica.ts';
+import { tileSource } from '../replay/tile-source.ts';
+import { openNewestTree } from '../archive/newest-tree.ts';
+import { type PayloadCounts, emptyCounts, raiseWithheld } from '../replay/payload-rules.ts';
+import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
+import { type Largest, checkNext, readNext } from '../archive/largest-checkpoint.ts';
+import { checkArchiveFormat } from '../archive/format-file.ts';
+import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
+import {
+  createAccounting,
+  eventsIn,
+  type PrivateSource,
+  bundlesIn,
+  tenantSecretIn,
+} from '../archive/private-source.ts';
+import { diskFiles } from '../storage/segments/disk-files.ts';
+import { nodeDisk } from '../storage/disk.ts';
+import { isOwed } from '../node/read/withheld-payloads.ts';
+import { suspendKeys } from './suspend-keys.ts';
+
+export interface RestoreOptions {
+  readonly tables: readonly TableType[];
+  readonly files: Files;
+  /** The restored node then reports all stored payloads as withheld. */
+  readonly skipsPayloads?: boolean | undefined;
+  readonly now?: (() => number) | undefined;
+  /** The data directory: empty, or left by an earlier restore. */
+  readonly path: string;
+  readonly log: Verifier;
+  readonly hash: Hash;
+  /** Allows appends although the archive may lack acknowledged events. */
+  readonly acceptsDataLoss?: boolean | undefined;
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
+  readonly onEvent?: ((event: BalloonEvent) => void) | undefined;
+}
+
+/**
+ * `superseded`: the log has signed more than the archive holds, so the directory is read-only even
+ * if data loss was accepted.
+ */
+export type RestoredMode = 'writable' | 'read-only' | 'superseded';
+
+export interface Restored {
+  readonly size: number;
+  /** The checkpoint that the data was verified against. */
+  readonly note: string;
+  /** Events already imported by an interrupted restore. */
+  readonly before: number;
+  /** The largest size of a checkpoint. Exceeds `size` if the archive is incomplete. */
+  readonly signed: number;
+  /** The pending checkpoint is corrupt, so `signed` may be too low. */
+  readonly hasCorruptCheckpoint: boolean;
+  readonly mode: RestoredMode;
+  /** System events that the restore appended after `size`. */
+  readonly appended: number;
+  /** Covers this run, and the payloads that an earlier run could not obtain. */
+  readonly payloads: PayloadCounts;
+}
+
+const restoringFile = z.strictObject({ format: z.literal('qed restoring v1'), vkey: z.string() });
+
+export async function restore(given: RestoreOptions): Promise<Restored> {
+  const { files, path, log, hash } = given;
+  await checkArchiveFormat(files);
+  const target = await readTarget(given);
+  const tree = await openTree({ files, hash, checkpoint: target });
+  const next = await readNext(files, log);
+  await checkNext(files, next, tree);
+  const source = {
+    ...openPrivateReaders(files),
+    ...(given.skipsPayloads && { payloads: NO_PAYLOADS }),
+    hash,
+    tree,
+    newestTree: (version?: number) => openNewestTree({ files, log, hash }, tree, version),
+  };
+  const options = { ...given, source, counts: emptyCounts(), now: given.now ?? Date.now };
+  const wasComplete = await begin(path, log);
+  const store = await openLevelStore(join(path, 'db'));
+  const state = await openStateMachine({
+    tables: options.tables,
+    store,
+    files: diskFiles(nodeDisk, join(path, 'segments')),
+    hash,
+    openHyper: hyperOnDisk(join(path, 'hyper')),
+    durable: false,
+    ...(options.onEvent ? { onEvent: options.onEvent } : {}),
+  }).catch(async (error: unknown) => {
+    await store.close();
+    throw error;
+  });
+  let mismatch: string | undefined;
+  try {
+    const before = state.balloon.size;
+    // An earlier run may have continued beyond `checkpoint`, into `next`.
+    const resumed = before > target.size ? await pendingTree(next, state, options) : undefined;
+    mismatch = await findMismatch(state, resumed ?? tree);
+    if (mismatch !== undefined)
+      throw new QedError('node-mismatch', `${path} ${mismatch}`, {
+        hint: 'Pass an empty directory as --path.',
+      });
+    if (!resumed) await importTree(tree, target.note, state, options);
+    await importWithheld(before, state, { ...options, source: { ...source, tree: resumed ?? tree } });
+    const newer = resumed ?? (await pendingTree(next, state, options));
+    if (newer) await importTree(newer, next.note, state, options);
+    const { size, note } = newer ? next : target;
+    await state.finishImport(state.balloon.appliedIndex, []);
+    await recountOwed(options.counts, state, options.now());
+    const signed = Math.max(size, next.size);
+    const wanted = options.acceptsDataLoss ? 'writable' : 'read-only';
+    const mode = signed > size ? 'superseded' : wanted;
+    if (mode === 'writable') await suspendKeys(state, options.now());
+    await state.payloads.removeErased();
+    await clearMarkers(path);
+    if (mode !== 'writable') await setMarker(path, 'read-only');
+    await finish(path, { size, note });
+    return {
+      size,
+      note,
+      before,
+      signed,
+      hasCorruptCheckpoint: next.isCorrupt === true,
+      mode,
+      appended: state.balloon.size - size,
+      payloads: options.counts,
+    };
+  } finally {
+    await state.close();
+    // Nothing was imported, so the earlier restore is still complete.
+    if (wasComplete && mismatch !== undefined) await rm(join(path, RESTORING_FILE));
+  }
+}
+
+/** Describes why the local events cannot be extended to `tree`. */
+async function findMismatch({ balloon }: StateMachine, tree: Tree): Promise<string | undefined> {
+  const { size, root } = balloon.view.history;
+  if (size > tree.size) return `holds more events than ${CHECKPOINT}: ${size}`;
+  if (size === 0 || equalBytes(await tree.rootAt(size), root)) return undefined;
+  return `holds ${size} events that are not a prefix of the archived log`;
+}
+
+interface RestoreContext extends RestoreOptions {
+  readonly source: PrivateSource;
+  readonly counts: PayloadCounts;
+}
+
+async function readTarget({ files, log }: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
+  const note = await readNote(files, CHECKPOINT);
+  if (note === undefined) throw missingFile(files, CHECKPOINT);
+  const checkpoint = openCheckpoint(note, log, nativeVerify);
+  if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
+  return { ...checkpoint, note };
+}
+
+/**
+ * The tree of an archiver that crashed after writing its files. Undefined if they are incomplete:
+ * signed entries were then lost, which must be reported to the operator.
+ */
+async function pendingTree(
+  { checkpoint }: Largest,
+  state: StateMachine,
+  { files, hash, now, source: archived }: RestoreContext,
+): Promise<Tree | undefined> {
+  const { size, root } = archived.tree;
+  if (!checkpoint || checkpoint.size <= size) return undefined;
+  try {
+    const tree = await openTree({ files, hash, checkpoint });
+    const source = { ...archived, tree };
+    const account = createAccounting(source, { now });
+    for await (const events of bundlesIn(source, size))
+      await account(events, state.view.tenantSecret ?? tenantSecretIn(events));
+    return equalBytes(await tree.rootAt(size), root) ? tree : undefined;
+  } catch (error) {
+    if (error instanceof QedError && ['archive-damaged', 'header-missing'].includes(error.code))
+      return undefined;
+    throw error;
+  }
+}
+
+/** Imports all missing batches. */
+async function importTree(
+  tree: Tree,
+  note: string,
+  state: StateMachine,
+  options: RestoreContext,
+): Promise<void> {
+  const { counts, now } = options;
+  const { headers, payloads, newestTree } = options.source;
+  const source = tileSource(tree, note, { headers, payloads, newestTree });
+  const settings = { counts, now, segmentEntries: IMPORT_ENTRIES };
+  for await (const event of replay(source, stateReplica(state), settings)) {
+    if (event.kind === 'progress') options.onProgress?.({ events: event.size, of: tree.size });
+    else throw event.error;
+  }
+}
+
+/** Retries the payloads before version `to` that an earlier run could not obtain. */
+async function importWithheld(
+  to: number,
+  state: StateMachine,
+  { source, counts, now }: RestoreContext,
+): Promise<void> {
+  const account = createAccounting(source, { counts, now });
+  for (let from = 0; ;) {
+    const versions = (await state.payloads.withheld(from, TILE_WIDTH)).filter((version) => version < to);
+    const run = versions.filter((version, i) => version === versions[0]! + i);
+    if (run.length === 0) return;
+    from = run.at(-1)! + 1;
+    await account(await eventsIn(source, run[0]!, from), state.view.tenantSecret, (events, items) => {
+      state.payloads.add(payloadRows(events, items));
+      return state.flush();
+    });
+  }
+}
+
+/** Counts as withheld the missing payloads that are neither erased nor free to expire. */
+async function recountOwed(counts: PayloadCounts, state: StateMachine, time: number): Promise<void> {
+  let [owed, unexpired] = [0, 0];
+  for (let from = 0; ;) {
+    const versions = await state.payloads.withheld(from, IMPORT_ENTRIES);
+    if (versions.length === 0) break;
+    for (const version of versions) {
+      if (!isOwed(state, version, time)) continue;
+      const { expiresAt } = decodeHeader(state.entries.header(version))!;
+      owed += 1;
+      if (expiresAt === 0 || expiresAt > time) unexpired += 1;
+    }
+    from = versions.at(-1)! + 1;
+  }
+  // These were counted as erased, but their erasure is under a `next` that was not restored.
+  const unerased = Math.min(counts.erased, Math.max(0, unexpired - counts.withheld));
+  counts.erased -= unerased;
+  counts.withheld += unerased;
+  raiseWithheld(counts, owed);
+}
+
+/**
+ * Requires an empty directory, or a restore of the same log that no node has started on. A complete
+ * restore is accepted too: it may have been killed before reporting success. Returns true for that.
+ */
+async function begin(path: string, log: Verifier): Promise<boolean> {
+  const marker = join(path, RESTORING_FILE);
+  const vkey = formatVkey(log);
+  if (existsSync(marker)) {
+    const known = restoringFile.safeParse(JSON.parse(await readFile(marker, 'utf8')));
+    if (known.data?.vkey === vkey) return false;
+    throw new QedError('node-mismatch', `${path} contains a partial restore of a different log`, {
+      hint: 'Pass an empty directory as --path.',
+    });
+  }
+  const checkpoint = await readRestored(path);
+  if (checkpoint !== undefined) openCheckpoint(checkpoint, log, nativeVerify);
+  if (
+    (checkpoint !== undefined ? ['raft', 'node.json'] : ['db', 'raft', 'node.json']).some((name) =>
+      existsSync(join(path, name)),
+    )
+  )
+    throw new QedError('node-mismatch', `${path} already contains node data`, {
+      hint: 'Pass an empty directory as --path. Nothing was modified.',
+    });
+  await makeDirectory(path);
+  await writeJsonAtomic(marker, { format: 'qed restoring v1', vkey });
+  return checkpoint !== undefined;
+}
+
+/** Marks the restore as complete, which allows a node to start. */
+async function finish(path: string, state: { readonly size: number; readonly note: string }): Promise<void> {
+  const marker = join(path, RESTORING_FILE);
+  await writeJsonAtomic(marker, { format: 'qed restored v1', size: state.size, checkpoint: state.note });
+  await renameDurably(marker, join(path, RESTORED_FILE));
+}
+
+async function writeJsonAtomic(path: string, content: unknown): Promise<void> {
+  await writeFileAtomic(path, `${JSON.stringify(content, undefined, 2)}\n`);
+}

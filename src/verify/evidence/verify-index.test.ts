@@ -1,0 +1,91 @@
+// Evidence about links and the index must convict a forged log, and never an honest one.
+import { claimFalseBatch } from '../../../testutils/adversarial/forgeries/false-batch-claim.ts';
+import { forgedEvents } from '../../../testutils/adversarial/forgeries/forged-events.ts';
+import { sampledMutations } from '../../../testutils/adversarial/forgeries/json-mutations.ts';
+import { codeOf } from '../../../testutils/fixtures/error-code.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { NATIVE, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { encodeBase64 } from '../../crypto/encoding.ts';
+import { formatTree } from '../../protocol/proofs/multiproof.ts';
+import { entryAt, inclusionProof } from '../../trees/history/reader.ts';
+import { indexKey, labelDigest } from '../../protocol/labels.ts';
+import { DEFAULT_TENANT_ID } from '../../protocol/tenant.ts';
+import { falseLink, type Evidence, type RawEvent } from './evidence.ts';
+import { verifyEvidence } from './verify.ts';
+
+const { hash } = NATIVE;
+/** Chain `a` has versions 0, 2 and 4. */
+const honest = signedLog(
+  [['a', 'b'], ['a', 'c', 'a'], ['b']].map((names) =>
+    payloadRequest(names, { labels: names.map((name) => [name]) }),
+  ),
+);
+const { log } = honest.trust;
+const key = indexKey(hash, {
+  kind: 0,
+  tenantId: DEFAULT_TENANT_ID,
+  labelDigest: labelDigest(hash, 'a', undefined),
+});
+const versions = [0, 1, 2, 3, 4, 5];
+const check = (evidence: unknown) => verifyEvidence(JSON.parse(JSON.stringify(evidence)), { log }, NATIVE);
+const verdict = (evidence: unknown) => codeOf(() => check(evidence));
+
+function eventOf({ balloon: { view }, state }: SignedLog, version: number): RawEvent {
+  return {
+    version,
+    entry: entryAt(view, version),
+    header: state.entries.header(version),
+    history: inclusionProof(view, version, 6),
+  };
+}
+
+function linkClaim(of: SignedLog, version: number, other: number | null): Evidence {
+  return falseLink(log, {
+    key,
+    note: of.signedSnapshot(5).checkpoint,
+    event: eventOf(of, version),
+    other: other === null ? null : eventOf(of, other),
+  });
+}
+
+it.each([
+  [0, 0, 2, 'skips version 2'],
+  [2, 0, 2, 'skips version 2'],
+  [2, 3, 3, 'not in the chain'],
+  [3, 2, 2, 'predecessor has position 1'],
+  [2, 4, null, 'not earlier'],
+])('proves a false link with position %i after version %i', (position, previous, other, text) => {
+  const found = check(linkClaim(forgedEvents(honest, { 4: { link: { position, previous } } }), 4, other));
+  expect(found).toMatchObject({ kind: 'false-link', conclusive: true });
+  expect(found.statement).toContain(text);
+});
+
+it('proves a false index digest, but only from the index before the batch', () => {
+  const forged = forgedEvents(honest, { 5: { entry: { indexDigest: hash.digest(key) } } });
+  const claim = claimFalseBatch(forged, 5, 6, 5, 'index');
+  expect(check(claim)).toMatchObject({ kind: 'false-batch', conclusive: true });
+  expect(check(claim).statement).toContain('index digest');
+  const index = { headers: [encodeBase64(forged.state.entries.header(5))], tree: formatTree(['empty']) };
+  expect(verdict({ ...claim, index })).toBe('index-mismatch');
+});
+
+describe('an honest log', () => {
+  it('is not convicted by any choice of events or batch boundaries', () => {
+    for (const other of [null, ...versions]) {
+      for (const version of versions)
+        expect(verdict(linkClaim(honest, version, other))).toBe('evidence-void');
+    }
+    for (const from of versions)
+      for (const last of versions.slice(from))
+        for (const signedAt of [1, 4, 5].filter((end) => end >= last))
+          expect(verdict(claimFalseBatch(honest, from, last + 1, signedAt, 'index'))).toBe('evidence-void');
+  });
+
+  it('is not convicted by a forged header or an edited document', () => {
+    const { state } = forgedEvents(honest, { 4: { link: { position: 0, previous: 0 } } });
+    expect(() => check(linkClaim({ ...honest, state }, 4, 2))).toThrow('does not match its entry');
+    for (const claim of [linkClaim(honest, 4, 2), claimFalseBatch(honest, 2, 5, 4, 'index')])
+      for (const { json } of sampledMutations(claim))
+        expect(codeOf(() => verifyEvidence(json, { log }, NATIVE))).not.toBe('accepted');
+  });
+});

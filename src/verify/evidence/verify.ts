@@ -1,0 +1,298 @@
+// Verifies an evidence document, trusting only the log's vkey. Browser-safe.
+//
+// A conclusive result depends only on the log's signatures, SHA-256 and the tree construction, so
+// it cannot be forged against an honest log. Each entry is bound to its position under a signed
+// root, each hyper tree proof to a signed hyper digest, and each batch to a signed boundary.
+//
+// Returns what is proven, or throws a `verification` error. The code is `evidence-void` if
+// all parts are authentic but do not conflict.
+import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
+import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { verificationError, QedError } from '../../base/errors.ts';
+import { checkConsistency, checkInclusion, grownRoots } from '../../trees/history/verify.ts';
+import {
+  ENTRY_HEADER_AT,
+  ENTRY_INDEX_AT,
+  decodeEntry,
+  encodeEntry,
+  ENTRY_BYTES,
+  sharedEntries,
+  type Entry,
+} from '../../trees/history/entry.ts';
+import { leafHash } from '../../trees/history/merkle.ts';
+import {
+  checkAbsent,
+  checkMember,
+  EMPTY_ROOT,
+  insertedRoot,
+  type HyperLeaf,
+} from '../../trees/hyper/verify.ts';
+import { parseEvidence, type ParsedEvidence, type Notes, type EvidenceOf } from './parse.ts';
+import { type SignedEntry, type EvidenceKind, type HyperStep } from './evidence.ts';
+import {
+  checkSignedSnapshot,
+  checkTrust,
+  PORTABLE,
+  verifyMembership,
+  type Primitives,
+  type Trust,
+} from '../../protocol/proofs/verify.ts';
+import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
+import { conclusive, inconclusive, voidEvidence, type Finding, type VerifyContext } from './finding.ts';
+import { replayIndex, verifyFalseLink } from './verify-index.ts';
+import { shapeViolation } from '../../protocol/batch-rules.ts';
+
+export interface CheckedEvidence extends Finding {
+  readonly kind: EvidenceKind;
+}
+
+/** Throws if the document is malformed, is not signed by the log, or does not support its claim. */
+export function verifyEvidence(
+  json: unknown,
+  trust: Trust,
+  primitives: Primitives = PORTABLE,
+): CheckedEvidence {
+  // The log's signature alone convicts it, so the policy does not apply.
+  const { log } = checkTrust(trust);
+  const evidence = parseEvidence(json);
+  const found = verifyByKind(evidence, {
+    trust: { log },
+    open: (note) => openCheckpoint(note, log, primitives.verify),
+    ...primitives,
+  });
+  return { kind: evidence.kind, ...found };
+}
+
+function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding {
+  switch (evidence.kind) {
+    case 'split-view':
+      return verifySplitView(evidence.notes, context);
+    case 'inconsistent':
+      return verifyInconsistent(evidence, context);
+    case 'false-batch':
+      return verifyFalseBatch(evidence, context);
+    case 'false-link':
+      return verifyFalseLink(evidence, context);
+    case 'false-time':
+      return verifyFalseTime(evidence, context);
+    case 'hyper-mismatch':
+      return verifyHyperMismatch(evidence, context);
+    case 'refused-proof':
+      return verifyRejectedProof(evidence, context);
+  }
+}
+
+function verifySplitView(notes: Notes, { open }: VerifyContext): Finding {
+  const [one, other] = [open(notes[0]), open(notes[1])];
+  if (one.size !== other.size) throw voidEvidence('the two checkpoints are of different sizes');
+  if (equalBytes(one.root, other.root)) throw voidEvidence('the two checkpoints have the same root');
+  const roots = `${encodeHex(one.root)} and ${encodeHex(other.root)}`;
+  return conclusive(`${one.origin} has signed two histories of ${one.size} events: ${roots}`);
+}
+
+function verifyInconsistent(
+  { notes, startRoot, hashes }: EvidenceOf<'inconsistent'>,
+  { open, hash }: VerifyContext,
+): Finding {
+  const [older, newer] = [open(notes[0]), open(notes[1])];
+  const { size, origin } = older;
+  if (size === 0 || size >= newer.size)
+    throw voidEvidence(`a log of ${newer.size} events cannot extend one of ${size}`);
+  const leadsFrom = (root: Uint8Array): boolean =>
+    checkConsistency(hash, size, root, newer.size, newer.root, hashes);
+  if (leadsFrom(older.root)) throw voidEvidence('the newer log extends the older one');
+  const where = `the history of ${newer.size} events that ${origin} has signed`;
+  if (startRoot === null) {
+    return inconclusive(
+      `the proof does not show that ${where} extends the one of ${size}; another proof might`,
+    );
+  }
+  if (!leadsFrom(startRoot))
+    throw verificationError('consistency-mismatch', 'the proof does not match the newer checkpoint');
+  return conclusive(
+    `${where} begins with ${size} events of root ${encodeHex(startRoot)}, but for them it has signed ${encodeHex(older.root)}`,
+  );
+}
+
+function verifyFalseBatch(evidence: EvidenceOf<'false-batch'>, context: VerifyContext): Finding {
+  const { note, later, before, index, entries: encoded } = evidence;
+  const { origin, size, root } = context.open(note);
+  const versionFirst = (later?.size ?? size) - encoded.length / ENTRY_BYTES;
+  checkBatchPosition(evidence, versionFirst, { size, root }, context);
+  const run = encoded.subarray(0, sharedEntries(encoded, 0, Infinity) * ENTRY_BYTES);
+  if (before && equalBytes(before.indexDigest, run.subarray(ENTRY_INDEX_AT, ENTRY_HEADER_AT)))
+    throw voidEvidence('the entries start inside a batch');
+  const shape = shapeViolation(run);
+  if (shape !== undefined)
+    return conclusive(`${origin} has signed a batch from version ${versionFirst} that ${shape}`);
+  const entries = batchOf(encoded, later === undefined);
+  const name = index ? 'index' : 'hyper';
+  const signed = entries[0]![`${name}Digest`];
+  const start = before?.[`${name}Digest`] ?? EMPTY_ROOT;
+  const replayed = index
+    ? replayIndex(context.hash, entries, versionFirst, index, start)
+    : replay(entries, versionFirst, evidence.steps, start, context);
+  if (equalBytes(replayed, signed))
+    throw voidEvidence(`the entries reproduce the ${name} digest of their batch`);
+  return conclusive(
+    `${origin} has signed a false map: versions ${versionFirst} to ${versionFirst + entries.length - 1} lead to the ${name} digest ${encodeHex(replayed)}, not to ${encodeHex(signed)}`,
+  );
+}
+
+/**
+ * Returns the entries of the first batch. A batch ends where the index digest changes, at a signed
+ * checkpoint, or at the maximum size.
+ */
+function batchOf(encoded: Uint8Array, isSigned: boolean): readonly Entry[] {
+  const count = sharedEntries(encoded, 0, BATCH_EVENTS_MAX);
+  const trailing = encoded.length / ENTRY_BYTES - count;
+  if (trailing > 1) throw voidEvidence('more than one entry follows the batch');
+  if (trailing === 0 && !isSigned && count < BATCH_EVENTS_MAX)
+    throw voidEvidence('the entries do not prove the batch boundary');
+  return Array.from({ length: count }, (_, at) => {
+    const entry = decodeEntry(encoded.subarray(at * ENTRY_BYTES, (at + 1) * ENTRY_BYTES));
+    if (entry === undefined)
+      throw verificationError('proof-malformed', `entry ${at} of the batch has a time of 2^53 or more`);
+    return entry;
+  });
+}
+
+/** Verifies that the entries start at this version in the signed tree, directly after `before`. */
+function checkBatchPosition(
+  { peaks, before, entries, later }: EvidenceOf<'false-batch'>,
+  versionFirst: number,
+  { size, root }: Pick<Checkpoint, 'size' | 'root'>,
+  { hash }: VerifyContext,
+): void {
+  const leaves = Array.from({ length: entries.length / ENTRY_BYTES }, (_, at) =>
+    leafHash(hash, entries.subarray(at * ENTRY_BYTES, (at + 1) * ENTRY_BYTES)),
+  );
+  const { start, end } = grownRoots(hash, versionFirst, peaks, leaves) ?? {};
+  const isUnder =
+    end !== undefined &&
+    (later === undefined
+      ? equalBytes(end, root)
+      : later.size < size && checkConsistency(hash, later.size, end, size, root, later.hashes));
+  if (!isUnder)
+    throw verificationError('history-mismatch', 'the entries do not match the signed history digest');
+  if (before === null && start === undefined) return;
+  const leaf = before && leafHash(hash, encodeEntry(before));
+  if (leaf && start && checkInclusion(hash, leaf, versionFirst - 1, versionFirst, before.history, start))
+    return;
+  throw verificationError('history-mismatch', 'invalid inclusion proof for the entry before the batch');
+}
+
+/**
+ * Inserts the batch's events one by one, verifying each path against the previous root. Returns the
+ * final root.
+ */
+function replay(
+  entries: readonly Entry[],
+  versionFirst: number,
+  steps: readonly HyperStep[],
+  hyperBefore: Uint8Array,
+  context: VerifyContext,
+): Uint8Array {
+  if (steps.length !== entries.length)
+    throw verificationError('proof-malformed', `${steps.length} steps for ${entries.length} entries`);
+  let root = hyperBefore;
+  for (const [at, { eventDigest }] of entries.entries()) {
+    const step = steps[at]!;
+    checkStep(eventDigest, step, root, context);
+    if (step.version !== null) continue;
+    const added = { key: eventDigest, version: versionFirst + at };
+    root = insertedRoot(context.hash, added, otherLeaf(step), step.hyper.path);
+  }
+  return root;
+}
+
+/** Verifies the step's membership or absence proof against this hyper tree root. */
+function checkStep(
+  eventDigest: Uint8Array,
+  step: HyperStep,
+  root: Uint8Array,
+  { hash }: VerifyContext,
+): void {
+  const { version, hyper } = step;
+  const result =
+    version === null
+      ? checkAbsent(hash, eventDigest, otherLeaf(step), hyper.path, root)
+      : hyper.leaf === null && checkMember(hash, eventDigest, version, hyper.path, root);
+  if (!result)
+    throw verificationError('hyper-mismatch', `invalid hyper tree proof for event ${encodeHex(eventDigest)}`);
+}
+
+function otherLeaf({ hyper: { leaf } }: HyperStep): HyperLeaf | null {
+  return leaf && { key: leaf.eventDigest, version: leaf.version };
+}
+
+function checkEntry({ signedSnapshot, entry, history }: SignedEntry, context: VerifyContext): void {
+  const { snapshot } = checkSignedSnapshot(signedSnapshot, context.trust, context);
+  const leaf = leafHash(context.hash, encodeEntry(entry));
+  const size = snapshot.version + 1;
+  if (checkInclusion(context.hash, leaf, entry.version, size, history, snapshot.historyDigest)) return;
+  throw verificationError(
+    'history-mismatch',
+    `the entry of version ${entry.version} is not under the signed root`,
+  );
+}
+
+/**
+ * Times must be non-decreasing and below 2^53. An entry with a larger time cannot be decoded, which
+ * would hide its batch.
+ */
+function verifyFalseTime(
+  { note, entries }: EvidenceOf<'false-time'>,
+  { open, hash }: VerifyContext,
+): Finding {
+  const { origin, size, root } = open(note);
+  let before: { readonly version: number; readonly time: number } | undefined;
+  for (const { version, entry, history } of entries) {
+    if (!checkInclusion(hash, leafHash(hash, entry), version, size, history, root))
+      throw verificationError(
+        'history-mismatch',
+        `the entry of version ${version} is not under the signed root`,
+      );
+  }
+  for (const { version, entry } of entries) {
+    const time = decodeEntry(entry)?.time;
+    if (time === undefined)
+      return conclusive(`${origin} has signed a time of 2^53 or more for version ${version}`);
+    if (before !== undefined && before.version < version && before.time > time) {
+      return conclusive(
+        `${origin} has signed time ${before.time} for version ${before.version}, and the earlier time ${time} for the later version ${version}`,
+      );
+    }
+    before = { version, time };
+  }
+  throw voidEvidence('the times are valid');
+}
+
+function verifyHyperMismatch(evidence: EvidenceOf<'hyper-mismatch'>, context: VerifyContext): Finding {
+  const { entry, replayed } = evidence;
+  checkEntry(evidence, context);
+  if (equalBytes(entry.hyperDigest, replayed))
+    throw voidEvidence('the replayed digest matches the signed one');
+  return inconclusive(
+    `${context.trust.log.name} has signed the hyper digest ${encodeHex(entry.hyperDigest)} for the batch of version ${entry.version}; ` +
+      `the reporter claims that replaying its entries gives ${encodeHex(replayed)}. Replay the log up to that version to confirm`,
+  );
+}
+
+function verifyRejectedProof(
+  { eventDigest, response, code }: EvidenceOf<'refused-proof'>,
+  context: VerifyContext,
+): Finding {
+  try {
+    verifyMembership(response, { eventDigest }, context.trust, context);
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
+    if (error.code !== code)
+      throw voidEvidence(`the response is rejected with ${error.code}, not with the recorded code`);
+    return inconclusive(
+      `a response for event ${encodeHex(eventDigest)} is rejected with ${error.code}: ${error.message}. ` +
+        `Responses are not signed, so this does not prove that ${context.trust.log.name} sent it`,
+    );
+  }
+  throw voidEvidence('the response is valid');
+}
