@@ -19,7 +19,7 @@ import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { readSettings } from '../cli/settings.ts';
 
-const ROOT = join(import.meta.dirname, '..');
+const ROOT = join(import.meta.dirname, '../..');
 const HOSTS = ['node1', 'node2', 'node3'];
 /** A runbook adds node2 and node3 again, which logs two membership events. */
 const JOINS = 2;
