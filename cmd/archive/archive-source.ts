@@ -29,7 +29,15 @@ export async function openLogSource(
   if (!(await isNode(files))) return undefined;
   const { transport, close } = nodeTransport({ ca });
   const primitives = { hash, verify: nativeVerify };
-  const client = createClient({ endpoints: urls, apiKey, trust: { log }, transport, primitives, ...network });
+  const client = createClient({
+    endpoints: urls,
+    apiKey,
+    trust: { log },
+    allowIncomplete: true,
+    transport,
+    primitives,
+    ...network,
+  });
   return {
     checkpointAt: async (version) => (await client.snapshot(version)).checkpoint,
     close,

@@ -179,6 +179,8 @@ export function readConnection(flags: ConnectionFlags, context: ProcessContext) 
     random: context.random,
     apiKey: flags['api-key'],
     discover: flags.discover,
+    // Commands print the verdict, and derive their exit code from it.
+    allowIncomplete: true,
     deadlineMs,
     maxAgeMs:
       flags['max-age'] === undefined ? undefined : readSeconds(flags['max-age'], '--max-age', 0, YEAR_S),

@@ -92,7 +92,10 @@ it('is incomplete without a query of its events', () =>
     await client.add('first', { tenant: 'acme' });
     const tenant = await client.tenantKey('acme');
     await client.add(blindingInput('never', tenant));
-    const denied = createClient({ endpoints: [url], trust: vkey, tenant });
+    const denied = createClient({ endpoints: [url], trust: vkey, tenant, allowIncomplete: true });
+    const strict = createClient({ endpoints: [url], trust: vkey, tenant });
+    await expect(strict.membership('never')).rejects.toMatchObject({ code: 'tenant-unproven' });
+    await expect(strict.memberships(['never'])).rejects.toMatchObject({ code: 'tenant-unproven' });
     expect((await denied.memberships(['never'])).verdict.status).toBe('incomplete');
     expect((await denied.membership('absent')).verified).toBe(true);
 

@@ -84,7 +84,11 @@ export const verify: Command<typeof options> = {
       file.kind === 'proof' ? declaredVkey(file.json) : undefined,
     );
     const { primitives, signed } = recordCheckpoints();
-    const { content, verified, verdict: own } = await verifyFile(file, request, trust, primitives);
+    const {
+      content,
+      verified,
+      verdict: own,
+    } = await verifyFile(file, { ...request, allowIncomplete: true }, trust, primitives);
     const notChecked = [
       ...own.notChecked,
       ...(await compareWithHead(file, content, signed, trust.log, pins)),

@@ -20,8 +20,7 @@ export function audit(app, { log, actorLabel }) {
     const event = salted({ actor: user?.name ?? 'anonymous', ...facts });
     try {
       if (user) labels.push(actorLabel(user));
-      const { verified, verdict } = await log.add(event, { labels, tenant: user?.organisation });
-      if (!verified) throw Object.assign(new Error('the receipt is incomplete'), { verdict });
+      await log.add(event, { labels, tenant: user?.organisation });
       return payload;
     } catch (error) {
       request.log.error(error, 'not logged');

@@ -6,7 +6,12 @@ import pg from 'pg';
 import { createClient } from 'qed-client';
 
 const { DATABASE_URL, QED_URL = 'http://127.0.0.1:8800', QED_VKEY, QED_API_KEY } = process.env;
-const log = createClient({ endpoints: [QED_URL], trust: QED_VKEY, apiKey: QED_API_KEY });
+const log = createClient({
+  endpoints: [QED_URL],
+  trust: QED_VKEY,
+  apiKey: QED_API_KEY,
+  allowIncomplete: true,
+});
 
 const SLOT = `(SELECT 'audit_' || oid FROM pg_database WHERE datname = current_database())`;
 const PEEK = `SELECT lsn, data FROM pg_logical_slot_peek_binary_changes(${SLOT}, $1, 1000,

@@ -68,6 +68,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The event is logged, but its time is more than five minutes off. Do not resend it. Check both clocks.',
   'receipt-keyless': 'The request had no idempotency key, so the receipt could belong to an earlier request.',
   'erasure-time': 'An erasure is dated more than five minutes in the future. Check both clocks.',
+  'result-incomplete':
+    'The proofs cover only part of the request. Narrow it, or set `allowIncomplete` and read the verdict.',
   'vkey-unknown':
     'No vkey is configured, or it does not match the stored head, policy or archive. Pass the right one with --vkey, or `trust` in the SDK.',
   unreachable: 'No endpoint responded in time. Check the endpoints and the network.',

@@ -77,6 +77,7 @@ const rows = {
   'receipt-time': { kind: 'unavailable', status: 503 },
   'receipt-keyless': { kind: 'caller', status: 400 },
   'erasure-time': { kind: 'unavailable', status: 503 },
+  'result-incomplete': { kind: 'unavailable', status: 503 },
   'vkey-unknown': { kind: 'caller', status: 400 },
   unreachable: { kind: 'unavailable', status: 503 },
   'server-failed': { kind: 'unavailable', status: 502 },

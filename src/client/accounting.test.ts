@@ -40,6 +40,7 @@ function clientOf(
     endpoints: ['http://node0.example'],
     discover: false,
     trust: trust(),
+    allowIncomplete: true,
     primitives: NATIVE,
     apiKey: 'key',
     now: () => START,
@@ -104,7 +105,12 @@ describe('a receipt', () => {
   it('verifies offline unless it is edited', async () => {
     const text = JSON.stringify(await (await clientOf().add('paid', { labels, tenant: 'acme' })).proof());
     const verify = (file: string, request: FileRequest = {}) =>
-      verifyFile({ kind: 'proof', json: decodeJson(file) }, request, trust(), NATIVE);
+      verifyFile(
+        { kind: 'proof', json: decodeJson(file) },
+        { ...request, allowIncomplete: true },
+        trust(),
+        NATIVE,
+      );
     const eventDigest = NATIVE.hash.digest(encodeUtf8('paid'));
     expect((await verify(text, { eventDigest, tenant: 'acme' })).verified).toBe(true);
     expect(await codeOfPromise(verify(text, { eventDigest }))).toBe('query-mismatch');
@@ -113,6 +119,53 @@ describe('a receipt', () => {
     expect((await verify(text, { tenant: 'acme', label: 'a' })).verified).toBe(false);
     for (const value of ['"a"', '"acme"', '"local:default"'])
       expect(await codeOfPromise(verify(text.replace(value, '"b"')))).toBe('receipt-mismatch');
+  });
+});
+
+describe('without allowIncomplete', () => {
+  const strict = { allowIncomplete: undefined };
+  const withholding = { response: (text: string) => text.replace(/,"event":"paid"|,"labels":\["a"\]/g, '') };
+  const first = (items: AsyncIterable<unknown>) => items[Symbol.asyncIterator]().next();
+
+  it('every read throws before it returns a withheld payload', async () => {
+    await clientOf(strict).add('paid', { labels: ['a'] });
+    const client = clientOf(strict, withholding);
+    const reads = [{}, { label: 'a' }].flatMap((selection) => [
+      client.event(0, selection),
+      first(client.list(selection)),
+      first(client.export(selection)),
+      first(client.follow({ ...selection, from: 0 })),
+    ]);
+    for (const result of await Promise.allSettled([...reads, first(client.find('a'))]))
+      expect(result).toMatchObject({ reason: { code: 'payload-withheld', kind: 'unavailable' } });
+    expect(await collect(clientOf({ ...strict, trust: 'none' }, withholding).find('a'))).toHaveLength(1);
+  });
+
+  it('find throws if it stops early, or if no rule covers it', async () => {
+    await clientOf().addBulk(['x', 'y'], { labels: [['a'], ['a']] });
+    const client = clientOf(strict, { request: (text) => text.replace(/"limit":\d\d+/, '"limit":1') });
+    await expect(collect(client.find('a', { maxPages: 1 }))).rejects.toThrow('stopped at maxPages');
+    expect(await collect(client.find('a', { limit: 1 }))).toHaveLength(1);
+    const dates = { rule: 'day', first: '2026-01-01', last: '2026-01-01' };
+    expect(await codeOfPromise(first(client.find([dates])))).toBe('result-incomplete');
+  });
+
+  it('an append with an inconclusive receipt says that it may be logged', async () => {
+    const client = clientOf({ ...strict, now: () => START + DAY_MS });
+    const appends = [client.add('x'), client.addBulk(['y']), client.addDigests([new Uint8Array(32)])];
+    for (const result of await Promise.allSettled(appends))
+      expect(result).toMatchObject({
+        reason: { code: 'receipt-time', hint: expect.stringContaining('may be logged') as string },
+      });
+    expect(await collect(clientOf().list())).toHaveLength(3);
+  });
+
+  it('verifyFile throws if the file does not cover the request', async () => {
+    const file = { kind: 'proof', json: await (await clientOf().add('paid')).proof() } as const;
+    await expect(verifyFile(file, { label: 'a' }, trust(), NATIVE)).rejects.toMatchObject({
+      kind: 'unavailable',
+      message: 'could not verify the label: a file of kind receipt has no proof for the requested label',
+    });
   });
 });
 
@@ -132,7 +185,8 @@ it('takes a saved count for no proof of payloads', async () => {
   const found = clientOf().find('a', { limit: 0, keepProof: true });
   await collect(found);
   const file = { kind: 'proof', json: await found.proof() } as const;
-  const verify = (request: FileRequest) => verifyFile(file, { label: 'a', ...request }, trust(), NATIVE);
+  const verify = (request: FileRequest) =>
+    verifyFile(file, { label: 'a', ...request, allowIncomplete: true }, trust(), NATIVE);
   expect(await verify({})).toMatchObject({ verified: true, content: { count: 1, isCountOnly: true } });
   expect((await verify({ payloadsAsOf: new Date(START) })).verified).toBe(false);
 });
@@ -211,7 +265,7 @@ describe('tenants', () => {
     await collect(found);
     const file = { kind: 'proof', json: await found.proof() } as const;
     const verify = (tenant: FileRequest['tenant']) =>
-      verifyFile(file, { label: 'unused', tenant }, trust(), NATIVE);
+      verifyFile(file, { label: 'unused', tenant, allowIncomplete: true }, trust(), NATIVE);
     expect((await verify(await clientOf().tenantKey('acme'))).verified).toBe(true);
     expect((await verify('acme')).verdict.status).toBe('incomplete');
     for (const other of [undefined, 'globex', { name: 'acme', key: new Uint8Array(16) }])
@@ -258,7 +312,7 @@ describe('payloads', () => {
       { kind: 'proof', json: await found.proof() },
       { kind: 'export', parts: await collect(client.export(range)) },
     ] as const)
-      verdicts.push((await verifyFile(file, request, trust(), NATIVE)).verdict);
+      verdicts.push((await verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE)).verdict);
     expect([found.verdict, ...verdicts]).toMatchObject(new Array(5).fill(verdict));
   });
 

@@ -284,7 +284,7 @@ async function acceptReceipt(
  */
 function withAppendedHint(version: number, error: unknown): unknown {
   if (!(error instanceof QedError) || error.kind === 'verification') return error;
-  const hint = 'The events may not be logged. Request a membership proof before you add them again.';
+  const hint = 'The events may or may not be logged. Request a membership proof before you add them again.';
   const message = `cannot verify that the log accepted the events up to version ${version}: ${error.message}`;
   return new QedError(error.code, message, { hint, cause: error });
 }

@@ -229,11 +229,13 @@ describe('a saved file', () => {
     ['snapshot', { version: 0 }, 'incomplete'],
     ['incremental', { eventDigest }, 'incomplete'],
   ])('of kind %s cannot remove a requested check (%#)', async (kind, request, status) => {
-    expect((await verifyFile(files[kind], request, trust, NATIVE)).verdict.status).toBe(status);
+    expect(
+      (await verifyFile(files[kind], { ...request, allowIncomplete: true }, trust, NATIVE)).verdict.status,
+    ).toBe(status);
   });
 
   it('is rejected by verifyBundle for a request of another kind', async () => {
     const json = formatSnapshotBundle(await clientOf().snapshot(), null);
-    expect(codeOf(() => verifyBundle(json, { eventDigest }, trust))).toBe('bad-request');
+    expect(codeOf(() => verifyBundle(json, { eventDigest }, trust))).toBe('result-incomplete');
   });
 });

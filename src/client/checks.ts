@@ -141,10 +141,23 @@ export function appendCheck({ from, to }: Interval): Check {
   );
 }
 
-/** For functions that return no verdict: throws unless every check passed. */
-export function requirePassed(checks: readonly CheckResult[]): void {
-  const open = checks.find(({ status }) => status !== 'verified');
-  if (open) throw new QedError(open.code ?? 'bad-request', `cannot check the ${open.name}: ${open.message}`);
+/** A class, because a server can send any code, and a stream must not retry past this error. */
+export class IncompleteError extends QedError {}
+
+/** Throws for a check that did not pass, unless the caller opted in or disabled verification. */
+export function requireComplete(
+  {
+    trust,
+    allowIncomplete,
+  }: Pick<Requirements, 'trust'> & { readonly allowIncomplete?: boolean | undefined },
+  checks: readonly CheckResult[],
+  hint?: string,
+): void {
+  if (!trust || allowIncomplete === true) return;
+  const open = checks.filter(({ status }) => status !== 'verified');
+  if (!open[0]) return;
+  const causes = open.map(({ name, message }) => `could not verify the ${name}: ${message}`);
+  throw new IncompleteError(open[0].code ?? 'result-incomplete', causes.join('; '), { hint });
 }
 
 export function rangeCheck(interval: Interval): Check {

@@ -5,7 +5,7 @@
 // a check that could not run throws another kind. Without trust, results have `verified: false`.
 //
 // Retried appends are logged once. A withheld payload, an inconclusive receipt or a denied tenant
-// check does not throw: it makes the verdict incomplete.
+// check makes a result incomplete. It is returned only with `allowIncomplete`.
 import { startTimer } from '../base/timer.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
@@ -24,6 +24,7 @@ import {
   type AddOptions,
   type BulkOptions,
 } from './append.ts';
+import { requireComplete, type Checked } from './checks.ts';
 import { createCoalescer } from './transport/coalesce.ts';
 import { type Info } from './responses.ts';
 import {
@@ -98,6 +99,11 @@ export interface ClientOptions {
    * must cosign every snapshot. `'none'` disables verification.
    */
   readonly trust: Trust | string;
+  /**
+   * Returns a partly verified result instead of throwing. The caller must then read its `verdict`.
+   * A failed check still throws. Default: false.
+   */
+  readonly allowIncomplete?: boolean | undefined;
   /** Persists the verified head across restarts. */
   readonly headStore?: HeadStore | undefined;
   /**
@@ -179,6 +185,7 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   readFrom: true,
   apiKey: true,
   trust: true,
+  allowIncomplete: SWITCH,
   headStore: true,
   onEvidence: true,
   maxAgeMs: true,
@@ -197,21 +204,28 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   sleep: true,
 };
 
+const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
+
 export function createClient(options: ClientOptions): Client {
   const known: typeof rejectUnknownOptions = (subject, given, names) =>
     copyArgument(rejectUnknownOptions(subject, given, names));
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
   const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
     linearizable ? linearizableSession(session) : session;
+  function complete<Result extends Checked>(result: Result, hint?: string): Result {
+    requireComplete(session, result.verdict.checks, hint);
+    return result;
+  }
   return {
-    add: async (one, given) => add(session, one, known('add', given, NAMES.ADD)),
-    addBulk: async (events, given) => addBulk(session, events, known('addBulk', given, NAMES.BULK)),
+    add: async (one, given) => complete(await add(session, one, known('add', given, NAMES.ADD)), APPEND_HINT),
+    addBulk: async (events, given) =>
+      complete(await addBulk(session, events, known('addBulk', given, NAMES.BULK)), APPEND_HINT),
     addDigests: async (digests, given) =>
-      addDigests(session, digests, known('addDigests', given, NAMES.BULK)),
+      complete(await addDigests(session, digests, known('addDigests', given, NAMES.BULK)), APPEND_HINT),
     membership: async (query, given) =>
-      membership(reading(given), query, known('membership', given, NAMES.TENANT_READ)),
+      membership(reading(given), query, known('membership', given, NAMES.TENANT_READ)).then(complete),
     memberships: async (events, given) =>
-      memberships(reading(given), events, known('memberships', given, NAMES.TENANT_READ)),
+      memberships(reading(given), events, known('memberships', given, NAMES.TENANT_READ)).then(complete),
     find: (query, given) => find(reading(given), copyArgument(query), known('find', given, NAMES.FIND)),
     list: (given = {}) =>
       (isSelective(session, given) ? listSelected : list)(reading(given), known('list', given, NAMES.LIST)),
@@ -223,14 +237,15 @@ export function createClient(options: ClientOptions): Client {
     follow: (given = {}) =>
       (isSelective(session, given) ? followSelected : follow)(session, known('follow', given, NAMES.FOLLOW)),
     incremental: async (start, end, given) =>
-      incremental(reading(known('incremental', given, NAMES.READ)), start, end),
-    snapshot: async (version, given) => snapshot(reading(known('snapshot', given, NAMES.READ)), version),
+      incremental(reading(known('incremental', given, NAMES.READ)), start, end).then(complete),
+    snapshot: async (version, given) =>
+      snapshot(reading(known('snapshot', given, NAMES.READ)), version).then(complete),
     event: async (version, given = {}) =>
       (isSelective(session, given) ? selectedEvent : event)(
         reading(given),
         version,
         known('event', given, NAMES.EVENT),
-      ),
+      ).then(complete),
     tenantKey: async (name) => ({
       name,
       key: copyArgument((await session.resolveTenant(name, { refetch: true }))!.key),
@@ -247,7 +262,7 @@ export function createClient(options: ClientOptions): Client {
         options.endpoints[0]!,
         known('createViewerToken', given, NAMES.VIEWER_TOKEN),
       ),
-    checkpoint: () => checkpoint(session),
+    checkpoint: () => checkpoint(session).then(complete),
     health: () => health(session),
     trust: session.trust,
     head: async () => session.head?.signedSnapshot(),
@@ -290,6 +305,7 @@ export function openSession(options: ClientOptions): Session {
     sleep,
     deadlineMs: options.deadlineMs ?? 30_000,
     sendEvents: options.sendEvents ?? true,
+    allowIncomplete: options.allowIncomplete ?? false,
     writer: options.writer,
     payloadsAsOf: options.payloadsAsOf,
     tenant,

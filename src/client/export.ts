@@ -23,7 +23,7 @@ import { QedError } from '../base/errors.ts';
 import { listPages } from './list.ts';
 import { type Session } from './session.ts';
 import { countPayloads, formatErasures, readErasures } from '../protocol/proofs/payloads.ts';
-import { requirePassed } from './checks.ts';
+import { requireComplete } from './checks.ts';
 import { ErasureSnapshots } from './erasure-snapshots.ts';
 import {
   CSV_HEADER,
@@ -116,7 +116,7 @@ export async function verifyExport(
     throw new QedError('query-mismatch', 'the file has only the events of a query', {
       hint: 'Specify its tenant and label.',
     });
-  requirePassed(fileChecks({ kind: 'export', ...opened }, expected));
+  requireComplete({ trust }, fileChecks({ kind: 'export', ...opened }, expected));
   return opened;
 }
 

@@ -18,6 +18,7 @@ beforeEach(async () => {
   });
   const inject = injectTransport(api.app);
   client = createClient({
+    allowIncomplete: true,
     endpoints: ['http://a.example'],
     discover: false,
     trust: { log: api.node.identity.signer.verifier },

@@ -38,7 +38,7 @@ export type FileContent =
   | ({ readonly kind: 'export' } & VerifiedExport)
   | ({ readonly kind: 'tlog-proof'; readonly eventDigest: Uint8Array } & VerifiedTlogProof);
 
-const OPTIONS: OptionNames<BundleQuery> = {
+export const REQUEST_OPTIONS: OptionNames<BundleQuery> = {
   eventDigest: true,
   version: true,
   label: true,
@@ -52,7 +52,7 @@ export function requestedChecks(request: BundleQuery): readonly CheckName[] {
   const { eventDigest, version, label, tenant, payloadsAsOf } = rejectUnknownOptions(
     'cannot verify the file',
     request,
-    OPTIONS,
+    REQUEST_OPTIONS,
   );
   const names: CheckName[] = [];
   if (eventDigest !== undefined || version !== undefined) names.push('event');

@@ -1,7 +1,8 @@
 // Label queries, with a proof that the result is complete.
 import { QedError } from '../base/errors.ts';
-import { conclude, type Check, type ClientVerdict } from './checks.ts';
-import { asLogged, PayloadTally, type LoggedEvent } from './logged-event.ts';
+import { countPayloads } from '../protocol/proofs/payloads.ts';
+import { conclude, requireComplete, type Check, type ClientVerdict } from './checks.ts';
+import { asLogged, countsCheck, PayloadTally, type LoggedEvent } from './logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { type LabelQuery } from './query.ts';
 import { formatLabelBundle } from './saved-label.ts';
@@ -11,8 +12,8 @@ export interface FindOptions extends QueryOptions {
   /** Retains the proofs in memory for `proof`. Default: false. */
   readonly keepProof?: boolean | undefined;
   /**
-   * Stops after this many responses, which bounds a scan for rare matches. The verdict is then
-   * incomplete, and `proven` covers the events so far. Default: unlimited.
+   * Stops after this many responses, which bounds a scan for rare matches. The result is then
+   * incomplete (see `allowIncomplete`), and `proven` covers the events so far. Default: unlimited.
    */
   readonly maxPages?: number | undefined;
 }
@@ -63,18 +64,23 @@ export function find(session: Session, labels: LabelQuery, options: FindOptions 
       return progress.count;
     },
     get verdict() {
-      const { checks = [] } = progress;
-      return (
-        wantsPayloads(options)
-          ? conclude(session, ['label', 'payloads'], checks)
-          : conclude(session, ['label'], checks, ['payloads'])
-      ).verdict;
+      return verdictOf(session, options, progress);
     },
     proof: () =>
       progress.save?.() ??
       Promise.reject(new QedError('bad-request', 'a proof requires keepProof and a finished iteration')),
   };
 }
+
+function verdictOf(session: Session, options: FindOptions, { checks = [] }: Progress): ClientVerdict {
+  return (
+    wantsPayloads(options)
+      ? conclude(session, ['label', 'payloads'], checks)
+      : conclude(session, ['label'], checks, ['payloads'])
+  ).verdict;
+}
+
+const STOPPED: Check = { name: 'label', status: 'incomplete', message: 'the scan stopped at maxPages' };
 
 async function* search(
   session: Session,
@@ -98,7 +104,10 @@ async function* search(
   }
   for await (const page of queryPages(session, labels, options)) {
     if (options.keepProof === true) pages.push(page);
-    isComplete = page.run.check().status === 'verified';
+    const statement = page.run.check();
+    // Before the events, because the caller may act on them, or leave the loop early.
+    requireComplete(session, [statement, countsCheck(countPayloads(page.events))]);
+    isComplete = statement.status === 'verified';
     for (const one of page.events) {
       const event = asLogged(one, isTrusted);
       tally.add(event);
@@ -106,7 +115,10 @@ async function* search(
       report(page, event.version);
       yield event;
     }
-    if (page.run.next && --pagesLeft <= 0) return;
+    if (page.run.next && --pagesLeft <= 0) {
+      requireComplete(session, [STOPPED]);
+      return;
+    }
     if (page.run.next) continue;
     report(page);
     progress.checks = [
@@ -115,5 +127,6 @@ async function* search(
       ...(wantsPayloads(options) ? [tally.check()] : []),
     ];
   }
+  requireComplete(session, verdictOf(session, options, progress).checks);
   if (options.keepProof === true) progress.save = () => formatLabelBundle(session, pages);
 }

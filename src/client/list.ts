@@ -13,6 +13,8 @@ import { QedError } from '../base/errors.ts';
 import { latest, type ReadOptions } from './proof-requests.ts';
 import {
   conclude,
+  IncompleteError,
+  requireComplete,
   rangeCheck,
   type ClientVerdict,
   inclusionCheck,
@@ -115,6 +117,7 @@ function createReporter(session: Session, { detail = 'payloads', onVerdict }: St
         ? conclude(session, ['range', 'payloads'], [...results, countsCheck(counts)])
         : conclude(session, ['range'], results, ['payloads']);
     onVerdict?.(verdict);
+    requireComplete(session, verdict.checks);
   };
 }
 
@@ -174,7 +177,7 @@ export async function* follow(session: Session, options: FollowOptions): AsyncGe
 
 /** Rethrows an error that must end a stream. */
 export function reportRetryable(error: unknown, onError: FollowOptions['onError']): void {
-  if (!(error instanceof QedError)) throw error;
+  if (!(error instanceof QedError) || error instanceof IncompleteError) throw error;
   if (error.code === 'log-empty') return;
   if (error.kind !== 'unavailable') throw error;
   onError?.(error);

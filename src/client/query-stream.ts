@@ -2,7 +2,7 @@
 // also contains the events of other tenants.
 import { QedError } from '../base/errors.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { conclude, inclusionCheck } from './checks.ts';
+import { conclude, inclusionCheck, requireComplete } from './checks.ts';
 import {
   isAborted,
   reportRetryable,
@@ -59,6 +59,7 @@ export function createPageReporter(session: Session, { detail = 'payloads', onVe
         ? conclude(session, ['label', 'payloads'], [...results, countsCheck(counts)])
         : conclude(session, ['label'], results, ['payloads']);
     onVerdict?.(verdict);
+    requireComplete(session, verdict.checks);
   };
 }
 

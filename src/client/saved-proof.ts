@@ -21,7 +21,7 @@ import {
 import { encodeHex, isSize } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Incremental, type Membership } from './proof-requests.ts';
-import { requirePassed } from './checks.ts';
+import { requireComplete } from './checks.ts';
 import { formatQuorum, verifyQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import { verifySavedLabel } from './saved-label.ts';
 import { fileChecks, type VerifiedBundle } from './file-checks.ts';
@@ -85,7 +85,7 @@ export function verifyBundle(
   primitives = PORTABLE,
 ): VerifiedBundle {
   const proven = openBundle(json, expected, trust, primitives);
-  requirePassed(fileChecks(proven, expected));
+  requireComplete({ trust }, fileChecks(proven, expected));
   return proven;
 }
 

@@ -33,6 +33,7 @@ export interface Session {
   readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;
   readonly deadlineMs: number;
   readonly sendEvents: boolean;
+  readonly allowIncomplete: boolean;
   /** The credential name that receipts must show. */
   readonly writer: string | undefined;
   readonly payloadsAsOf: Date | undefined;

@@ -2,11 +2,19 @@
 // if its kind does not cover a part of the request, the verdict is incomplete.
 import { PORTABLE, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
 import { QedError } from '../base/errors.ts';
+import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { openBundle, type BundleQuery } from './saved-proof.ts';
-import { conclude, needsQuorum, QUORUM_CHECK, signatureCheck, type Checked } from './checks.ts';
+import {
+  conclude,
+  needsQuorum,
+  QUORUM_CHECK,
+  requireComplete,
+  signatureCheck,
+  type Checked,
+} from './checks.ts';
 import { openExport } from './export.ts';
 import { verifyTlogProof } from './tlog-proof.ts';
-import { fileChecks, requestedChecks, type FileContent } from './file-checks.ts';
+import { fileChecks, REQUEST_OPTIONS, requestedChecks, type FileContent } from './file-checks.ts';
 import { alreadyBlinded, expectedDigest } from './saved-fields.ts';
 
 export type ProofFile =
@@ -14,27 +22,34 @@ export type ProofFile =
   | { readonly kind: 'tlog-proof'; readonly text: string }
   | { readonly kind: 'proof'; readonly json: unknown };
 
-export type FileRequest = BundleQuery;
+export interface FileRequest extends BundleQuery {
+  /** Returns a partly verified result instead of throwing. Default: false. */
+  readonly allowIncomplete?: boolean | undefined;
+}
 export { type FileContent };
 
 export interface CheckedFile extends Checked {
   readonly content: FileContent;
 }
 
-/** Throws if a check fails. A result can still be incomplete, so test `verified`. */
+/** Throws if a check fails or, without `allowIncomplete`, cannot be completed. */
 export async function verifyFile(
   file: ProofFile,
-  request: FileRequest,
+  given: FileRequest,
   trust: Trust,
   primitives = PORTABLE,
 ): Promise<CheckedFile> {
+  const names = { ...REQUEST_OPTIONS, allowIncomplete: SWITCH };
+  const { allowIncomplete, ...request } = rejectUnknownOptions('cannot verify the file', given, names);
   const content = await openFile(file, request, trust, primitives);
   const checks = [
     signatureCheck(trust.log, sizeOf(content)),
     ...(needsQuorum(trust.policy) ? [QUORUM_CHECK] : []),
     ...fileChecks(content, request),
   ];
-  return { content, ...conclude({ trust }, requestedChecks(request), checks, caveatsOf(content, request)) };
+  const checked = conclude({ trust }, requestedChecks(request), checks, caveatsOf(content, request));
+  requireComplete({ trust, allowIncomplete }, checked.verdict.checks);
+  return { content, ...checked };
 }
 
 async function openFile(

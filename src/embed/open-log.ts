@@ -4,14 +4,14 @@ import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { pino } from 'pino';
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
-import { createClient, type Client } from '../client/index-node.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { createClient, type Client, type ClientOptions } from '../client/index-node.ts';
 import { nodeTransport } from '../client/transport/transport-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { startServer } from '../server/server.ts';
 import { openGuarded } from '../storage/disk.ts';
 
-export interface LogOptions {
+export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
   /** The data directory. It is created if it does not exist. */
   readonly path: string;
   /** The name of a new log. Default: derived from its key. */
@@ -32,7 +32,13 @@ export interface Log extends Pick<
   readonly close: () => Promise<void>;
 }
 
-const OPTIONS: OptionNames<LogOptions> = { path: true, origin: true, privateKey: true, passphrase: true };
+const OPTIONS: OptionNames<LogOptions> = {
+  path: true,
+  origin: true,
+  privateKey: true,
+  passphrase: true,
+  allowIncomplete: SWITCH,
+};
 const LOOPBACK = { address: { host: '127.0.0.1', port: 0 }, flag: 'openLog', allowPortFallback: false };
 /** Bounds the replay after a crash, and the wait for a quorum that a cluster member never gets. */
 const OPEN_TIMEOUT_MS = 60_000;
@@ -51,7 +57,7 @@ export async function openLog(options: LogOptions): Promise<Log> {
   return openGuarded(path, () => startLog({ ...options, path, privateKey }));
 }
 
-async function startLog({ path, origin, privateKey, passphrase }: LogOptions): Promise<Log> {
+async function startLog({ path, origin, privateKey, passphrase, allowIncomplete }: LogOptions): Promise<Log> {
   // Other users of the machine can reach the ports.
   const apiKey = randomBytes(32).toString('hex');
   const access = { keys: [singleKey(apiKey)], readsNeedKey: true };
@@ -94,6 +100,7 @@ async function startLog({ path, origin, privateKey, passphrase }: LogOptions): P
     discover: false,
     apiKey,
     trust: vkey,
+    allowIncomplete,
     // Another process may own the port by now, and must not receive events.
     transport: whileOpen(pool.transport),
   });

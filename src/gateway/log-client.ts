@@ -90,7 +90,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
       readFrom: 'leader',
       discover: true,
     });
-    const session = openSession({ ...shared, trust, primitives });
+    const session = openSession({ ...shared, trust, primitives, allowIncomplete: true });
     return (connection = { caller, session });
   }
 

@@ -56,6 +56,7 @@ export function clientOf(
     endpoints: [log.url],
     discover: false,
     deadlineMs: TIMEOUT_MS,
+    allowIncomplete: true,
     maxAgeMs: profile === 'fresh' ? MAX_AGE_MS : undefined,
     onEvidence: (one) => void evidence.push(one),
     trust: { log: parseVkey(log.vkey), policy: profile === 'fresh' ? policy : undefined },

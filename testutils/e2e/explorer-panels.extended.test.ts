@@ -48,7 +48,7 @@ describeInBrowser((browserPath) => {
       console: builtConsole(),
     };
     await withTestServer(async ({ url, vkey }) => {
-      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, now: () => now });
       const next = demoEvents(1);
       // Hour h has h + 1 events.
       for (let hour = 0; hour < 24; hour++) {

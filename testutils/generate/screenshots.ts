@@ -30,6 +30,7 @@ async function fill(url: string, vkey: string): Promise<void> {
     apiKey: API_KEY,
     discover: false,
     tenant: 'acme',
+    now: () => now,
   });
   const begin = now;
   const generate = demoEvents(3);

@@ -70,6 +70,7 @@ export class Deployment {
         endpoints: [this.url(name)],
         discover: false,
         trust: this.vkey,
+        allowIncomplete: true,
         apiKey,
         primitives: NATIVE,
       });

@@ -5,7 +5,8 @@ import { logTransport } from '../fakes/log-transport.ts';
 
 const { trust, transport } = logTransport();
 const [vkey, endpoints] = [qed.formatVkey(trust.log), ['http://log.example']];
-const options = { endpoints, trust: vkey, transport };
+// The fake log has a fixed clock, so its receipts are incomplete.
+const options = { endpoints, trust: vkey, transport, allowIncomplete: true };
 const client = qed.createClient(options);
 const eventDigest = new Uint8Array(32);
 /** Spreading it passes the type checker, like a JavaScript caller. */

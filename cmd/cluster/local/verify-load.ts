@@ -126,6 +126,7 @@ async function verifyProofs(
     discover: false,
     apiKey: cluster.apiKey,
     trust: cluster.vkey,
+    allowIncomplete: true,
     primitives: { hash: nativeHash, verify: nativeVerify },
   });
   const step = Math.max(1, Math.floor(acknowledged.size / PROOFS));

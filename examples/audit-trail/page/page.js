@@ -23,7 +23,14 @@ async function findEvents() {
     load: async () => JSON.parse(localStorage.getItem(vkey)) ?? undefined,
     save: async (head) => localStorage.setItem(vkey, JSON.stringify(head)),
   };
-  const log = createClient({ endpoints: [url], trust: vkey, apiKey: token, discover: false, headStore });
+  const log = createClient({
+    endpoints: [url],
+    trust: vkey,
+    apiKey: token,
+    discover: false,
+    headStore,
+    allowIncomplete: true,
+  });
   return log.find(label, { keepProof: true });
 }
 
@@ -34,7 +41,7 @@ async function showTrail() {
   try {
     found = await findEvents();
     for await (const event of found) rows.push(rowOf(event));
-    // A withheld payload does not throw; it makes the verdict incomplete.
+    // With allowIncomplete, a withheld payload does not throw; it makes the verdict incomplete.
     if (found.verdict.status === 'verified')
       show('good', `✓ Verified: these are all ${rows.length} events`, rows);
     else show('bad', 'Not verified: the contents of some events are withheld', rows);

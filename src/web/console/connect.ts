@@ -48,6 +48,7 @@ export async function connect({
     ...shared,
     ...(apiKey === '' ? {} : { apiKey }),
     trust,
+    allowIncomplete: true,
     headStore: createHeadStore(storage, pinnedKey.vkey),
     sendEvents: storesPayloads,
     onEvidence,

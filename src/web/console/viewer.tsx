@@ -94,6 +94,7 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
         apiKey: link.token,
         transport: renewal.transport,
         trust: trustOf(entered ?? link),
+        allowIncomplete: true,
         headStore: createHeadStore(storage, vkey, `qed.viewer-head ${vkey}`),
         onEvidence: setEvidence,
       });

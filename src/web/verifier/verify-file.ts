@@ -59,7 +59,11 @@ export async function verifySavedFile(
   request: FileRequest = {},
 ): Promise<FileReport> {
   async function report(proof: ProofFile): Promise<FileReport> {
-    const { content, verified, verdict } = await verifyFile(proof, { ...request, now }, trust);
+    const { content, verified, verdict } = await verifyFile(
+      proof,
+      { ...request, now, allowIncomplete: true },
+      trust,
+    );
     const scope = scopeOf(content, request);
     if (verified) return { ...summarize(content, trust, now), tone: 'good', verdict, scope };
     return {

@@ -15,6 +15,7 @@ export function clientOf(
     discover: false,
     apiKey: cluster.apiKey,
     trust: cluster.vkey,
+    allowIncomplete: true,
     primitives: { hash: nativeHash, verify: nativeVerify },
     ...options,
   });

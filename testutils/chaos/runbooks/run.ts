@@ -112,6 +112,7 @@ function startLoad(hosts: Hosts, trust: string): Load {
     apiKey: KEY,
     deadlineMs: 60_000,
     trust,
+    allowIncomplete: true,
     transport,
   });
   const added: string[] = [];

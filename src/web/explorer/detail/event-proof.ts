@@ -29,7 +29,7 @@ export async function proveEvent(
   for await (event of found);
   if (!event) throw new QedError('version-unknown', `the query has no event at version ${version}`);
   const json = await found.proof();
-  const { content } = await verifyFile({ kind: 'proof', json }, {}, client.trust!);
+  const { content } = await verifyFile({ kind: 'proof', json }, { allowIncomplete: true }, client.trust!);
   if (content.kind !== 'label') throw new QedError('bug', 'a query returned another kind of proof');
   return { event, snapshot: content.snapshot, verdict: found.verdict, json };
 }

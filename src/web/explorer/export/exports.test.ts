@@ -14,6 +14,7 @@ let api: TestApi;
 function jobOf(label: string, edit = (events: object[]) => events): ExportJob {
   const inject = injectTransport(api.app);
   const client = createClient({
+    allowIncomplete: true,
     endpoints: ['http://localhost'],
     discover: false,
     trust: { log: api.node.identity.signer.verifier },
@@ -58,9 +59,10 @@ it('marks a result with a withheld payload as incomplete', async () => {
   expect(csv.parts[2]).toMatch(/^"INCOMPLETE EXPORT.*2 withheld/);
   const { name, parts } = await exportVerifiable(job);
   expect(name).toBe('INCOMPLETE-events-few.qed.ndjson');
-  expect((await verifyFile({ kind: 'export', parts }, {}, job.client.trust!)).verdict.status).toBe(
-    'incomplete',
-  );
+  expect(
+    (await verifyFile({ kind: 'export', parts }, { allowIncomplete: true }, job.client.trust!)).verdict
+      .status,
+  ).toBe('incomplete');
   const { verdict, events } = await loadReport(job);
   expect(verdict.status).toBe('incomplete');
   expect((await proveEvent(job.client, job.query, events[0]!)).verdict.status).toBe('incomplete');

@@ -16,6 +16,7 @@ beforeAll(async () => {
   api = await openTestApi({ now: () => now });
   const inject = injectTransport(api.app);
   client = createClient({
+    allowIncomplete: true,
     endpoints: ['http://localhost'],
     discover: false,
     trust: { log: api.node.identity.signer.verifier },
