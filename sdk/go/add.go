@@ -65,6 +65,8 @@ type Added struct {
 	SignedSnapshot SignedSnapshot
 
 	proof func(context.Context) (json.RawMessage, error)
+	// Incomplete is why the receipt is only partly verified, or nil. See Config.AllowIncomplete.
+	Incomplete error
 }
 
 // Proof returns the receipt as a document for [Verifier] or `qed client verify`. It reveals the
@@ -126,7 +128,11 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 		return err
 	})
 	if err == nil {
-		return added, query.checkComplete(added, c.clock)
+		incomplete := query.checkComplete(added, c.clock)
+		for i := range added {
+			added[i].Incomplete = incomplete
+		}
+		return added, requireComplete(incomplete, c.allowIncomplete)
 	}
 	if first >= 0 {
 		err = wrapUnverified(err, first)
@@ -229,7 +235,7 @@ func wrapUnverified(err error, version int64) error {
 		return err
 	}
 	wrapped := fail(known.Code, "cannot verify that the log accepted the events from version %d on: %s", version, known.Message)
-	wrapped.Hint, wrapped.Cause = "The events may not be logged. Query their membership before you add them again.", err
+	wrapped.Hint, wrapped.Cause = "The events may or may not be logged. Query their membership before you add them again.", err
 	return wrapped
 }
 

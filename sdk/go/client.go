@@ -32,6 +32,9 @@ type Config struct {
 	// Policy is the content of a C2SP tlog-policy file. Every snapshot then requires its witness
 	// quorum. Only nil means no policy: an empty file is an error.
 	Policy []byte
+	// AllowIncomplete returns a partly verified result without an error. The caller must then read
+	// Added.Incomplete, Found.Incomplete or LoggedEvent.Payload. A failed check is still an error.
+	AllowIncomplete bool
 	// APIKey is an API key or viewer token. A bound credential also sets Tenant.
 	APIKey string
 	// HeadFile persists the latest verified snapshot to detect rollbacks across restarts. Running
@@ -73,6 +76,8 @@ type Client struct {
 	isLabelBound bool
 	maxAge       time.Duration
 	timeout      time.Duration
+
+	allowIncomplete bool
 }
 
 // New checks the configuration. It sends nothing.
@@ -99,6 +104,8 @@ func New(config Config) (*Client, error) {
 		isLabelBound: isLabelBound(config.APIKey),
 		maxAge:       config.MaxAge,
 		timeout:      config.Timeout,
+
+		allowIncomplete: config.AllowIncomplete,
 	}
 	if client.timeout <= 0 {
 		client.timeout = 30 * time.Second

@@ -67,6 +67,14 @@ var verificationCodes = map[string]bool{
 // resultCodes accompany a proven result, so a server must not be able to cause them.
 var resultCodes = map[string]bool{"receipt-time": true, "payload-not-stored": true, "payload-withheld": true, "field-incomplete": true}
 
+// requireComplete returns the reason why a proven result is incomplete, unless the caller opted in.
+func requireComplete(incomplete error, allowIncomplete bool) error {
+	if allowIncomplete && resultCodes[CodeOf(incomplete)] {
+		return nil
+	}
+	return incomplete
+}
+
 func fail(code, format string, arguments ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, arguments...)}
 }

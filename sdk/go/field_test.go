@@ -43,6 +43,11 @@ func TestFields(t *testing.T) {
 		if missing := found.LabelsMissing(); missing != c.LabelsMissing {
 			t.Errorf("query %d: %d events lack label names", i, missing)
 		}
+		code := CodeOf(err)
+		client = connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: c.Key, AllowIncomplete: true})
+		found, err = client.Query(context.Background(), c.Labels, FindOptions{From: c.First, Before: c.Last + 1, Dates: c.Dates})
+		must(t, err)
+		equal(t, CodeOf(found.Incomplete), code)
 	}
 	for _, c := range cases.Dates {
 		if labels, err := (DateRange{"d", c.First, c.Last}).Labels(); !slices.Equal(labels, c.Labels) {

@@ -66,6 +66,8 @@ type Found struct {
 	Count int64
 	// Coverage is set by a Client for labels that rules derive.
 	Coverage Coverage
+	// Incomplete is why the result is only partly verified, or nil. See Config.AllowIncomplete.
+	Incomplete error
 	// Payloads counts Events by status.
 	Payloads       map[PayloadStatus]int
 	SignedSnapshot SignedSnapshot
@@ -117,7 +119,8 @@ func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOpti
 	if found.Coverage, err = c.coverage(ctx, clauses, options, found); err != nil {
 		return nil, err
 	}
-	return found, cmp.Or(withheld, found.Coverage.incomplete())
+	found.Incomplete = cmp.Or(withheld, found.Coverage.incomplete())
+	return found, requireComplete(found.Incomplete, c.allowIncomplete)
 }
 
 // queryLabels ignores rules, and does not default to the tenant of the client.
@@ -208,7 +211,7 @@ func (c *Client) list(ctx context.Context, from, to int64, fresh bool) ([]Logged
 		from, to = from+int64(len(page)), min(to, signed.Snapshot.Version)
 	}
 	_, err := countPayloads(events)
-	return events, err
+	return events, requireComplete(err, c.allowIncomplete)
 }
 
 // Event returns the event at a version. See Find for withheld payloads.

@@ -17,6 +17,8 @@ type Verifier struct {
 	MaxAge       time.Duration
 	PayloadsAsOf time.Time
 	Now          func() time.Time
+
+	AllowIncomplete bool
 }
 
 const (
@@ -168,7 +170,8 @@ func (v Verifier) Receipt(proof []byte, event Event) (*Added, error) {
 		if one.PayloadDigest == digest && one.Tenant == tenant && !slices.ContainsFunc(event.Labels, isMissing) {
 			added[i].SignedSnapshot = signed
 			added[i].proof = func(context.Context) (json.RawMessage, error) { return proof, nil }
-			return &added[i], query.checkComplete(added, f.clock)
+			added[i].Incomplete = query.checkComplete(added, f.clock)
+			return &added[i], requireComplete(added[i].Incomplete, v.AllowIncomplete)
 		}
 	}
 	return nil, fail("query-mismatch", "the receipt is for another event, tenant or label")
@@ -234,8 +237,8 @@ func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (
 	if len(pages) > 0 {
 		return nil, fail("proof-malformed", "the pages continue after the end of the result")
 	}
-	found.SignedSnapshot, found.Proof = pinned, proof
-	return found, err
+	found.SignedSnapshot, found.Proof, found.Incomplete = pinned, proof, err
+	return found, requireComplete(err, v.AllowIncomplete)
 }
 
 // checkExtension verifies that a page's erasures are not on a fork, and returns the largest snapshot.

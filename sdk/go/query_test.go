@@ -169,6 +169,11 @@ func TestDigestOnlyLog(t *testing.T) {
 	added, err := connect(t, config).Add(ctx, []byte("x"))
 	wantCode(t, err, "payload-not-stored")
 	equal(t, added.Stored, false)
+	lenient := config
+	lenient.AllowIncomplete = true
+	added, err = connect(t, lenient).Add(ctx, []byte("x"))
+	must(t, err)
+	wantCode(t, added.Incomplete, "payload-not-stored")
 	requests := 0
 	config.DigestsOnly = true
 	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {

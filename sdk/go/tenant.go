@@ -140,7 +140,8 @@ var secretPayload = regexp.MustCompile(`^\{"salt":"[0-9a-f]{32}","secret":"([0-9
 func (c *Client) fetchSecret(ctx context.Context) error {
 	// A lagging node may lack a secret that this client's first append has just created.
 	for _, linearizable := range []bool{false, true} {
-		found, err := c.Find(ctx, "qed:tenant-secret", FindOptions{Limit: 1, Linearizable: linearizable})
+		// Not Find: with AllowIncomplete, a withheld secret would look malformed.
+		found, err := c.queryLabels(ctx, [][]string{{"qed:tenant-secret"}}, FindOptions{Limit: 1, Linearizable: linearizable})
 		if CodeOf(err) == "payload-withheld" {
 			return fail("tenant-key-missing", "cannot derive the tenant key: the log withheld the tenant secret")
 		}

@@ -13,7 +13,15 @@ from ssl import SSLContext
 
 from .chains import Interval, Order
 from .credentials import expects_unbound, is_label_bound, read_credential
-from .errors import IncompleteError, QedError, VerificationError, check_is_list, require
+from .errors import (
+    IncompleteError,
+    QedError,
+    VerificationError,
+    check_is_list,
+    check_switches,
+    require,
+    require_complete,
+)
 from .fields import find_by_field
 from .head import Head
 from .headers import Tenant, bytes_of, lookup_digest
@@ -36,12 +44,12 @@ from .receipts import (
     Event,
     SentEvent,
     batch_of,
-    check_receipt,
     idempotency_key,
+    mark_incomplete,
     open_append,
     read_append,
 )
-from .results import Found, Incremental, Membership, membership_of, require_payloads
+from .results import Found, Incremental, Membership, membership_of
 from .session import Accepted, Session
 from .times import now_ms, to_ms
 from .transport import NodePool, Request, get, post
@@ -56,6 +64,8 @@ class Client:
     - `endpoints`: the URLs of the nodes, such as `http://127.0.0.1:8800`, tried in turn.
     - `vkey`: the public key of the log, from its operator.
     - `policy`: the text of a C2SP tlog-policy, whose quorum must cosign every result.
+    - `allow_incomplete`: returns a partly verified result instead of raising `IncompleteError`.
+      The caller must then read its `incomplete`, or the `status` of a single event.
     - `api_key`: an API key or viewer token. A bound credential also sets `tenant`.
     - `tenant`: the default for events and queries. For a name, the key is derived from the log's
       proven tenant secret.
@@ -76,6 +86,7 @@ class Client:
         *,
         vkey: str,
         policy: str | None = None,
+        allow_incomplete: bool = False,
         api_key: str | None = None,
         tenant: str | Tenant | None = None,
         max_age: float | None = None,
@@ -100,7 +111,8 @@ class Client:
         self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None
-        _check_switches(send_payloads=send_payloads)
+        check_switches(send_payloads=send_payloads, allow_incomplete=allow_incomplete)
+        self._allow_incomplete = allow_incomplete
         self._send_payloads = send_payloads
         self._writer, self._lifetime_ms = writer, round(min_lifetime * 1000)
         self._timeout = timeout
@@ -194,7 +206,7 @@ class Client:
         keep_proof: bool = False,
     ) -> list[Added]:
         """Appends up to 10,000 events atomically."""
-        _check_switches(keep_proof=keep_proof)
+        check_switches(keep_proof=keep_proof)
         batch, deadline = batch_of(events), self._deadline()
         # A retry with a caller-supplied key returns the original receipt, which may be old.
         since, created_at = (self._head.version, now_ms()) if key is None else (-1, None)
@@ -223,7 +235,10 @@ class Client:
             if isinstance(error, IncompleteError) and error.result is not None:
                 raise
             message = f"cannot verify the acknowledged append: {error.message}"
-            hint = f"Retry with the same events and idempotency key {key}: duplicates are ignored."
+            hint = (
+                "The events may be logged. "
+                f"Retry with the same events and idempotency key {key}: duplicates are ignored."
+            )
             raise type(error)(error.code, message, hint) from error
 
     def _sent_events(self, batch: list[Event], deadline: float) -> list[SentEvent]:
@@ -278,17 +293,8 @@ class Client:
             proof = self._session.save(
                 "receipt", accepted, deadline, request=request.to_json(), **fields
             )
-        added = receipt.added(accepted.signed, proof)
-        try:
-            check_receipt(receipt, request, now_ms())
-        except IncompleteError as cause:
-            if cause.code == "receipt-keyless":
-                raise
-            hint = f"The events are logged from version {added[0].version}. Do not resend them."
-            error = IncompleteError(cause.code, cause.message, hint)
-            error.result = added
-            raise error from None
-        return added
+        added = mark_incomplete(receipt.added(accepted.signed, proof), receipt, request, now_ms())
+        return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
     # --- queries
 
@@ -314,18 +320,19 @@ class Client:
 
         Raises `field-incomplete` if a rule derives a label, and events without it may match too.
         """
-        _check_switches(payloads=payloads, keep_proof=keep_proof)
+        check_switches(payloads=payloads, keep_proof=keep_proof)
         if keep_proof and not payloads and limit != 0:
             raise QedError("bad-request", "a saved proof requires payloads")
         clauses, deadline = clauses_of(labels), self._deadline()
         interval = Interval(first, last, to_ms(since), to_ms(until))
         resolved = self._resolve(tenant, deadline) if has_tenant(clauses) else None
         query = Query(clauses, resolved, interval, order, limit, payloads)
-        return find_by_field(
+        found = find_by_field(
             query,
             lambda one: self._session.search(one, deadline, keep_proof and one is query),
             self._is_label_bound,
         )
+        return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def events(self, first: int, last: int, *, detail: Detail = "payloads") -> Found:
         """Returns versions `first` to `last` of all tenants, or up to the end of the log."""
@@ -341,7 +348,8 @@ class Client:
             if not events:
                 signed, last = accepted.signed, min(last, state.version)
             events += check_list(page, start, limit, detail, state, self._session.context(deadline))
-        return require_payloads(Found(events, len(events), signed))
+        found = Found(events, len(events), signed)
+        return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def event(self, version: int) -> LoggedEvent:
         """Returns the event at a version."""
@@ -458,10 +466,3 @@ class Client:
         return Incremental(
             first, last, self._session.save("incremental", accepted, deadline, **fields)
         )
-
-
-def _check_switches(**switches: object) -> None:
-    """A value such as the string "false" would otherwise select the opposite behaviour."""
-    for name, value in switches.items():
-        if not isinstance(value, bool):
-            raise QedError("bad-request", f"{name} must be True or False")

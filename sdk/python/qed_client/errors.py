@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, TypeVar
+
+Result = TypeVar("Result")
 
 
 class QedError(Exception):
@@ -87,7 +89,24 @@ def require(valid: bool, code: str, message: str) -> None:
         raise (IncompleteError if code in INCOMPLETE_CODES else VerificationError)(code, message)
 
 
+def require_complete(result: Result, cause: IncompleteError | None, is_allowed: bool) -> Result:
+    """Raises the reason why a proven result is incomplete, unless the caller opted in."""
+    if cause is None or is_allowed:
+        return result
+    # A copy, because the result refers to its cause.
+    error = IncompleteError(cause.code, cause.message, cause.hint)
+    error.result = result
+    raise error
+
+
 def check_is_list(name: str, value: object) -> None:
     """A string would yield its characters, and a mapping its keys without their values."""
     if isinstance(value, str | bytes | Mapping):
         raise QedError("bad-request", f"{name} must be a list, not {type(value).__name__}")
+
+
+def check_switches(**switches: object) -> None:
+    """A value such as the string "false" would otherwise select the opposite behaviour."""
+    for name, value in switches.items():
+        if not isinstance(value, bool):
+            raise QedError("bad-request", f"{name} must be True or False")

@@ -9,11 +9,11 @@ from dataclasses import replace
 from datetime import date
 
 from .chains import SELECTORS_MAX, Interval
-from .errors import IncompleteError, QedError
+from .errors import QedError
 from .headers import Tenant
 from .proofs import read_canonical, read_list, read_object, read_text
 from .query import Query
-from .results import Coverage, Found, require_payloads
+from .results import Coverage, Found
 
 RULES_MAX = 15
 Find = Callable[[Query], Found]
@@ -57,11 +57,6 @@ def find_by_field(query: Query, find: Find, is_label_bound: bool) -> Found:
     elif _date_rules(query):
         gap = "a label-bound token cannot check date rules"
         found = replace(found, coverage=Coverage(gaps=(gap,)))
-    require_payloads(found)
-    if found.coverage.gaps:
-        error = IncompleteError("field-incomplete", "; ".join(found.coverage.gaps))
-        error.result = found
-        raise error
     return found
 
 

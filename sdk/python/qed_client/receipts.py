@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from .errors import QedError, check_is_list, require
+from .errors import IncompleteError, QedError, check_is_list, require
 from .headers import (
     GIVEN_MAX,
     HEADER_TAG,
@@ -64,6 +64,8 @@ class Added:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: dict[str, Any] | None = field(default=None, repr=False)
     """With `keep_proof`, the saved receipt of the whole request."""
+    incomplete: IncompleteError | None = field(default=None, compare=False)
+    """Why the receipt is only partly verified. The event is logged: do not resend it."""
 
 
 class SentEvent(NamedTuple):
@@ -236,3 +238,18 @@ def check_receipt(receipt: Receipt, request: AppendRequest, now: int) -> None:
     for event, header in zip(request.events, receipt.headers):
         is_stored = header.is_stored or not event.must_be_stored
         require(is_stored, "payload-not-stored", "the log stored only the digest of a payload")
+
+
+def mark_incomplete(
+    added: list[Added], receipt: Receipt, request: AppendRequest, now: int
+) -> list[Added]:
+    try:
+        check_receipt(receipt, request, now)
+    except IncompleteError as cause:
+        # A possible replay proves no part of this append.
+        if cause.code == "receipt-keyless":
+            raise
+        hint = f"The events are logged from version {added[0].version}. Do not resend them."
+        error = IncompleteError(cause.code, cause.message, hint)
+        return [replace(one, incomplete=error) for one in added]
+    return added

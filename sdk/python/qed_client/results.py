@@ -89,11 +89,12 @@ class Found:
         """The number of large events whose label names the response omitted."""
         return sum(event.labels_missing for event in self.events)
 
-
-def require_payloads(found: Found) -> Found:
-    if withheld := found.payloads["withheld"]:
-        message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
-        error = IncompleteError("payload-withheld", message)
-        error.result = found
-        raise error
-    return found
+    @property
+    def incomplete(self) -> IncompleteError | None:
+        """Why the result is only partly verified."""
+        if withheld := self.payloads["withheld"]:
+            message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
+            return IncompleteError("payload-withheld", message)
+        if self.coverage.gaps:
+            return IncompleteError("field-incomplete", "; ".join(self.coverage.gaps))
+        return None

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from .chains import Interval, Order
-from .errors import QedError, require
+from .errors import QedError, check_switches, require, require_complete
 from .headers import Tenant, bytes_of, lookup_digest
 from .notes import parse_log_key, policy_for
 from .payloads import Context
@@ -30,11 +30,11 @@ from .receipts import (
     Event,
     SentEvent,
     batch_of,
-    check_receipt,
     idempotency_key,
+    mark_incomplete,
     open_receipt,
 )
-from .results import Found, Incremental, Membership, membership_of, require_payloads
+from .results import Found, Incremental, Membership, membership_of
 from .times import now_ms, to_ms
 from .trees import digest_of
 from .verify import check_age, check_incremental, check_membership, check_snapshot
@@ -51,10 +51,13 @@ class Verifier:
         *,
         vkey: str,
         policy: str | None = None,
+        allow_incomplete: bool = False,
         tenant: Tenant | None = None,
         max_age: float | None = None,
         payloads_as_of: datetime | None = None,
     ) -> None:
+        check_switches(allow_incomplete=allow_incomplete)
+        self._allow_incomplete = allow_incomplete
         self._log = parse_log_key(vkey)
         self._policy = policy_for(self._log, policy)
         self._tenant = _with_key(tenant)
@@ -102,8 +105,8 @@ class Verifier:
         request = AppendRequest(sent, saved_key if key is None else idempotency_key(key))
         signed = self._accept(SignedSnapshot.from_json(saved["signedSnapshot"]), saved)
         receipt = open_receipt(saved["receipt"], request, signed.snapshot)
-        check_receipt(receipt, request, now_ms())
-        return receipt.added(signed)
+        added = mark_incomplete(receipt.added(signed), receipt, request, now_ms())
+        return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
     def find(
         self,
@@ -155,7 +158,7 @@ class Verifier:
 
         found = run_query(query, source)
         require(not pages, "query-mismatch", "the proof has a surplus page")
-        return require_payloads(found)
+        return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def _accept(self, signed: SignedSnapshot, saved: dict[str, Any]) -> SignedSnapshot:
         check_snapshot(signed, self._log)

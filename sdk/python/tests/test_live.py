@@ -247,6 +247,8 @@ class LiveTest(unittest.TestCase):
         endpoint, vkey = (DIGEST_ONLY or "").split(" ")
         with self.assertRaisesRegex(IncompleteError, "payload-not-stored") as caught:
             Client(endpoint, vkey=vkey).add("dropped")
+        added = Client(endpoint, vkey=vkey, allow_incomplete=True).add("dropped")
+        self.assertRegex(str(added.incomplete), "payload-not-stored.*are logged")
         client = Client(endpoint, vkey=vkey, send_payloads=False)
         self.assertEqual(client.event(caught.exception.result[0].version).status, "not-stored")
         self.assertFalse(client.add("digest").is_stored)
@@ -326,6 +328,14 @@ class LiveTest(unittest.TestCase):
         with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
             client.find("accounting")
         self.assertEqual(caught.exception.result.payloads["withheld"], 1)
+        client = Client(endpoint, vkey=vkey, api_key=api_key, allow_incomplete=True)
+        self.assertIsNone(client.find("accounting").incomplete)
+        editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
+        found = client.find("accounting", keep_proof=True)
+        self.assertIn("payload-withheld", str(found.incomplete))
+        strict, lenient = Verifier(vkey=vkey), Verifier(vkey=vkey, allow_incomplete=True)
+        self.assert_code("payload-withheld", lambda: strict.find(found.proof, "accounting"))
+        self.assertIn("payload-withheld", str(lenient.find(found.proof, "accounting").incomplete))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_withheld_tenant_secret_is_not_the_result_of_a_query(self) -> None:

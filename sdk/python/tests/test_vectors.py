@@ -23,7 +23,7 @@ from qed_client import (
     ed25519,
 )
 from qed_client.chains import ChainQuery, Cursor, Interval
-from qed_client.errors import INCOMPLETE_CODES, require
+from qed_client.errors import INCOMPLETE_CODES, require, require_complete
 from qed_client.headers import (
     SYSTEM_CHAINS,
     ChainId,
@@ -60,7 +60,6 @@ from qed_client.receipts import (
     open_append,
     read_append,
 )
-from qed_client.results import require_payloads
 from qed_client.trees import are_included, consistency_roots, digest_of, is_included
 from qed_client.verify import check_membership, check_memberships, check_snapshot
 
@@ -217,7 +216,7 @@ class VectorsTest(unittest.TestCase):
             check_snapshot(signed, log)
             request = query["from"], query["limit"], query["detail"]
             events = check_list(page, *request, signed.snapshot, context_of(query, log))
-            require_payloads(Found(events, None, signed))
+            require_complete(events, Found(events, None, signed).incomplete, False)
             if "statuses" in case:
                 expected = [status or "not-requested" for status in case["statuses"]]
                 self.assertEqual([event.status for event in events], expected)
@@ -249,7 +248,7 @@ class VectorsTest(unittest.TestCase):
                 page, signed = read_response(response, CHAIN)
                 check_snapshot(signed, log)
                 events += cursor.advance(page, limit, signed.snapshot, context_of(query, log))
-                require_payloads(Found(events, None, signed))
+                require_complete(events, Found(events, None, signed).incomplete, False)
             self.assertTrue(cursor.is_done or limit == 0)
             result = {"versions": [event.version for event in events], "count": cursor.count}
             self.assertEqual(result, case.get("result"))
