@@ -14,13 +14,11 @@ import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { startAudit, type Audit } from './audit-loop.ts';
-import { type Coverage } from './coverage.ts';
-import { openFullCoverage } from './full-coverage.ts';
+import { openFullCoverage, type Coverage } from './full-coverage.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { startProbes, type Probes } from './membership-probes.ts';
 import { openReplica } from '../../src/replay/audit-replica.ts';
-import { openSampledCoverage } from './sampled-coverage.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
@@ -119,7 +117,6 @@ function clientOf(at: World): LogClient {
         .map((version) => covering(version)),
     incremental: (start: number, end: number) => at.log.incremental(start, end),
     membership: (eventDigest: Uint8Array) => at.log.membership(eventDigest),
-    entry: (from: number) => at.log.list({ from, limit: 1, detail: 'entries' }),
     tile(name: TileName) {
       at.tiles.push(`${name.level}/${name.index}`);
       const end = (name.index + 1) * 256 - 256 + name.width;
@@ -140,7 +137,6 @@ function clientOf(at: World): LogClient {
     published: (from, limit) => response('published', () => truth.published(from, limit)),
     incremental: (start, end) => response('incremental', () => truth.incremental(start, end)),
     membership: (digest) => response('membership', () => truth.membership(digest)),
-    entry: (version) => response('entry', () => truth.entry(version)),
     tile: (name) => response('tile', () => truth.tile(name)),
     failover: () => void (at.turns += 1),
     ...at.lies,
@@ -158,7 +154,6 @@ afterEach(async () => {
 });
 
 interface Options {
-  readonly sample?: boolean;
   readonly path?: string;
   readonly keepsFiles?: boolean;
   readonly segmentEntries?: number;
@@ -167,7 +162,7 @@ interface Options {
 
 async function start(
   at: World,
-  { sample = false, path, keepsFiles = true, segmentEntries, archived }: Options = {},
+  { path, keepsFiles = true, segmentEntries, archived }: Options = {},
 ): Promise<Started> {
   const client: LogClient = clientOf(at);
   const now = (): number => performance.now() + at.skewMs;
@@ -179,7 +174,8 @@ async function start(
     active.add(key);
   };
   const prove = createConsistencyCheck(log.trust.log, client, NATIVE);
-  const below = (limit: number): number => Math.floor(Math.random() * limit);
+  const random = seededRandom(3);
+  const below = (limit: number): number => random.below(limit);
   const conditions = watchConditions({
     raise,
     clear(kind, subject) {
@@ -188,22 +184,20 @@ async function start(
     now,
   });
   const watch = { log: log.trust.log, primitives: NATIVE, raise, conditions, now };
-  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log', true);
+  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
   const parts = { ...watch, client, prove, state, below, onSigned };
   const limiter = createRateLimiter({ widthMax: 4, slowMs: 1_000, now, sleep: () => Promise.resolve() });
-  const coverage = sample
-    ? openSampledCoverage({ ...parts, restMs: 5 })
-    : openFullCoverage({
-        ...parts,
-        files: { ...filesOfLog(log), get: (name) => filesOfLog(at.log).get(name) },
-        readers: readersOf(() => at.log),
-        limiter,
-        replica: await openReplica({ path, hash: nativeHash, onEvent: () => undefined }),
-        signal: new AbortController().signal,
-        keepsFiles,
-        segmentEntries,
-        archived,
-      });
+  const coverage = openFullCoverage({
+    ...parts,
+    files: { ...filesOfLog(log), get: (name) => filesOfLog(at.log).get(name) },
+    readers: readersOf(() => at.log),
+    limiter,
+    replica: await openReplica({ path, hash: nativeHash, onEvent: () => undefined }),
+    signal: new AbortController().signal,
+    keepsFiles,
+    segmentEntries,
+    archived,
+  });
   const audit = startAudit({
     ...parts,
     coverage,
@@ -684,33 +678,23 @@ it('rejects a list with an unsigned snapshot and alerts once', async () => {
   expect(kinds(at)).toEqual(['inconsistent log: list snapshot-mismatch']);
 });
 
-describe('--sample', () => {
-  it('follows the heads without fetching an entry', async () => {
-    const at = world({ size: 1 });
-    const { audit, coverage } = await start(at, { sample: true });
-    for (const version of ends) {
-      at.size = version + 1;
-      audit.offer(snapshotOf(version), 'gossip');
-      await until(
-        'the head',
-        () =>
-          equalBytes(
-            coverage.head?.snapshot.historyDigest ?? new Uint8Array(1),
-            snapshotOf(version).snapshot.historyDigest,
-          ),
-        20_000,
-      );
-    }
-    expect([kinds(at), at.tiles]).toEqual([[], []]);
-  });
+describe('a fork within a partly replayed segment, which only a proof can show', () => {
+  const fork = snapshotOf(0, signedLog([payloadRequest(['other'])]));
+  const partial = signedLog(['a', 'b', 'c'].map((event) => payloadRequest([event])));
+  partial.state.stored.delete(2);
+  const rejection: World['rejection'] = (query) => (query === 'incremental' ? 'busy' : undefined);
 
-  it('retries a snapshot whose consistency proof is withheld', async () => {
-    const at = world({ rejection: (query) => (query === 'incremental' ? 'busy' : undefined) });
-    const { audit, coverage } = await start(at, { sample: true });
-    await reaches(coverage, last + 1);
-    // The polls in between must not use up the rate limit.
+  async function offerFork(more: Partial<World>): Promise<World> {
+    const at = world({ log: partial, size: 3, ...more });
+    const { audit, coverage } = await start(at);
+    await reaches(coverage, 2);
+    audit.offer(fork, 'gossip');
     await looksOn(at);
-    audit.offer(snapshotOf(2, forkOf(0, [3])), 'gossip');
+    return at;
+  }
+
+  it('is retried while the proof is withheld', async () => {
+    const at = await offerFork({ rejection });
     await until(
       'an outage',
       () => (at.skewMs += 2_000) > 0 && kinds(at).includes('outage log: pending proofs busy'),
@@ -720,15 +704,28 @@ describe('--sample', () => {
     await until('the alert clears', () => at.cleared.includes('outage log: pending proofs'));
   });
 
-  it('proves a rewritten history, also after a restart', async () => {
-    const at = world({ size: 11 });
-    const { coverage } = await start(at, { sample: true });
-    await reaches(coverage, 11);
+  it('is kept across a restart while the proof is withheld', async () => {
+    const at = await offerFork({ rejection });
     await stop(at);
-    at.log = forkOf(0, [3, 30, 50]);
-    at.size = 83;
-    await start(at, { sample: true });
+    expect(kinds(at)).toEqual([]);
+    at.rejection = () => undefined;
+    await start(at);
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
+  });
+
+  it('is kept after an invalid proof, but not once it is settled', async () => {
+    const at = await offerFork({
+      lies: { incremental: (start, end) => Promise.resolve({ start, end, hashes: [] }) },
+    });
+    await raised(at, 'inconsistent', 'history');
+    await stop(at);
+    const saved = at.disk.values.size;
+    at.lies = {};
+    await start(at);
+    await raised(at, 'tampering');
+    await looksOn(at);
+    await stop(at);
+    expect(at.disk.values.size).toBe(saved - 1);
   });
 });
 
@@ -763,19 +760,16 @@ it('keeps a listed snapshot that is ahead of the replica', async () => {
 describe('a restart', () => {
   const fork = snapshotOf(2, forkOf(0, [3]));
 
-  it.each([
-    ['the replay', false, 'tile'],
-    ['a withheld proof', true, 'incremental'],
-  ])('keeps a snapshot that awaits %s', async (_name, sample, withheld) => {
-    const at = world({ rejection: (query) => (query === withheld ? 'busy' : undefined) });
-    const { audit } = await start(at, { sample });
+  it('keeps a snapshot that awaits the replay', async () => {
+    const at = world({ rejection: (query) => (query === 'tile' ? 'busy' : undefined) });
+    const { audit } = await start(at);
     await looksOn(at);
     audit.offer(fork, 'gossip');
     await looksOn(at);
     await stop(at);
     expect(kinds(at)).toEqual([]);
     at.rejection = () => undefined;
-    await start(at, { sample });
+    await start(at);
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
   });
 
@@ -793,25 +787,6 @@ describe('a restart', () => {
       await looksOn(at);
     }
     await raised(at, 'outage', 'backlog');
-  });
-
-  it('keeps a snapshot whose proof was invalid, but none that is settled', async () => {
-    const at = world();
-    at.lies = { incremental: (start, end) => Promise.resolve({ start, end, hashes: [] }) };
-    const { audit } = await start(at, { sample: true });
-    await looksOn(at);
-    audit.offer(fork, 'gossip');
-    await raised(at, 'inconsistent', 'history');
-    // Sampling skips the copies, which must not settle it.
-    for (let copies = 0; copies < 3; copies++) audit.offer(fork, 'log');
-    await looksOn(at);
-    await stop(at);
-    at.lies = {};
-    await start(at, { sample: true });
-    await raised(at, 'tampering');
-    await looksOn(at);
-    await stop(at);
-    expect(at.disk.values.size).toBe(1); // The head.
   });
 });
 
@@ -840,8 +815,8 @@ it('proves a fork from a bare checkpoint', async () => {
 });
 
 describe('membership probes', () => {
-  async function client(at: World, options: Options = {}): Promise<Map<string, number>> {
-    const { audit, coverage } = await start(at, options);
+  async function client(at: World): Promise<Map<string, number>> {
+    const { audit, coverage } = await start(at);
     await until('there is an event to probe', () => coverage.size > 0 || at.size === 0);
     const ends = new Map<string, number>();
     const probes = startProbes({
@@ -859,9 +834,9 @@ describe('membership probes', () => {
     return ends;
   }
 
-  it.each([false, true])('verify against an honest log (sample: %s)', async (sample) => {
+  it('verify against an honest log', async () => {
     const at = world();
-    const ends = await client(at, { sample });
+    const ends = await client(at);
     await until(
       'both kinds',
       () => (ends.get('presence verified') ?? 0) > 4 && (ends.get('absence verified') ?? 0) > 4,
@@ -917,29 +892,10 @@ describe('membership probes', () => {
         return Promise.resolve(evade(digest));
       },
     };
-    const ends = await client(at, { sample: true });
+    const ends = await client(at);
     await until('a result', () => evaded > 5 || ends.has('presence verified'));
     expect(ends.has('presence verified')).toBe(false);
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
-  });
-
-  it('do not let the log choose the event', async () => {
-    const at = world();
-    const entry = () => Promise.resolve(log.list({ from: 0, limit: 1, detail: 'entries' }));
-    at.lies = { entry };
-    await client(at, { sample: true });
-    expect(await raised(at, 'inconsistent', 'log: presence probes')).toMatchObject({
-      code: 'query-mismatch',
-    });
-  });
-
-  it('have their snapshots compared despite the rate limit of sampling', async () => {
-    const at = world();
-    const { audit, coverage } = await start(at, { sample: true });
-    await reaches(coverage, last + 1);
-    audit.offer(snapshotOf(0), 'log');
-    audit.offer(snapshotOf(2, forkOf(0, [3])), 'log', true);
-    conclusive(await raised(at, 'tampering'));
   });
 
   it('report a deeply nested response without keeping it', async () => {

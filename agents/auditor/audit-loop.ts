@@ -19,10 +19,10 @@ import { BACKLOG_MS, ROLLBACK_MS, trackDrops, type Failure } from '../runtime/al
 import { isConclusive, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { isSignedBy } from '../runtime/snapshots/signatures.ts';
-import { idOf, openUnsettled, UNSETTLED_MAX } from '../runtime/snapshots/unsettled.ts';
+import { idOf, openUnsettled } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type Coverage } from './coverage.ts';
+import { type Coverage } from './full-coverage.ts';
 
 /** Where a snapshot came from. */
 export type SnapshotOrigin = 'gossip' | 'log' | 'store';
@@ -66,8 +66,8 @@ export interface AuditOptions extends WatchContext {
 }
 
 export interface Audit {
-  /** Submits a snapshot whose signature was verified. Sampling never skips a required one. */
-  readonly offer: (signed: SignedSnapshot, origin: SnapshotOrigin, isRequired?: boolean) => void;
+  /** Submits a snapshot whose signature was verified. */
+  readonly offer: (signed: SignedSnapshot, origin: SnapshotOrigin) => void;
   /** True if a page of snapshots can be offered without displacing others. */
   readonly hasRoom: () => boolean;
   /** Records a heartbeat from the log. */
@@ -100,7 +100,6 @@ interface Pending {
   readonly origin: SnapshotOrigin;
   readonly seenAt: number;
   retryAt: number;
-  isRequired?: boolean;
 }
 
 const PENDING_MAX = 1_024;
@@ -118,8 +117,6 @@ export function startAudit(options: AuditOptions): Audit {
   const inbox: Pending[] = [];
   /** Snapshots whose comparison lacks a proof. The log could be withholding it to hide a fork. */
   const unproven = new Map<string, Pending>();
-  /** Snapshots with an invalid proof. They stay saved for the next run. */
-  const disputed = new Set<string>();
   let wake = new AbortController();
   let listed = (readU64(state.get(LISTED) ?? encodeU64(0)) ?? 0) - 1;
   let newest = coverage.head?.snapshot.version ?? -1;
@@ -194,7 +191,6 @@ export function startAudit(options: AuditOptions): Audit {
       await unsettled.add(one.signed);
       return evictPending();
     }
-    if (one.isRequired) known.isRequired = true;
     if (!contradict(known.signed, one.signed)) return;
     raise(conflictAlert(log, { known: known.signed, other: one.signed }));
     await unsettled.remove(one.signed);
@@ -224,9 +220,7 @@ export function startAudit(options: AuditOptions): Audit {
   }
 
   async function compareNow(one: Pending): Promise<void> {
-    // Sampling must not skip a snapshot that has failed before.
-    const isRetry = one.retryAt > 0 || one.isRequired === true;
-    if ((await attempt('proofs', () => compare(one, isRetry))) !== undefined) return;
+    if ((await attempt('proofs', () => compare(one))) !== undefined) return;
     if (unproven.size < PENDING_MAX || unproven.has(idOf(one.signed))) {
       unproven.set(idOf(one.signed), one);
       return unsettled.add(one.signed);
@@ -235,14 +229,11 @@ export function startAudit(options: AuditOptions): Audit {
     await unsettled.remove(one.signed);
   }
 
-  async function compare({ signed, origin }: Pending, isRetry: boolean): Promise<boolean> {
-    const id = idOf(signed);
-    const isSettled = await coverage.compare(signed, isRetry || disputed.has(id));
-    if (isSettled) disputed.delete(id);
-    else if (disputed.size < UNSETTLED_MAX) disputed.add(id);
+  async function compare({ signed, origin }: Pending): Promise<boolean> {
+    const isSettled = await coverage.compare(signed);
     // An inconclusive alert ends with this run, so the next one checks again.
     if (!isSettled) await unsettled.add(signed);
-    else if (isRetry || !unproven.has(id)) await unsettled.remove(signed);
+    else await unsettled.remove(signed);
     compared += 1;
     options.onCompared(origin);
     return isSettled;
@@ -253,7 +244,7 @@ export function startAudit(options: AuditOptions): Audit {
     await attempt('pending proofs', async () => {
       for (const [key, one] of unproven) {
         if (stop.signal.aborted) return;
-        await compare(one, true);
+        await compare(one);
         unproven.delete(key);
       }
     });
@@ -285,7 +276,6 @@ export function startAudit(options: AuditOptions): Audit {
     if (step === 'grown') {
       attempts = 0;
       conditions.set('inconsistent', 'entries');
-      pausedUntil = now() + coverage.restMs;
       return;
     }
     const backoff = isStopped
@@ -310,7 +300,7 @@ export function startAudit(options: AuditOptions): Audit {
     if (reported === undefined) return;
     watchAge(reported.version);
     if (reported.signed !== undefined) await handleSnapshot(pendingOf(reported.signed, 'log'));
-    if (coverage.isFull) await compareListed();
+    await compareListed();
   }
 
   /** Compares the log's published snapshots with the replica. Later ones wait for the replay. */
@@ -397,7 +387,7 @@ export function startAudit(options: AuditOptions): Audit {
 
   async function resume(): Promise<void> {
     for (const signed of await unsettled.load()) {
-      const one = { ...pendingOf(signed, 'gossip'), retryAt: now() };
+      const one = pendingOf(signed, 'gossip');
       if (!isAhead(one)) unproven.set(idOf(signed), one);
       else await handleSnapshot(one);
     }
@@ -418,12 +408,12 @@ export function startAudit(options: AuditOptions): Audit {
   const stopWatchdog = repeat(timing.pollMs, () => Promise.resolve().then(watchBacklog));
 
   return {
-    offer(signed, origin, isRequired = false) {
+    offer(signed, origin) {
       if (stop.signal.aborted) return;
       newestOffered = Math.max(newestOffered, signed.snapshot.version);
       if (inbox.length >= PENDING_MAX) drops.add(1);
       else {
-        inbox.push({ ...pendingOf(signed, origin), isRequired });
+        inbox.push(pendingOf(signed, origin));
         // Saved at once, because the log can keep the loop busy.
         const replayed = coverage.rootAt(signed.snapshot.version + 1);
         if (!replayed || !equalBytes(replayed, signed.snapshot.historyDigest))

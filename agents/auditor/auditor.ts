@@ -19,13 +19,11 @@ import { startAudit, type Audit, type SnapshotOrigin } from './audit-loop.ts';
 import { createBootstrap } from '../../src/archive/bootstrap.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { watchBackdating } from './backdating.ts';
-import { type Coverage } from './coverage.ts';
-import { checkNoneRejected, openFullCoverage } from './full-coverage.ts';
+import { openFullCoverage, type Coverage } from './full-coverage.ts';
 import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
 import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { startProbes, type Probes } from './membership-probes.ts';
 import { openReplica } from '../../src/replay/audit-replica.ts';
-import { openSampledCoverage } from './sampled-coverage.ts';
 import { watchStore, type StoreWatch } from '../store/cross-check.ts';
 import { PRIVATE_CHECKS, type AuditScope } from './private-data.ts';
 
@@ -33,8 +31,6 @@ export interface AuditorOptions extends AuditScope {
   /** Snapshot stores. */
   readonly pubUrls: readonly string[];
   readonly storeKey?: string | undefined;
-  /** Checks only the heads of the log instead of replaying it. */
-  readonly isSample: boolean;
   /** Interval between membership probes. */
   readonly probeIntervalMs: number;
   /** The directory of the agent's state, in which the replica is stored. */
@@ -141,7 +137,6 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
   };
 }
 
-/** With --sample, consistency with the previous checkpoint is sufficient. */
 async function approveCheckpoint(
   checkpoint: SignedCheckpoint,
   running: Running | undefined,
@@ -149,7 +144,6 @@ async function approveCheckpoint(
 ): Promise<'yes' | 'later' | 'never'> {
   if (running === undefined) return 'later';
   const { coverage, audit } = running;
-  if (!coverage.isFull) return 'yes';
   for (let waitedMs = 0; waitedMs < APPROVAL_TIMEOUT_MS && !signal.aborted; waitedMs += APPROVAL_POLL_MS) {
     const replayed = coverage.rootAt(checkpoint.size);
     if (replayed !== undefined) {
@@ -186,7 +180,7 @@ async function start(
     now,
     sleep: (ms) => sleep(ms, signal),
   });
-  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log', true);
+  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
   const coverage = await openCoverage(agent, options, watch, { client, limiter, signal, onSigned });
   const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
   const prove = createConsistencyCheck(log, client, primitives);
@@ -256,17 +250,12 @@ interface FetchContext {
 
 async function openCoverage(
   agent: Agent,
-  { isSample, statePath, memory, bootstrapFrom, publicOnly, skipsPayloads }: AuditorOptions,
+  { statePath, memory, bootstrapFrom, publicOnly, skipsPayloads }: AuditorOptions,
   watch: WatchContext,
   { client, limiter, signal, onSigned }: FetchContext,
 ): Promise<Coverage> {
   const { state, logger } = agent;
   const prove = createConsistencyCheck(watch.log, client, watch.primitives);
-  const parts = { ...watch, client, prove, state, below: (below: number) => randomInt(below) };
-  if (isSample) {
-    checkNoneRejected(statePath);
-    return openSampledCoverage({ ...parts, onSigned });
-  }
   if (publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
   else if (skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
   const replica = await openReplica({
@@ -286,7 +275,11 @@ async function openCoverage(
         ),
       );
     return openFullCoverage({
-      ...parts,
+      ...watch,
+      client,
+      prove,
+      state,
+      below: (below) => randomInt(below),
       publicOnly,
       skipsPayloads,
       files: { ...client.files, get: (path) => limiter.run(() => client.files.get(path)) },

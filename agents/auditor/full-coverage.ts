@@ -11,7 +11,7 @@ import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { saveVerifiedHead, readVerifiedHead } from '../runtime/snapshots/verified-head.ts';
-import { type Coverage, type Step } from './coverage.ts';
+import { type SignedCheckpoint } from '../witness/witness.ts';
 import { openExpiredPayloads } from './expired-payloads.ts';
 import { fetchEntries } from './fetch-entries.ts';
 import { keepRejection, readRejection } from './rejection.ts';
@@ -56,13 +56,20 @@ const SUBJECTS: Partial<Record<Rule, string>> = {
   'index-digest': 'label index',
 };
 
-/** A sampling auditor would cosign the batch that this state has rejected. */
-export function checkNoneRejected(statePath: string | undefined): void {
-  if (readRejection(statePath) !== undefined)
-    throw new QedError('log-invalid', 'cannot use --sample: this state has found false derived labels');
+/**
+ * `refused`: the entries do not match the target. `stopped`: nothing after `size` can be verified.
+ */
+type Step = 'grown' | 'refused' | 'stopped';
+
+/** A logged event and its first version. */
+export interface Picked {
+  readonly eventDigest: Uint8Array;
+  readonly version: number;
 }
 
-export function openFullCoverage(options: FullOptions): Coverage {
+export type Coverage = ReturnType<typeof openFullCoverage>;
+
+export function openFullCoverage(options: FullOptions) {
   const { log, client, limiter, prove, replica, state, primitives, raise, conditions } = options;
   const trust = { log };
   const privateData = createPrivateData(options);
@@ -104,6 +111,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     conditions.set('outage', 'log: payloads', expired.isAnyHeld() ? failure : undefined);
   }
 
+  /** Raises an alert unless a replayed snapshot matches. False if the result is inconclusive. */
   async function compare(signed: SignedSnapshot): Promise<boolean> {
     reportHeld();
     const { version, historyDigest } = signed.snapshot;
@@ -194,6 +202,7 @@ export function openFullCoverage(options: FullOptions): Coverage {
     );
   }
 
+  /** Replays one segment towards the target. Rejects if the log does not respond. */
   async function advance(target: SignedSnapshot): Promise<Step> {
     if (stopped !== undefined) return 'stopped';
     if (rejected !== undefined)
@@ -278,22 +287,23 @@ export function openFullCoverage(options: FullOptions): Coverage {
     get size() {
       return replica.size;
     },
+    /** The newest snapshot known to belong to the history. It may be beyond `size`. */
     get head() {
       return reached;
     },
-    isFull: true,
-    rootAt: (size) => (size <= replica.size && !expired.isAnyHeld() ? replica.rootAt(size) : undefined),
-    restMs: 0,
+    rootAt: (size: number) =>
+      size <= replica.size && !expired.isAnyHeld() ? replica.rootAt(size) : undefined,
     compare,
-    observe({ size, root, note }) {
+    /** Raises an alert if a checkpoint differs from the replica. Sends no request. */
+    observe({ size, root, note }: Pick<SignedCheckpoint, 'size' | 'root' | 'note'>): void {
       if (size === 0 || size > replica.size || equalBytes(replica.rootAt(size), root)) return;
       reportFork(size - 1, evidenceAgainst(size, note));
     },
     advance,
-    pick() {
-      if (replica.distinct === 0 || stopped !== undefined) return Promise.resolve(undefined);
+    pick(): Picked | undefined {
+      if (replica.distinct === 0 || stopped !== undefined) return undefined;
       const { key, version } = replica.eventNear(Uint8Array.from({ length: 32 }, () => options.below(256)));
-      return Promise.resolve({ eventDigest: key, version, asOf: version, isFirst: true });
+      return { eventDigest: key, version };
     },
     stats: () => ({
       coverage: options.publicOnly ? 'public' : options.skipsPayloads ? 'headers' : 'full',

@@ -8,7 +8,7 @@ import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Audit } from './audit-loop.ts';
-import { type Coverage, type Picked } from './coverage.ts';
+import { type Coverage, type Picked } from './full-coverage.ts';
 
 export type ProbeKind = 'presence' | 'absence';
 export type ProbeOutcome = 'verified' | 'refused';
@@ -50,7 +50,7 @@ export function startProbes(options: ProbeOptions): Probes {
     const end = await audit.attempt(`${kind} probes`, async () => {
       const picked =
         kind === 'presence'
-          ? (outstanding ??= await coverage.pick())
+          ? (outstanding ??= coverage.pick())
           : { eventDigest: options.random(DIGEST_BYTES) };
       if (picked === undefined) return undefined;
       const response = await client.membership(picked.eventDigest);
@@ -65,7 +65,7 @@ export function startProbes(options: ProbeOptions): Probes {
     const { eventDigest } = picked;
     try {
       const found = verifyMembership(response, { eventDigest }, { log }, primitives);
-      audit.offer(parseMembership(response).signedSnapshot, 'log', 'version' in picked);
+      audit.offer(parseMembership(response).signedSnapshot, 'log');
       return checkFound(found, picked);
     } catch (error) {
       if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
@@ -87,12 +87,11 @@ export function startProbes(options: ProbeOptions): Probes {
       raiseAbout('query-mismatch', 'it proves membership of a random digest');
       return 'refused';
     }
-    if (snapshot.version < picked.asOf) {
+    if (snapshot.version < picked.version) {
       client.failover();
-      throw new QedError('version-unknown', `the node has not reached version ${picked.asOf}`);
+      throw new QedError('version-unknown', `the node has not reached version ${picked.version}`);
     }
-    const isThere = version !== null && version <= picked.version;
-    if (isThere && (!picked.isFirst || version === picked.version)) return 'verified';
+    if (version === picked.version) return 'verified';
     const claim = version === null ? 'is absent' : `was first logged at version ${version}`;
     raiseAbout('query-mismatch', `it proves that an event ${claim}, which is at version ${picked.version}`);
     return 'refused';

@@ -110,7 +110,6 @@ export async function openAgent(
       published: unexpected,
       incremental: unexpected,
       membership: unexpected,
-      entry: unexpected,
     },
     limiter: createRateLimiter({
       widthMax: 1,

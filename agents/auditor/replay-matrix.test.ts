@@ -9,7 +9,6 @@ import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { checkNoneRejected } from './full-coverage.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { erasureOf, retention } from '../../testutils/fixtures/replay-inputs.ts';
 import { ruleViolations, type Scenario } from '../../testutils/adversarial/forgeries/rule-violations.ts';
@@ -81,7 +80,6 @@ it('remembers a false derived label when its payload is no longer read', () =>
       mkdirSync(agentPath, { recursive: true });
       await coverage.close();
     }
-    expect(() => checkNoneRejected(agentPath)).toThrow('--sample');
   }));
 
 it('reports the four counts, also in a repeated incremental audit', () =>

@@ -16,14 +16,8 @@ export const scopeOptions = {
   },
 } as const;
 
-/** `narrower` is another flag that is set and excludes the private data. */
-export function readScope(
-  flags: InferredOptionTypes<typeof scopeOptions>,
-  narrower: string | undefined,
-): AuditScope {
+export function readScope(flags: InferredOptionTypes<typeof scopeOptions>): AuditScope {
   const { 'public-only': publicOnly, events } = flags;
-  const excluding = publicOnly ? 'public-only' : narrower;
-  if (excluding !== undefined && events === true)
-    throw usage(`--events cannot be combined with --${excluding}`);
+  if (publicOnly && events === true) throw usage('--events cannot be combined with --public-only');
   return { publicOnly, skipsPayloads: events === false };
 }

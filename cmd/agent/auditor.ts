@@ -13,11 +13,6 @@ const options = {
   ...agentOptions(PORT),
   ...qedUrlsOption,
   ...pubUrlsOption('Snapshot stores to verify against the log, comma-separated'),
-  sample: {
-    type: 'boolean',
-    default: false,
-    describe: 'Track signed heads and sample proofs instead of replaying the log',
-  },
   ...scopeOptions,
   'bootstrap-from': {
     type: 'string',
@@ -37,8 +32,7 @@ function build(command: Argv) {
     .epilogue(
       [
         'Fetches every event and verifies each batch, link, payload and snapshot. This needs an unbound key with the read',
-        'scope; without one, pass --public-only. Memory is capped by --memory if --state is set. With --sample it stores only',
-        'a head: it detects rewritten history, split views and invalid proofs for sampled events.',
+        'scope; without one, pass --public-only. Memory is capped by --memory if --state is set.',
       ].join('\n'),
     );
 }
@@ -60,12 +54,11 @@ async function run(flags: Flags): Promise<void> {
     archive === undefined
       ? undefined
       : await openFiles(archive, '--bootstrap-from', { 'tls-ca': flags['tls-ca'] });
-  const scope = readScope(flags, flags.sample ? 'sample' : undefined);
+  const scope = readScope(flags);
   return runAgent(flags, { role: 'auditor', port: PORT, qedUrls }, async (agent) => {
     const auditor = startAuditor(agent, {
       pubUrls,
       storeKey: flags['store-key'],
-      isSample: flags.sample,
       probeIntervalMs,
       statePath: flags.state,
       memory: readMemory(flags.memory),
@@ -77,7 +70,7 @@ async function run(flags: Flags): Promise<void> {
       knownSize: auditor.knownSize,
       approve,
       onSigned,
-      replays: !flags.sample,
+      replays: true,
     });
   });
 }

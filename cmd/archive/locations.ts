@@ -1,5 +1,4 @@
-// Opens a log location: a directory, s3://bucket/prefix, or the URL of a node, mirror or
-// third-party log.
+// Opens a log location: a directory, s3://bucket/prefix, or the URL of a node or mirror.
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import type { ArchiverOptions } from '../../src/archive/archiver.ts';
 import type { CopyScope } from '../../src/archive/private-source.ts';

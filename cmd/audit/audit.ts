@@ -37,16 +37,6 @@ const options = {
     default: 'qed-evidence.json',
     describe: 'Output file for verifiable evidence of tampering',
   },
-  'history-only': {
-    type: 'boolean',
-    default: false,
-    describe: 'Check only the history tree, which needs no memory per event',
-  },
-  foreign: {
-    type: 'boolean',
-    default: false,
-    describe: 'The target is a C2SP tiled log of another implementation: check only its history',
-  },
   ...scopeOptions,
   policy: { type: 'string', describe: 'Policy file whose quorum must have cosigned the checkpoint' },
   wait: {
@@ -94,15 +84,14 @@ const auditCommand: Command<typeof options> = {
       opened.push(files);
       return files;
     }
-    const narrower = (['foreign', 'history-only'] as const).find((name) => flags[name]);
-    const scope = readScope(flags, narrower);
+    const scope = readScope(flags);
     const bar = await openProgressBar(context, 'events');
     try {
       const files = await open(target, 'TARGET');
-      const others = [await checkpointSourceOf(files, target, flags.foreign)];
+      const others = [await checkpointSourceOf(files, target)];
       for (const one of splitList(flags.compare)) {
         const other = await open(one, '--compare');
-        const { paths, publishes } = await checkpointSourceOf(other, one, flags.foreign);
+        const { paths, publishes } = await checkpointSourceOf(other, one);
         others.push({ files: other, paths: ['checkpoint', ...paths], publishes });
       }
       const audited = await audit({
@@ -114,10 +103,8 @@ const auditCommand: Command<typeof options> = {
         policy,
         waitMs,
         sleep: context.network?.sleep,
-        foreign: flags.foreign,
         isArchive: 'list' in files,
         statePath: flags['state-dir'],
-        historyOnly: flags['history-only'],
         now: context.now,
         onProgress: bar.update,
       });
@@ -131,10 +118,9 @@ const auditCommand: Command<typeof options> = {
 };
 
 /** Additional checkpoints at a location: `next`, and published snapshots. */
-async function checkpointSourceOf(files: Files, target: string, isForeign: boolean): Promise<ExternalSource> {
+async function checkpointSourceOf(files: Files, target: string): Promise<ExternalSource> {
   const { NEXT } = await import('../../src/archive/signed-notes.ts');
-  const publishes = isUrl(target);
-  return { files, paths: isForeign && publishes ? [] : [NEXT], publishes };
+  return { files, paths: [NEXT], publishes: isUrl(target) };
 }
 
 type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };
@@ -147,8 +133,6 @@ function commandLine(vkey: string, flags: ReportFlags): string {
     ...(flags.policy === undefined ? [] : [`--policy ${shellQuote(flags.policy)}`]),
     ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
     ...(flags['public-only'] ? ['--public-only'] : []),
-    ...(flags.foreign ? ['--foreign'] : []),
-    ...(flags['history-only'] ? ['--history-only'] : []),
   ].join(' ');
 }
 

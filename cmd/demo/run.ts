@@ -89,7 +89,6 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     const { approve, observe, head, knownSize } = keep(
       startAuditor(agent, {
         pubUrls: [],
-        isSample: false,
         probeIntervalMs: 5_000,
         statePath,
         wallClock: now,

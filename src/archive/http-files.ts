@@ -1,4 +1,4 @@
-// Read-only HTTP backend for nodes, mirrors and any other C2SP tlog-tiles log.
+// Read-only HTTP backend for nodes, mirrors and stores.
 import { setTimeout as wait } from 'node:timers/promises';
 import { httpRequest, type HttpTransport } from '../base/http-client.ts';
 import { backoffMs } from '../base/retry.ts';

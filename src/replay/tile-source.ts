@@ -38,9 +38,7 @@ export async function readEntries(tree: Tree, from: number, to: number): Promise
   const parts: Uint8Array[] = [];
   for await (const { name, entries } of tree.bundles(Math.floor(from / TILE_WIDTH), to)) {
     if (entries.some(({ length }) => length !== ENTRY_BYTES))
-      throw new QedError('proof-malformed', `bundle ${name.index} has entries that are not qed entries`, {
-        hint: 'If this is not a qed log, pass --foreign.',
-      });
+      throw new QedError('proof-malformed', `bundle ${name.index} has entries that are not qed entries`);
     const start = name.index * TILE_WIDTH;
     parts.push(concatAll(entries.slice(Math.max(0, from - start), to - start)));
   }

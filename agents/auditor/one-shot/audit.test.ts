@@ -145,7 +145,7 @@ describe('an audit', () => {
         files.content.set(path, bytes.with(at, bytes[at]! ^ 1));
         const found = await auditFiles(files, {
           isArchive: true,
-          historyOnly: true,
+          publicOnly: true,
           others: [{ files, paths: ['next'], publishes: false }],
         }).then(
           (audited) => complaints(audited)[0],
@@ -215,11 +215,11 @@ describe('an audit', () => {
       expect((await auditLog(log, { statePath })).status).toBe('verified');
     }));
 
-  it.each([false, true])('rejects a wiped log (history only: %s)', (historyOnly) =>
+  it('rejects a wiped log', () =>
     withTempDir(async (statePath) => {
       const note = signText(`example.org/log\n0\n${encodeBase64(hash.digest(new Uint8Array(0)))}\n`);
       const wiped = memoryFiles({ content: new Map([['checkpoint', encodeUtf8(note)]]) });
-      const options = { historyOnly, publicOnly: true } as const;
+      const options = { publicOnly: true } as const;
       expect(await auditFiles(wiped, options)).toMatchObject({ status: 'verified', size: 0 });
       expect((await auditLog(log, { ...options, statePath })).status).toBe('verified');
       const others = [{ files: filesOfLog(log), paths: ['checkpoint'], publishes: false }];
@@ -231,8 +231,7 @@ describe('an audit', () => {
         expect(audited.status).toBe(status);
         expect(complaints(audited)[0]).toContain('head-rollback');
       }
-    }),
-  );
+    }));
 
   it('does not list a comparison with its own checkpoints as verified', async () => {
     const served = filesOfLog(log);
@@ -295,7 +294,7 @@ describe('an audit', () => {
     expect((await auditLog(log, { others: others(unsigned) })).status).toBe('incomplete');
   });
 
-  it('checks the history of a foreign log only on request', async () => {
+  it('rejects a tiled log of another implementation', async () => {
     const entries = Array.from({ length: 300 }, (_, at) => encodeUtf8(`leaf ${'x'.repeat(at % 40)} ${at}`));
     const reference = referenceHistory((version) => entries[Number(version)]!);
     const bundle = (from: number, to: number): Uint8Array =>
@@ -313,30 +312,11 @@ describe('an audit', () => {
         ['tile/1/000.p/1', reference.mth(0n, 256n)],
       ]),
     });
-    expect(complaints(await auditFiles(files))[0]).toMatch(/--foreign.*note-malformed/);
-    const audited = await auditFiles(files, { foreign: true });
-    expect(audited).toMatchObject({ status: 'verified', size: 300, distinct: undefined });
-    expect(audited.notChecked[0]).toContain('--foreign');
-    // Nor do entries of another length switch off the map check.
+    expect(complaints(await auditFiles(files))[0]).toContain('note-malformed');
+    // Entries of another length must not switch off the map check.
     files.content.set('checkpoint', encodeUtf8(signText(text.replace('another line\n', ''))));
     expect(complaints(await auditFiles(files, { publicOnly: true }))[0]).toContain('proof-malformed');
-    files.content.get('tile/entries/000')![100]! ^= 1;
-    expect((await auditFiles(files, { foreign: true })).status).toBe('failed');
   });
-
-  it('does not compare foreign logs that only share a key', () =>
-    withTempDir(async (statePath) => {
-      const empty = encodeBase64(hash.digest(new Uint8Array(0)));
-      const shard = (origin: string) =>
-        memoryFiles({ content: new Map([['checkpoint', encodeUtf8(signText(`${origin}\n0\n${empty}\n`))]]) });
-      expect((await auditFiles(shard('one'), { foreign: true, statePath })).status).toBe('verified');
-      const others = [{ files: shard('one'), paths: ['checkpoint'], publishes: false }];
-      for (const options of [{ statePath }, { others }]) {
-        const audited = await auditFiles(shard('two'), { foreign: true, ...options });
-        expect(audited.status).toBe('incomplete');
-        expect(complaints(audited)[0]).toContain('origin-mismatch');
-      }
-    }));
 
   it('reports a time that is beyond the range of dates', async () => {
     const late = forgedLog(signedLog(batches(1)), (entry) => withTime(entry, Number.MAX_SAFE_INTEGER));

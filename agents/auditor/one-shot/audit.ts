@@ -10,7 +10,7 @@ import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { formatVkey, type Verifier } from '../../../src/crypto/vkey.ts';
 import { openReplica } from '../../../src/replay/audit-replica.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
@@ -18,22 +18,13 @@ import {
   comparePublished,
   findFork,
   observe,
-  otherOrigin,
   type ComparedCheckpoint,
   type CompareOptions,
   type ExternalSource,
 } from './external-checkpoints.ts';
 import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { readRejection, writeRejection } from '../rejection.ts';
-import {
-  checkOwner,
-  checkQuorum,
-  openTarget,
-  readTarget,
-  signed,
-  type LogIdentity,
-  type Target,
-} from './target.ts';
+import { checkOwner, checkQuorum, openTarget, readTarget, signed, type Target } from './target.ts';
 import { growTimeline, type GrowingTimeline, type Timeline } from './histogram.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
@@ -66,7 +57,8 @@ export interface Audit {
   readonly status: VerdictStatus;
 }
 
-export interface AuditOptions extends LogIdentity, AuditScope {
+export interface AuditOptions extends AuditScope {
+  readonly log: Verifier;
   readonly files: Files;
   /** Requires this policy's quorum on the audited checkpoint. */
   readonly policy?: Policy | undefined;
@@ -79,8 +71,6 @@ export interface AuditOptions extends LogIdentity, AuditScope {
   readonly statePath?: string | undefined;
   /** True for an archive, whose metadata files are checked too. */
   readonly isArchive?: boolean | undefined;
-  /** Skips the map check, and implies `publicOnly`. */
-  readonly historyOnly?: boolean | undefined;
   readonly sleep?: ((ms: number) => Promise<void>) | undefined;
   readonly now: () => number;
   readonly onProgress: (events: number, of: number) => void;
@@ -167,7 +157,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
   const { status, checks } = decide();
   return {
     target: options.files.name,
-    origin: target?.origin ?? log.name,
+    origin: log.name,
     vkey,
     time,
     seconds: (performance.now() - started) / 1000,
@@ -186,18 +176,9 @@ export async function audit(options: AuditOptions): Promise<Audit> {
   };
 }
 
-function requiredChecks({
-  foreign,
-  historyOnly,
-  publicOnly,
-  skipsPayloads,
-  policy,
-  statePath,
-  others,
-}: AuditOptions): CheckName[] {
-  const required: CheckName[] = ['signature', 'entries'];
-  if (!foreign && !historyOnly) required.push('map');
-  if (required.includes('map') && !publicOnly) required.push('headers');
+function requiredChecks({ publicOnly, skipsPayloads, policy, statePath, others }: AuditOptions): CheckName[] {
+  const required: CheckName[] = ['signature', 'entries', 'map'];
+  if (!publicOnly) required.push('headers');
   if (required.includes('headers') && !skipsPayloads) required.push('payloads');
   if (policy) required.push('policy');
   if (statePath !== undefined) required.push('since');
@@ -206,11 +187,10 @@ function requiredChecks({
 }
 
 async function runChecks(options: AuditOptions, found: Findings): Promise<void> {
-  const { files, log, hash, statePath, foreign, policy } = options;
+  const { files, log, hash, statePath, policy } = options;
   const { checks } = found;
-  const required = requiredChecks(options);
-  if (options.isArchive && !foreign) await checkArchiveFormat(files);
-  const observations = await observe(options.others, { log, foreign });
+  if (options.isArchive) await checkArchiveFormat(files);
+  const observations = await observe(options.others, log);
   const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
 
   /** Runs a check whose failure does not prevent the others. */
@@ -230,7 +210,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
     if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
     const tree = await openTree({ files, hash, checkpoint: target });
-    const adopted = { log, foreign, hash, target, tree };
+    const adopted = { log, hash, target, tree };
     const compared = await compareCheckpoints(observations, { ...adopted, files });
     found.heads = compared.heads;
     checks.push(...compared.checks, ...kept);
@@ -265,15 +245,13 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     checks.push(await checkSince(found.before, context));
   }
   if (isBlocked()) return;
-  const replayed: ReplayContext = { ...options, ...context, extend, checksMap: required.includes('map') };
-  const isReplayed = required.includes('headers') && (await replayPrivate(replayed, found));
+  const replayed: ReplayContext = { ...options, ...context, extend };
+  const isReplayed = !options.publicOnly && (await replayPrivate(replayed, found));
   if (!isReplayed) await replayWith({}, replayed, found);
 }
 
 /** `extend` replaces its `target` and `tree`. */
-type ReplayContext = AuditOptions &
-  CompareOptions &
-  Pick<ReplayLogOptions, 'checksMap' | 'target' | 'extend'>;
+type ReplayContext = AuditOptions & CompareOptions & Pick<ReplayLogOptions, 'target' | 'extend'>;
 
 /** False if the private data is unavailable. The public checks can still find a failure then. */
 async function replayPrivate(context: ReplayContext, found: Findings): Promise<boolean> {
@@ -299,7 +277,7 @@ async function replayWith(
   context: ReplayContext,
   found: Findings,
 ): Promise<void> {
-  const { hash, statePath, checksMap } = context;
+  const { hash, statePath } = context;
   const path = statePath === undefined ? undefined : join(statePath, 'replica');
   const replica = await openReplica({
     path,
@@ -310,7 +288,7 @@ async function replayWith(
   try {
     const { before, timeline, checks } = found;
     const audited = (privateSource.payloads ? before?.payloadsSize : before?.size) ?? 0;
-    const first = (found.first = checksMap ? Math.min(audited, replica.size) : 0);
+    const first = (found.first = Math.min(audited, replica.size));
     const progress = { first, timeline, firstTime: before?.firstTime ?? undefined };
     found.walked = await replayLog({ ...context, ...progress, privateSource, replica });
     checks.push(...found.walked.checks);
@@ -327,7 +305,7 @@ async function awaitTarget(options: AuditOptions, sizes: readonly number[]): Pro
   const size = sizes.reduce((max, one) => Math.max(max, one), 0);
   const { files, waitMs = 0, sleep = setTimeout } = options;
   for (let waited = 0; ; waited += POLL_MS) {
-    const target = await readTarget(files, options);
+    const target = await readTarget(files, options.log);
     if (target.size >= size || waited >= waitMs) return target;
     await sleep(POLL_MS);
   }
@@ -341,9 +319,8 @@ async function checkSince(before: SavedAudit | undefined, context: CompareOption
       status: 'verified',
       message: 'No earlier audit is recorded, so this one starts at version 0.',
     };
-  const known = openTarget(before.note, context);
+  const known = openTarget(before.note, context.log);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
-  if (known.origin !== context.target.origin) return otherOrigin(name, `the audit of ${date}`, known);
   if (known.size > context.tree.size) {
     const message = `Events are missing: on ${date} the log had ${entries}.`;
     return { name, status: 'failed', code: 'head-rollback', message };
@@ -358,16 +335,11 @@ async function checkSince(before: SavedAudit | undefined, context: CompareOption
 function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly string[] {
   const required = requiredChecks(options);
   const limits: string[] = [];
-  if (options.foreign) limits.push('the meaning of the entries, because of --foreign');
-  else {
-    if (options.historyOnly) limits.push('the map and published snapshots, because of --history-only');
-    if (!required.includes('headers'))
-      limits.push(`${PRIVATE_CHECKS}, because of --${options.historyOnly ? 'history' : 'public'}-only`);
-    else if (options.skipsPayloads)
-      limits.push('payloads and the labels derived from them, because of --no-events');
-    if (walked?.payloads && walked.payloads.erased + walked.payloads.expired > 0)
-      limits.push('the labels derived from erased or expired payloads');
-  }
+  if (options.publicOnly) limits.push(`${PRIVATE_CHECKS}, because of --public-only`);
+  else if (options.skipsPayloads)
+    limits.push('payloads and the labels derived from them, because of --no-events');
+  if (walked?.payloads && walked.payloads.erased + walked.payloads.expired > 0)
+    limits.push('the labels derived from erased or expired payloads');
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
   if (!options.policy) limits.push('cosignatures (see --policy)');

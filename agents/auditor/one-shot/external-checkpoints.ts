@@ -9,10 +9,11 @@ import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
+import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
-import { openTarget, type LogIdentity, type Target } from './target.ts';
+import { openTarget, type Target } from './target.ts';
 import { CHECKPOINT, NEXT, readNote } from '../../../src/archive/signed-notes.ts';
 
 export interface ExternalSource {
@@ -36,7 +37,8 @@ export type Observation = { readonly files: Files; readonly from: string } & (
   | { readonly problem: Check }
 );
 
-export interface CompareOptions extends LogIdentity {
+export interface CompareOptions {
+  readonly log: Verifier;
   readonly tree: Tree;
   readonly target: Target;
   readonly hash: Hash;
@@ -47,7 +49,7 @@ const SNAPSHOTS = 256;
 /** Call this before reading the audited checkpoint, so that growth cannot look like truncation. */
 export async function observe(
   others: readonly ExternalSource[],
-  identity: LogIdentity,
+  log: Verifier,
 ): Promise<readonly Observation[]> {
   const observations: Observation[] = [];
   for (const { files, paths } of others)
@@ -55,7 +57,7 @@ export async function observe(
       const from = path === CHECKPOINT ? files.name : `${files.name}/${path}`;
       try {
         const note = await readNote(files, path);
-        if (note !== undefined) observations.push({ files, from, checkpoint: openTarget(note, identity) });
+        if (note !== undefined) observations.push({ files, from, checkpoint: openTarget(note, log) });
         else if (path !== NEXT) throw new QedError('unreachable', 'not found');
       } catch (error) {
         const check = errorCheck('compare', error, `${path} of ${files.name}`);
@@ -102,7 +104,6 @@ async function compareOne(
   options: CompareOptions,
 ): Promise<Check | undefined> {
   const { target, hash } = options;
-  if (other.origin !== target.origin) return otherOrigin('compare', from, other);
   if (other.size <= target.size) return findFork('compare', from, other, options);
   try {
     const tree = await openTree({ files, hash, checkpoint: other });
@@ -116,31 +117,22 @@ async function compareOne(
   return { name: 'compare', status: 'incomplete', code: 'head-rollback', message };
 }
 
-/** Foreign logs can share a key, so two of them neither confirm nor contradict each other. */
-export function otherOrigin(name: CheckName, from: string, { origin }: Target): Check {
-  const message = `The checkpoint of ${from} belongs to another log, ${origin}.`;
-  return { name, status: 'incomplete', code: 'origin-mismatch', message };
-}
-
 /** A failed check if `older`, which is no larger than the tree, is not a prefix of it. */
 export async function findFork(
   name: CheckName,
   from: string,
-  older: Omit<Target, 'origin'>,
-  { tree, target, log, foreign }: CompareOptions,
+  older: Target,
+  { tree, target, log }: CompareOptions,
 ): Promise<Check | undefined> {
   if (older.size === 0) return undefined;
   const startRoot = await tree.rootAt(older.size);
   if (equalBytes(startRoot, older.root)) return undefined;
   const message = `The audited history differs from that of ${from}. The log has signed both.`;
-  const check: Check = { name, status: 'failed', code: 'consistency-mismatch', message };
-  // The evidence format covers only qed checkpoints.
-  if (foreign) return check;
   const evidence =
     older.size === tree.size
       ? splitView(log, older.note, target.note)
       : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
-  return { ...check, evidence };
+  return { name, status: 'failed', code: 'consistency-mismatch', message, evidence };
 }
 
 /** `rootAt` returns the replayed root at a size, without fetching tiles. */

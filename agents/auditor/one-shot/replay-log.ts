@@ -50,7 +50,6 @@ export interface ReplayLogOptions {
   readonly first: number;
   readonly log: Verifier;
   readonly hash: Hash;
-  readonly checksMap: boolean;
   readonly onProgress: (events: number, of: number) => void;
   readonly tree: Tree;
   readonly target: Target;
@@ -66,7 +65,7 @@ const EXTENSIONS_MAX = 5;
 
 export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult> {
   let options = initial;
-  const { log, first, checksMap, replica, timeline, onProgress, now } = options;
+  const { log, first, replica, timeline, onProgress, now } = options;
   if (!(await continues(replica, options.tree))) return { checks: [prefixMismatch(replica.size)] };
   let { firstTime } = options;
   const counts = emptyCounts();
@@ -98,7 +97,7 @@ export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult
   const settings = { counts, now, rejectsExtraItems: true, segmentEntries: AUDIT_ENTRIES, evidence: { log } };
   for (let extensions = 0; ; extensions++) {
     const { hash, tree } = options;
-    for await (const event of checksMap ? replay(source, replica, settings) : []) {
+    for await (const event of replay(source, replica, settings)) {
       if (event.kind === 'violation') return failed(event);
       for (const batch of event.batches) record(batch);
       onProgress(event.size, tree.size);
@@ -116,7 +115,6 @@ export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult
     source = sourceOf(options, newestTree);
   }
   const checks: Check[] = [entriesCheck(first, options.tree.size)];
-  if (!checksMap) return { checks, firstTime };
   checks.push({ name: 'map', status: 'verified', message: MAP_VERIFIED });
   if (source.headers) checks.push({ name: 'headers', status: 'verified', message: HEADERS_VERIFIED });
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
@@ -141,12 +139,12 @@ function sourceOf(options: ReplayLogOptions, newestTree: (version: number) => Pr
 
 /** Checks the files of entries that need no replay, as after an unfinished audit. */
 async function rereadFiles(
-  { tree, hash, first, checksMap, replica, onProgress, now }: ReplayLogOptions,
+  { tree, hash, first, replica, onProgress, now }: ReplayLogOptions,
   source: LogSource,
   counts: PayloadCounts,
   onEntry: (run: Run) => void,
 ): Promise<Violation | undefined> {
-  const end = checksMap ? replica.size : tree.size;
+  const end = replica.size;
   const checkPayloads = createPayloadCheck({ hash, source, counts, now, rejectsExtraItems: true });
   const configAt = configLookup(EMPTY_VIEW, await replica.configChanges());
   for await (const bundle of verifyTiles(tree, Math.floor(first / TILE_WIDTH), end)) {
@@ -154,7 +152,6 @@ async function rereadFiles(
     const from = Math.max(first, start);
     const own = bundle.entries.slice(from - start, end - start);
     onProgress(from + own.length, tree.size);
-    if (!checksMap) continue;
     const events = source.headers ? await readEvents(source.headers, hash, from, concatAll(own)) : [];
     const invalid = await checkPayloads(events, { tenantSecret: replica.config.tenantSecret, configAt });
     if (invalid) return invalid;

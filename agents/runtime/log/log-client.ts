@@ -20,8 +20,6 @@ export interface LogClient {
   /** A proof, exactly as the log has sent it. */
   readonly incremental: (start: number, end: number) => Promise<unknown>;
   readonly membership: (eventDigest: Uint8Array) => Promise<unknown>;
-  /** A list proof of one entry. Needs no permission to read payloads. */
-  readonly entry: (version: number) => Promise<unknown>;
   readonly tile: (name: TileName) => Promise<Uint8Array>;
   /** Fails over to another node for the next request. */
   readonly failover: () => void;
@@ -30,7 +28,8 @@ export interface LogClient {
 /** Reads that fail instead of returning the state of a lagging node. */
 export interface LinearizableReads {
   readonly latest: LogClient['latest'];
-  readonly entry: LogClient['entry'];
+  /** A list proof of one entry. Needs no permission to read payloads. */
+  readonly entry: (version: number) => Promise<unknown>;
 }
 
 /** Request timeout, including failover. */
@@ -86,7 +85,6 @@ export function createLogClient(
       }),
     incremental: (start, end) => json(post('/proofs/incremental', { start, end })),
     membership: (eventDigest) => json(post('/proofs/membership', { eventDigest: encodeHex(eventDigest) })),
-    entry: (version) => json(get(entryPath(version))),
     tile: async (name) => (await bytes(get(`/${formatTilePath(name)}`))).bytes,
     files: {
       name: 'the log',
