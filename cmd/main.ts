@@ -22,7 +22,6 @@ export const modules: readonly Module[] = [
   { names: ['gateway'], load: async () => (await import('./gateway/gateway.ts')).addGateway },
   { names: ['agent'], load: async () => (await import('./agent/agent.ts')).addAgent },
   { names: ['store'], load: async () => (await import('./store/store.ts')).addStore },
-  { names: ['sink'], load: async () => (await import('./sink/sink.ts')).addSink },
   { names: ['client'], load: async () => (await import('./client/client.ts')).addClient },
   { names: ['console'], load: async () => (await import('./console/console.ts')).addConsole },
   { names: ['audit'], load: async () => (await import('./audit/audit.ts')).addAudit },
@@ -51,7 +50,7 @@ export const modules: readonly Module[] = [
 
 /** The sections of the help and of the reference. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  'Run a log': ['start', 'gateway', 'agent', 'store', 'sink'],
+  'Run a log': ['start', 'gateway', 'agent', 'store'],
   'Use a log': ['client', 'console'],
   'Audit and archive': ['audit', 'archive'],
   Administer: ['key', 'token', 'rules', 'retention', 'erase', 'member', 'rebuild', 'recover', 'generate'],

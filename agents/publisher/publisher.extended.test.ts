@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { checkSink } from './verify-sink.ts';
+import { sinkVersions } from '../../testutils/fixtures/sink-versions.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
 import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
@@ -52,9 +52,9 @@ it('neither loses nor duplicates snapshots when killed', () =>
       verified.complete === 399 && sinks.length === 2 && sinks.every(({ waiting }) => waiting === 0);
     await waitForResponse(`http://${metrics}/status`, isStatus(isDone));
     await publisher.kill('SIGTERM');
-    const whole = { snapshots: 400, versions: 400, first: 0, last: 399, late: 0 };
-    expect(await checkSink({ kind: 'sqlite', path: database }, log.trust)).toEqual(whole);
-    expect(await checkSink({ kind: 'file', path: file }, log.trust)).toEqual(whole);
+    const whole = Array.from({ length: 400 }, (_, version) => version);
+    expect(await sinkVersions({ kind: 'sqlite', path: database }, log.trust)).toEqual(whole);
+    expect(await sinkVersions({ kind: 'file', path: file }, log.trust)).toEqual(whole);
     await stub.close();
   }));
 

@@ -2,14 +2,13 @@
 // repeated batch, and when it already has another history.
 import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { once } from 'node:events';
-import { WebSocket, WebSocketServer } from 'ws';
+import { WebSocket } from 'ws';
 import { formatLine } from '../../src/gossip/snapshots.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
-import { checkSink } from './verify-sink.ts';
+import { sinkVersions } from '../../testutils/fixtures/sink-versions.ts';
 import { openFileSink } from './file-sink.ts';
 import { parseSinkName } from './sink.ts';
 import { openSqliteSink } from './sqlite-sink.ts';
@@ -44,13 +43,7 @@ describe('a file', () => {
       await sink.send(entries(0, 3), null, never);
       await sink.send(entries(3, 5), 2, never);
       expect(inFile(path)).toBe(text(entries(0, 5)));
-      expect(await checkSink({ kind: 'file', path }, log.trust)).toEqual({
-        snapshots: 5,
-        versions: 5,
-        first: 0,
-        last: 4,
-        late: 0,
-      });
+      expect(await sinkVersions({ kind: 'file', path }, log.trust)).toEqual([0, 1, 2, 3, 4]);
     }));
 
   it('has no partial or duplicate lines after a crash mid-batch', () =>
@@ -92,25 +85,6 @@ describe('a file', () => {
         /store-f/,
       );
     }));
-
-  it.each<[string, (path: string) => void, string]>([
-    [
-      'an edited line',
-      (path) => writeFileSync(path, text(entries(0, 3)).replace('"time":17', '"time":16')),
-      'snapshot-mismatch',
-    ],
-    ['an empty file', (path) => writeFileSync(path, ''), 'not-found'],
-    ['a line cut short', (path) => appendFileSync(path, '{"snapshot":'), 'proof-malformed'],
-    ['another log', (path) => appendFileSync(path, text(entries(3, 4, logOf(4, 9)))), 'consistency-mismatch'],
-    ['two histories', (path) => appendFileSync(path, text(entries(2, 3, other))), 'consistency-mismatch'],
-  ])('fails verification for %s', (_name, edit, code) =>
-    withTempDir(async (directory) => {
-      const path = join(directory, 'a.jsonl');
-      await openFileSink(path).send(entries(0, 4), null, never);
-      edit(path);
-      expect(await codeOfPromise(checkSink({ kind: 'file', path }, log.trust))).toBe(code);
-    }),
-  );
 });
 
 describe('an SQLite database', () => {
@@ -129,10 +103,10 @@ describe('an SQLite database', () => {
       const sink = openSink(path, conflicts);
       await sink.send(entries(0, 5), null, never);
       await sink.send(entries(2, 8), 1, never);
-      expect(await codeOfPromise(checkSink({ kind: 'sqlite', path }, log.trust))).toBe('store-locked');
+      expect(await codeOfPromise(sinkVersions({ kind: 'sqlite', path }, log.trust))).toBe('store-locked');
       await sink.close();
-      const checked = await checkSink({ kind: 'sqlite', path }, log.trust);
-      expect(checked).toEqual({ snapshots: 8, versions: 8, first: 0, last: 7, late: 0 });
+      const checked = await sinkVersions({ kind: 'sqlite', path }, log.trust);
+      expect(checked).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
       expect(conflicts).toEqual([]);
     }));
 
@@ -144,7 +118,7 @@ describe('an SQLite database', () => {
       renameSync(path, `${path}.1`);
       await sink.send(entries(2, 4), 1, never);
       await sink.close();
-      expect(await checkSink({ kind: 'sqlite', path }, log.trust)).toMatchObject({ first: 2, last: 3 });
+      expect(await sinkVersions({ kind: 'sqlite', path }, log.trust)).toEqual([2, 3]);
     }));
 
   it('keeps the existing row and reports a conflicting snapshot', () =>
@@ -215,8 +189,8 @@ describe('an SQLite database', () => {
           await resumed.send(entries(2, 8), 1, never);
           await resumed.close();
         }
-        const { snapshots } = await checkSink({ kind: 'sqlite', path: copy }, log.trust);
-        expect(snapshots).toBe(isResumed ? 8 : 2);
+        const versions = await sinkVersions({ kind: 'sqlite', path: copy }, log.trust);
+        expect(versions).toHaveLength(isResumed ? 8 : 2);
       }
     }));
 
@@ -254,7 +228,7 @@ describe('an SQLite database', () => {
         const db = new sqlite.Database(path);
         db.exec(edit);
         db.close();
-        expect(await codeOfPromise(checkSink({ kind: 'sqlite', path }, log.trust))).toBe(code);
+        expect(await codeOfPromise(sinkVersions({ kind: 'sqlite', path }, log.trust))).toBe(code);
       }
     }));
 });
@@ -386,33 +360,12 @@ describe('WebSocket', () => {
     expect(fresh.lines).toEqual(linesOf(10, 20));
   });
 
-  it('closes after the replay on request, which allows verification', async () => {
+  it('closes after the replay on request', async () => {
     const { server, add } = await serve();
     await add(0, 10);
     const reader = read(server, '?from=2&follow=0');
     await until('the end', () => reader.closed.length > 0);
     expect([reader.lines.length, reader.closed]).toEqual([8, [1000]]);
-    const checked = await checkSink({ kind: 'ws', host: '127.0.0.1', port: server.port }, log.trust);
-    expect(checked).toMatchObject({ snapshots: 10, first: 0, last: 9 });
-  });
-
-  it.each([
-    ['sends an invalid line', 'junk', 60_000, 'proof-malformed'],
-    ['stops sending', entries(0, 1)[0]!.line, 50, 'unreachable'],
-  ])('is disconnected by a check if it %s', async (_name, line, idleMs, code) => {
-    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
-    server.on('connection', (socket) => socket.send(line));
-    await once(server, 'listening');
-    try {
-      const address = server.address();
-      const port = typeof address === 'object' && address ? address.port : 0;
-      const sink = { kind: 'ws', host: '127.0.0.1', port } as const;
-      expect(await codeOfPromise(checkSink(sink, log.trust, idleMs))).toBe(code);
-      await until('the connection is closed', () => server.clients.size === 0);
-    } finally {
-      for (const socket of server.clients) socket.terminate();
-      server.close();
-    }
   });
 
   it('rejects a replay that would skip evicted snapshots, also after a restart', async () => {
@@ -422,23 +375,14 @@ describe('WebSocket', () => {
     for (const journal of [before, await openJournal(store, 5)]) {
       const server = await openWsServer({ host: '127.0.0.1', port: 0, journal });
       servers.push(server);
-      const readers = [4, 5].map((from) => read(server, `?from=${from}&follow=0`));
+      const readers = [4, 5, 'oldest'].map((from) => read(server, `?from=${from}&follow=0`));
       await until('the end', () => readers.every(({ closed }) => closed.length > 0));
       expect(readers.map(({ lines, closed }) => [lines.length, ...closed])).toEqual([
         [0, 4408],
         [5, 1000],
+        [5, 1000],
       ]);
-      const checked = await checkSink({ kind: 'ws', host: '127.0.0.1', port: server.port }, log.trust);
-      expect(checked).toMatchObject({ snapshots: 5, first: 5 });
     }
-  });
-
-  it('reports an unreachable IPv6 address', async () => {
-    const sink = { kind: 'ws', host: '::1', port: 1 } as const;
-    await expect(checkSink(sink, log.trust)).rejects.toMatchObject({
-      code: 'unreachable',
-      message: expect.stringContaining('ws://[::1]:1/') as unknown,
-    });
   });
 
   it('accepts any path, including an invalid URL', async () => {

@@ -13,11 +13,12 @@ import fs, { existsSync, rmdirSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Database } from 'node-sqlite3-wasm';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
-import { type Trust } from '../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot, type Trust } from '../../src/protocol/proofs/verify.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
-import { verifyLine } from '../store/verify.ts';
+import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
+import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { sinkError, type Sink } from './sink.ts';
 import { tryLock } from '../../src/archive/untrusted-paths.ts';
 
@@ -76,7 +77,7 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
     if (typeof stored !== 'string' || stored === line) return;
     const found = { known: parseLine(stored), other: parseLine(line) };
     if (!contradict(found.known, found.other)) return;
-    verifyLine(stored, trust);
+    checkSignedSnapshot(found.known, trust, { hash: nativeHash, verify: nativeVerify });
     onContradiction(found);
   }
 

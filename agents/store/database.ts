@@ -34,8 +34,6 @@ export interface SnapshotDatabaseOptions {
   readonly store: Store;
   /** If set, permanently binds the database to this log and accepts only its snapshots. */
   readonly trust?: Trust | undefined;
-  /** False for inspection: an unbound database stays unbound. */
-  readonly binds?: boolean;
   /** Maximum number of snapshots to retain. The oldest are deleted first. */
   readonly snapshotsMax?: number | undefined;
   readonly alertsMax?: number | undefined;
@@ -240,13 +238,13 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 }
 
 /** Permanently binds a verifying database to one log. */
-async function claim({ store, trust, binds = true }: SnapshotDatabaseOptions): Promise<void> {
+async function claim({ store, trust }: SnapshotDatabaseOptions): Promise<void> {
   if (trust === undefined) return;
   const { log } = trust;
   const owner = concat(log.publicKey, encodeUtf8(log.name));
   const before = store.get(OWNER);
   if (before === undefined) {
-    if (binds) await store.write([{ type: 'put', key: OWNER, value: owner }]);
+    await store.write([{ type: 'put', key: OWNER, value: owner }]);
   } else if (!equalBytes(before, owner)) {
     throw new QedError('node-mismatch', `the store belongs to another log or key, not ${log.name}`, {
       hint: 'Pass the original vkey or use another directory.',

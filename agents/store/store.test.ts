@@ -12,10 +12,12 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { buildStoreApi, createStoreMetrics } from './api.ts';
 import { openSnapshotDatabase, type SnapshotDatabase, type SnapshotDatabaseOptions } from './database.ts';
-import { verifySnapshotDatabase } from './verify.ts';
+import { audit } from '../auditor/one-shot/audit.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
+import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
-import { signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { NATIVE, signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 
 const random = seededRandom(5);
@@ -128,7 +130,7 @@ it('keeps the first snapshot of a version, and both sides of a conflict', async 
   expect(await get(store, '/conflicts')).toMatchObject({
     json: { conflicts: [{ version: 7, stored: log.signedSnapshot(7), refused: twoFaced.signedSnapshot(7) }] },
   });
-  expect((await verifySnapshotDatabase(store.database, log.trust)).conflicts).toHaveLength(1);
+  expect(await store.database.conflicts()).toHaveLength(1);
   expect(store.database.stats().conflicts).toBe(1);
 });
 
@@ -153,7 +155,7 @@ it('keeps both sides of a conflict after the stored snapshot is evicted', async 
   expect(await get(store, '/conflicts')).toMatchObject({
     json: { conflicts: [{ version: 7, stored: log.signedSnapshot(7), refused: twoFaced.signedSnapshot(7) }] },
   });
-  expect((await verifySnapshotDatabase(store.database, log.trust)).conflicts).toHaveLength(1);
+  expect(await store.database.conflicts()).toHaveLength(1);
 });
 
 it('treats a snapshot with added cosignatures as a duplicate', async () => {
@@ -275,19 +277,62 @@ it('counts each conflict once, up to a limit, also after a restart', async () =>
   }
 });
 
-it('fails verification if a snapshot is stored under another version', async () => {
-  const store = openMemoryStore();
-  const value = new TextEncoder().encode(JSON.stringify(log.signedSnapshot(7)));
-  await store.write([{ type: 'put', key: rowKey(0x73, 1), value }]);
-  const database = await openSnapshotDatabase({ store, trust: log.trust });
-  expect(await codeOfPromise(verifySnapshotDatabase(database, log.trust))).toBe('store-corrupt');
+describe('an audit that compares a store', () => {
+  async function problems({ app }: { readonly app: App }, of = log) {
+    const files = filesOfLog(of);
+    async function read(path: string) {
+      const { statusCode, rawPayload } = await app.inject({ method: 'GET', url: `/${path}` });
+      return statusCode === 404 ? undefined : { bytes: rawPayload, tag: '' };
+    }
+    const others = [{ files: { ...files, get: read }, paths: ['checkpoint'], publishes: true }];
+    const { checks } = await audit({
+      files,
+      others,
+      log: log.trust.log,
+      hash: NATIVE.hash,
+      now: Date.now,
+      onProgress: () => undefined,
+    });
+    return checks.filter(({ status }) => status !== 'verified');
+  }
+
+  it('is incomplete while the store is empty or has a gap', async () => {
+    const store = await open();
+    expect(await problems(store)).toMatchObject([{ status: 'incomplete', name: 'compare' }]);
+    await post(store, '/batch', batch([1]));
+    await post(store, '/batch', batch([5], 3));
+    expect(await problems(store)).toMatchObject([{ status: 'incomplete', code: 'not-found' }]);
+    await post(store, '/batch', batch([3], 1));
+    expect(await problems(store)).toEqual([]);
+  });
+
+  it('proves a recorded conflict, even beyond the audited checkpoint', async () => {
+    const store = await open();
+    for (const of of [log, twoFaced]) await store.database.add([snapshotOf(7, of)], null);
+    for (const of of [log, signedLog(pairs(digests.slice(0, 2)))]) {
+      const failed = (await problems(store, of)).find(({ status }) => status === 'failed');
+      expect(verifyEvidence(failed?.evidence, log.trust, NATIVE).conclusive).toBe(true);
+    }
+  });
+
+  const line = (version: number): string => JSON.stringify(log.signedSnapshot(version));
+  it.each([
+    ['an edited snapshot', 0x73, line(1).replace('"time":17', '"time":16'), 'snapshot-mismatch'],
+    ['a snapshot under another version', 0x73, line(7), 'server-failed'],
+    ['a false conflict', 0x63, `${line(1)}\n${line(1)}`, 'store-corrupt'],
+  ])('reports %s', async (_name, prefix, text, code) => {
+    const disk = openMemoryStore();
+    await disk.write([{ type: 'put', key: rowKey(prefix, 1), value: new TextEncoder().encode(text) }]);
+    const store = await open({ store: disk });
+    await store.database.add([snapshotOf(3)], null);
+    expect(await problems(store)).toMatchObject([{ status: 'incomplete', code }]);
+  });
 });
 
-it('persists to disk, is bound to one log, and detects edits', () =>
+it('persists to disk and is bound to one log', () =>
   withTempDir(async (path) => {
     const trust = log.trust;
     let database = await openSnapshotDatabase({ store: await openLevelStore(path), trust });
-    expect(await codeOfPromise(verifySnapshotDatabase(database, trust))).toBe('not-found');
     await database.add([snapshotOf(1), snapshotOf(7)], null);
     await database.add([snapshotOf(11)], 9);
     await database.add([snapshotOf(7, twoFaced)], null);
@@ -297,24 +342,10 @@ it('persists to disk, is bound to one log, and detects edits', () =>
     database = await openSnapshotDatabase({ store: await openLevelStore(path), trust });
     expect(database.stats()).toEqual(metrics);
     expect(metrics).toMatchObject({ snapshots: 3, alerts: 1, gaps: 1, conflicts: 1, versionLast: 11 });
-    expect(await verifySnapshotDatabase(database, trust)).toMatchObject({
-      snapshots: 3,
-      first: 1,
-      last: 11,
-      gaps: [{ missing: 9, before: 11 }],
-    });
-    await database.close();
-    const store = await openLevelStore(path);
-    for await (const [key, value] of store.range({
-      from: Uint8Array.of(0x73),
-      to: Uint8Array.of(0x74),
-      limit: 1,
-    })) {
-      const text = new TextDecoder().decode(value).replace('"time":17', '"time":16');
-      await store.write([{ type: 'put', key, value: new TextEncoder().encode(text) }]);
-    }
-    database = await openSnapshotDatabase({ store, trust });
-    expect(await codeOfPromise(verifySnapshotDatabase(database, trust))).toBe('snapshot-mismatch');
+    expect(await database.list(0, 9)).toEqual(
+      [1, 7, 11].map((one) => JSON.stringify(log.signedSnapshot(one))),
+    );
+    expect(database.gaps()).toEqual([{ missing: 9, before: 11 }]);
     await database.close();
     expect(
       await codeOfPromise(openSnapshotDatabase({ store: await openLevelStore(path), trust: impostor.trust })),

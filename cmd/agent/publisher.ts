@@ -30,7 +30,7 @@ function build(command: Argv) {
       '$0 agent publisher --qedUrls http://127.0.0.1:8800 --state ./publisher --sink file:snapshots.jsonl --sink sqlite:snapshots.db --sink ws::6001',
       'to a file, a database and WebSocket clients on port 6001',
     )
-    .epilogue('Verify the contents of a sink with qed sink check.');
+    .epilogue('Verify a store, or a file or SQLite sink, with qed audit --compare.');
 }
 
 export function addPublisher(agent: Argv): Argv {

@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { openSqliteSink } from '../../agents/publisher/sqlite-sink.ts';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
@@ -10,8 +11,9 @@ import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openWritable } from '../archive/locations.ts';
 import { addAudit } from './audit.ts';
 
-async function archive(directory: string, event: string) {
-  const log = signedLog([payloadRequest([event])]);
+const logOf = (...events: string[]) => signedLog(events.map((event) => payloadRequest([event])));
+
+async function archive(directory: string, event: string, log = logOf(event)) {
   const path = join(directory, event);
   const files = await openWritable(path, '--to', {});
   await createArchiver({ source: filesOfLog(log), files, log: log.trust.log, hash }).advance();
@@ -65,3 +67,46 @@ it('prints the verdict and the evidence if their files cannot be written', () =>
     expect(verified.out).toContain('Verified');
     expect(verified.err).toContain('--report');
   }));
+
+describe('--compare with a sink', () => {
+  const [log, fork] = [logOf('a', 'b', 'c'), logOf('x', 'y', 'z')];
+  const audited = logOf('a', 'b');
+  const line = (version: number, of = log): string => JSON.stringify(of.signedSnapshot(version));
+
+  async function comparer(directory: string) {
+    const { path, vkey } = await archive(directory, 'log', audited);
+    const args = ['audit', path, '--vkey', vkey, '--wait', '0', '--evidence', join(directory, 'e.json')];
+    return async (sink: string) => {
+      const { exitCode, out } = await runCommand(addAudit, [...args, '--compare', sink]);
+      return [exitCode, out];
+    };
+  }
+
+  it.each([
+    ['late and repeated lines', [line(1), line(0), line(1)], 0, '3 snapshots listed'],
+    ['no lines', [], 2, 'no snapshots'],
+    ['an edited line', [line(0).replace('"time":17', '"time":16'), line(1)], 2, 'snapshot-mismatch'],
+    ['a line cut short', [line(0), '{"snapshot":'], 2, 'snapshot 2 of file:'],
+    ['a longer history', [line(2), line(0)], 2, 'head-rollback'],
+    ['a fork after an invalid line', ['{}', line(0, fork), line(1)], 1, 'Evidence is in'],
+    ['two histories beyond the checkpoint', [line(2), line(2, fork)], 1, 'Evidence is in'],
+  ])('checks a file with %s', (_name, lines, exitCode, text) =>
+    withTempDir(async (directory) => {
+      const [compare, path] = [await comparer(directory), join(directory, 'sink')];
+      writeFileSync(path, lines.map((one) => `${one}\n`).join(''));
+      expect(await compare(`file:${path}`)).toEqual([exitCode, expect.stringContaining(text)]);
+    }),
+  );
+
+  it('verifies a database, but no sink that it cannot read', () =>
+    withTempDir(async (directory) => {
+      const [compare, path] = [await comparer(directory), join(directory, 'sink')];
+      expect(await compare(`file:${directory}`)).toEqual([2, expect.stringContaining('store-failed')]);
+      expect(await compare('ws::6001')).toEqual([64, '']);
+      const sink = openSqliteSink({ path, trust: log.trust, now: () => 0, onContradiction: () => undefined });
+      expect(await compare(sink.name)).toEqual([2, expect.stringContaining('does not exist')]);
+      await sink.send([{ version: 0, line: line(0) }], null, new AbortController().signal);
+      await sink.close();
+      expect(await compare(sink.name)).toEqual([0, expect.stringContaining('1 snapshot listed')]);
+    }));
+});

@@ -25,7 +25,7 @@ const options = {
     array: true,
     // Otherwise yargs would consume the target as another value.
     nargs: 1,
-    describe: 'Other checkpoint sources to compare: nodes, stores or archives',
+    describe: 'Sources to compare: node or store URLs, archives, or sinks (file:PATH, sqlite:PATH)',
   },
   'state-dir': {
     type: 'string',
@@ -90,6 +90,10 @@ const auditCommand: Command<typeof options> = {
       const files = await open(target, 'TARGET');
       const others = [await checkpointSourceOf(files, target)];
       for (const one of splitList(flags.compare)) {
+        if (/^(?:file|sqlite|ws):/.test(one)) {
+          others.push(await sinkSourceOf(one));
+          continue;
+        }
         const other = await open(one, '--compare');
         const { paths, publishes } = await checkpointSourceOf(other, one);
         others.push({ files: other, paths: ['checkpoint', ...paths], publishes });
@@ -121,6 +125,14 @@ const auditCommand: Command<typeof options> = {
 async function checkpointSourceOf(files: Files, target: string): Promise<ExternalSource> {
   const { NEXT } = await import('../../src/archive/signed-notes.ts');
   return { files, paths: [NEXT], publishes: isUrl(target) };
+}
+
+async function sinkSourceOf(name: string): Promise<ExternalSource> {
+  const { parseSinkName } = await import('../../agents/publisher/sink.ts');
+  const { sinkSource } = await import('../../agents/auditor/one-shot/sink-source.ts');
+  const sink = parseSinkName(name);
+  if (sink.kind === 'ws') throw usage('--compare: only file and SQLite sinks can be compared');
+  return sinkSource({ ...sink, path: resolve(sink.path) });
 }
 
 type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };

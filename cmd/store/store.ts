@@ -1,22 +1,12 @@
-// qed store: runs or verifies the persistent snapshot and alert store.
-import { existsSync } from 'node:fs';
+// qed store: runs the persistent snapshot and alert store.
 import { resolve } from 'node:path';
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import type { SnapshotDatabaseOptions } from '../../agents/store/database.ts';
 import { singleKey, type ApiKey } from '../../src/http/auth.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { readVkey, usage } from '../cli/flags.ts';
-import { reportError } from '../cli/command.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
+import { readVkey } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { software } from '../version/version.ts';
-import { NOT_CHECKED } from '../sink/sink.ts';
-
-const sharedOptions = {
-  path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
-  vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
-} as const;
 
 export const serveOptions = {
   'http-addr': { type: 'string', describe: 'HTTP API listen address', defaultDescription: '127.0.0.1:8888' },
@@ -29,7 +19,8 @@ export const serveOptions = {
 } as const;
 
 const options = {
-  ...sharedOptions,
+  path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
+  vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
   'api-key': {
     alias: 'k',
     type: 'string',
@@ -46,17 +37,8 @@ function build(command: Argv) {
   );
 }
 
-export function addStore(main: Argv, context: ProcessContext): Argv {
-  return main.command('store', 'Run a store for snapshots and alerts, on disk', (command) =>
-    command
-      .command(
-        'verify',
-        'Verify the contents of a stopped store',
-        (argv: Argv) => withSettings(argv, sharedOptions),
-        (flags) => verify(flags, context).catch((error: unknown) => reportError(error, flags, context)),
-      )
-      .command('$0', 'Run the store', build, serve),
-  );
+export function addStore(main: Argv): Argv {
+  return main.command('store', 'Run a store for snapshots and alerts, on disk', build, serve);
 }
 
 async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> {
@@ -96,32 +78,4 @@ export async function runStore(
   console.log(`${software} keeps snapshots and alerts in ${where} at http://${store.httpAddr}`);
   await waitForShutdown();
   await store.close();
-}
-
-async function verify(
-  { path, vkey }: InferredOptionTypes<typeof sharedOptions>,
-  context: ProcessContext,
-): Promise<void> {
-  if (!existsSync(path)) throw usage(`--path: there is no store at ${path}`);
-  hardenProcess('qed store verify');
-  const { openSnapshotDatabase } = await import('../../agents/store/database.ts');
-  const { verifySnapshotDatabase } = await import('../../agents/store/verify.ts');
-  const { openLevelStore } = await import('../../src/storage/level.ts');
-  const trust = { log: readVkey(vkey) };
-  const ledger = await openSnapshotDatabase({ store: await openLevelStore(path), trust, binds: false });
-  try {
-    const { snapshots, first, last, gaps, conflicts } = await verifySnapshotDatabase(ledger, trust);
-    context.out(
-      `${snapshots} snapshots, versions ${first ?? '-'} to ${last ?? '-'}: all signed by ${trust.log.name}`,
-    );
-    for (const gap of gaps)
-      context.out(`gap: the snapshot of version ${gap.missing}, before ${gap.before}, is missing`);
-    for (const { version } of conflicts)
-      context.out(`conflict: the log has signed two histories for version ${version}`);
-    context.out(NOT_CHECKED);
-    if (conflicts.length > 0) context.exit(EXIT_FAILED);
-    else if (gaps.length > 0) context.exit(EXIT_INCOMPLETE);
-  } finally {
-    await ledger.close();
-  }
 }

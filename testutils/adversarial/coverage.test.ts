@@ -49,7 +49,6 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     'agent',
     'notifierstore',
     'store',
-    'sink',
     'lab',
     'demo',
   ),

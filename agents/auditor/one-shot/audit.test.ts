@@ -278,6 +278,7 @@ describe('an audit', () => {
     const publisher = (of: SignedLog): Files => ({
       ...filesOfLog(of),
       get(path) {
+        if (!path.startsWith('snapshots')) return Promise.resolve(undefined);
         const from = Number(/^snapshots\?from=(\d+)/.exec(path)![1]);
         const versions = of.snapshots.map(({ version }) => version).filter((version) => version >= from);
         const snapshots = versions.slice(0, 3).map(of.signedSnapshot);

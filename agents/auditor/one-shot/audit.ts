@@ -15,13 +15,13 @@ import { openReplica } from '../../../src/replay/audit-replica.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
   compareCheckpoints,
-  comparePublished,
   findFork,
   observe,
   type ComparedCheckpoint,
   type CompareOptions,
   type ExternalSource,
 } from './external-checkpoints.ts';
+import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { readRejection, writeRejection } from '../rejection.ts';
 import { checkOwner, checkQuorum, openTarget, readTarget, signed, type Target } from './target.ts';
@@ -65,7 +65,7 @@ export interface AuditOptions extends AuditScope {
   /** How long to wait for the audited copy to reach the largest compared checkpoint. */
   readonly waitMs?: number | undefined;
   readonly hash: Hash;
-  /** Other sources of checkpoints: nodes, stores and archives. */
+  /** Other sources of checkpoints: nodes, stores, sinks and archives. */
   readonly others: readonly ExternalSource[];
   /** State directory for incremental audits. */
   readonly statePath?: string | undefined;
@@ -294,7 +294,7 @@ async function replayWith(
     checks.push(...found.walked.checks);
     if (found.walked.distinct === undefined) return;
     for (const other of context.others)
-      if (other.publishes) checks.push(...(await comparePublished(other.files, context, replica.rootAt)));
+      if (other.publishes) checks.push(...(await comparePublished(other, context, replica.rootAt)));
   } finally {
     await replica.close();
   }
@@ -342,6 +342,7 @@ function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly 
     limits.push('the labels derived from erased or expired payloads');
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
+  if (required.includes('compare')) limits.push('whether compared sources have every published snapshot');
   if (!options.policy) limits.push('cosignatures (see --policy)');
   limits.push(
     required.includes('compare')

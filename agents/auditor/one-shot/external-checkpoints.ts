@@ -1,13 +1,9 @@
-// Verifies checkpoints and published snapshots from nodes, stores and archives against the
-// replayed tree. One signature over a different history proves a fork.
-import { fieldOf } from '../../../src/base/json.ts';
+// Verifies checkpoints from nodes, stores, sinks and archives against the audited tree. One
+// signature over a different history proves a fork.
 import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
+import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
@@ -20,8 +16,10 @@ export interface ExternalSource {
   readonly files: Files;
   /** Paths of its checkpoint files. */
   readonly paths: readonly string[];
-  /** Whether it lists published snapshots, as nodes and stores do. */
+  /** Whether it lists published snapshots, as nodes, stores and sinks do. */
   readonly publishes: boolean;
+  /** Reads the snapshots of a sink. Other sources list theirs through `files`. */
+  readonly lines?: () => AsyncIterable<string>;
 }
 
 /** The comparison result for one source, as shown in the report. */
@@ -43,8 +41,6 @@ export interface CompareOptions {
   readonly target: Target;
   readonly hash: Hash;
 }
-
-const SNAPSHOTS = 256;
 
 /** Call this before reading the audited checkpoint, so that growth cannot look like truncation. */
 export async function observe(
@@ -110,7 +106,7 @@ async function compareOne(
     const fork = await findFork('compare', from, target, { ...options, tree, target: other });
     if (fork) return fork;
   } catch (error) {
-    // A store serves no tiles. Its checkpoint alone shows that entries are missing.
+    // A store or sink serves no tiles. Its checkpoint alone shows that entries are missing.
     if (!(error instanceof QedError) || error.kind === 'bug') throw error;
   }
   const message = `${from} shows a signed checkpoint of ${count(other.size, 'entry')}, but the audited copy has ${count(target.size, 'entry')}: it lags or was truncated.`;
@@ -133,54 +129,4 @@ export async function findFork(
       ? splitView(log, older.note, target.note)
       : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
   return { name, status: 'failed', code: 'consistency-mismatch', message, evidence };
-}
-
-/** `rootAt` returns the replayed root at a size, without fetching tiles. */
-export async function comparePublished(
-  files: Files,
-  options: CompareOptions & { readonly files: Files },
-  rootAt: (size: number) => Uint8Array,
-): Promise<readonly Check[]> {
-  const { tree, log, hash } = options;
-  const primitives = { hash, verify: nativeVerify };
-  let compared = 0;
-  try {
-    for (let from = 0; from < tree.size;) {
-      const page = await readPublished(files, from);
-      for (const signed of page) {
-        const [size, root] = [signed.snapshot.version + 1, signed.snapshot.historyDigest];
-        if (size > tree.size) continue;
-        checkSignedSnapshot(signed, { log }, primitives);
-        compared += 1;
-        if (equalBytes(rootAt(size), root)) continue;
-        const fork = await findFork(
-          'snapshots',
-          files.name,
-          { size, root, note: signed.checkpoint },
-          options,
-        );
-        if (fork) return [fork];
-      }
-      const last = page.at(-1);
-      if (!last || last.snapshot.version < from) break;
-      from = last.snapshot.version + 1;
-    }
-  } catch (error) {
-    const check = errorCheck('snapshots', error, `the snapshots of ${files.name}`);
-    // An invalid list from another source does not implicate the audited log.
-    return [files === options.files ? check : { ...check, status: 'incomplete' }];
-  }
-  if (compared === 0) return [];
-  const message = `The audited history includes ${count(compared, 'snapshot')} listed by ${files.name}.`;
-  return [{ name: 'snapshots', status: 'verified', message }];
-}
-
-async function readPublished(files: Files, from: number): Promise<readonly SignedSnapshot[]> {
-  const file = await files.get(`snapshots?from=${from}&limit=${SNAPSHOTS}`);
-  if (!file) return [];
-  const json = decodeJson(file.bytes);
-  const list: unknown = fieldOf(json, 'snapshots');
-  if (!Array.isArray(list) || list.length > SNAPSHOTS)
-    throw new QedError('server-failed', `${files.name} returned a malformed snapshot list`);
-  return list.map(parseSignedSnapshot);
 }
