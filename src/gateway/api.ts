@@ -7,11 +7,11 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/liveness.ts';
 import { requestSeconds } from '../http/metrics.ts';
-import { ingestRoute } from '../server/ingest-route.ts';
-import { bulkOf, digestsOf, eventOf, requestKey } from '../server/append-routes.ts';
-import { type AddPart } from '../server/shipper-requests.ts';
-import { otlpRoute } from '../server/otlp-route.ts';
-import { readAll, type Events, type ReadOptions } from '../server/append-bodies.ts';
+import { ingestRoute } from '../ingest/http/ingest-route.ts';
+import { bulkOf, digestsOf, eventOf, requestKey } from '../ingest/http/append-request.ts';
+import { type AddPart } from '../ingest/http/shipper-requests.ts';
+import { otlpRoute } from '../ingest/http/otlp-route.ts';
+import { readAll, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
 

@@ -3,7 +3,7 @@
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { randomSeed } from '../state/request.ts';
 import { checkRequest } from '../node/write/validate-request.ts';
-import { type Events, type ReadOptions } from '../server/append-bodies.ts';
+import { type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
 import { type SpoolRequest } from './spool.ts';
 
 /** `read` is the body parser that nodes use. */

@@ -19,7 +19,7 @@ import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openTestApi, openTestNode, testDisks, type TestDisks } from '../../testutils/fixtures/test-node.ts';
-import { digestOf } from '../server/append-bodies.ts';
+import { digestOf } from '../ingest/http/append-bodies.ts';
 import { reserve } from '../http/listen.ts';
 import { createMetrics } from '../http/metrics.ts';
 import { type Node } from './node.ts';

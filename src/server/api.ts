@@ -1,12 +1,12 @@
 // Builds the HTTP API of a node without starting it. Tests call it with `inject`; `startServer`
 // opens the port.
-import { appendRoutes } from './append-routes.ts';
+import { addTo, appendRoutes } from './append-routes.ts';
 import { multiAppendRoute } from './multi-append-route.ts';
 import { createApp, type App, type AppOptions } from '../http/create-server.ts';
 import { alertsRoute } from './alerts-route.ts';
 import { consoleRoutes, embeddable, type ConsolePages } from './console-routes.ts';
 import { infoRoutes, type InfoOptions } from './info-routes.ts';
-import { ingestRoute } from './ingest-route.ts';
+import { ingestRoute } from '../ingest/http/ingest-route.ts';
 import { labelRoutes } from './label-routes.ts';
 import { listRoutes, type ReadersLimits } from './list-routes.ts';
 import { membersRoute } from './members-route.ts';
@@ -14,8 +14,7 @@ import { type Node } from '../node/node.ts';
 import { documentApi } from '../http/openapi.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
 import { type Mirror } from '../node/publish/publishing.ts';
-import { addTo } from './shipper-requests.ts';
-import { otlpRoute } from './otlp-route.ts';
+import { otlpRoute } from '../ingest/http/otlp-route.ts';
 import { outboxRoutes } from './outbox-routes.ts';
 import { proofRoutes } from './proof-routes.ts';
 import { rawAddRoute, tileRoutes } from './tile-routes.ts';

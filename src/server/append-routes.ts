@@ -2,23 +2,11 @@
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { decodeDecimal } from '../crypto/encoding.ts';
-import { nativeHash } from '../crypto/hash-node.ts';
 import { QedError } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
 import { type Added } from '../node/write/proposer.ts';
-import {
-  BULK_LIMITS,
-  emptyEvent,
-  EVENT_LIMITS,
-  readAll,
-  readBulk,
-  readDigests,
-  readEvent,
-  readLines,
-  type Events,
-  type ReadEvent,
-  type ReadOptions,
-} from './append-bodies.ts';
+import { readAll, type Events } from '../ingest/http/append-bodies.ts';
+import { bulkOf, digestsOf, eventOf, KEY_HEADER, requestKey } from '../ingest/http/append-request.ts';
+import { type AddPart } from '../ingest/http/shipper-requests.ts';
 import { JSON_TYPE, NDJSON, OCTETS, sendJson, type App } from '../http/create-server.ts';
 import { gatewayHeaders, appendAsGateway } from '../features/gateway-ranges/routes.ts';
 import { type Node } from '../node/node.ts';
@@ -30,15 +18,11 @@ import {
   octets,
   errorResponses,
 } from '../http/schemas.ts';
-import { bytesOf, checkMedia, parseJson } from '../http/request-body.ts';
 import { sendBatched } from '../http/response-batcher.ts';
 import { bindEvents } from '../http/tenant-access.ts';
 import { bulkReceiptJson, singleReceiptJson, withIncremental } from '../node/read/receipt-json.ts';
-import { idempotencyKeyFromText } from '../protocol/salt.ts';
 
-const KEY_HEADER = 'idempotency-key';
 const VERIFIED_HEADER = 'qed-verified-version';
-const KEY_TEXT_BYTES_MAX = 200;
 
 const config = { scope: 'append' } as const;
 export const verifiedHeader = z.object({
@@ -140,41 +124,14 @@ export function appendRoutes(app: App, node: Node): void {
   );
 }
 
+export function addTo({ writer: log, reader }: Node): AddPart {
+  return async (key, read, writer) => checkAdded(await log.add({ key, writer, ...read(reader) }));
+}
+
 /** Throws unless the events are in the log. */
 export function checkAdded(added: Added): Added {
   if (added.kind !== 'conflict') return added;
   throw new QedError('key-reused', 'the idempotency key was already used for different events');
-}
-
-export function eventOf(request: FastifyRequest): ReadEvent {
-  rejectRequestTenant(request);
-  checkMedia(request.mediaType, [JSON_TYPE, OCTETS]);
-  const event = bytesOf(request.body);
-  if (request.mediaType === JSON_TYPE) return readEvent(parseJson(event, EVENT_LIMITS));
-  if (event.length > 0) return { event };
-  throw emptyEvent('the body is empty');
-}
-
-export function bulkOf(request: FastifyRequest, options: ReadOptions): Events {
-  rejectRequestTenant(request);
-  checkMedia(request.mediaType, [JSON_TYPE, NDJSON]);
-  const bytes = bytesOf(request.body);
-  return request.mediaType === NDJSON
-    ? readLines(bytes, options)
-    : readBulk(parseJson(bytes, BULK_LIMITS), options);
-}
-
-export function digestsOf(request: FastifyRequest): Events {
-  rejectRequestTenant(request);
-  checkMedia(request.mediaType, [OCTETS]);
-  return readDigests(bytesOf(request.body));
-}
-
-export function requestKey(request: FastifyRequest): Uint8Array | undefined {
-  const text = request.headers[KEY_HEADER];
-  if (text === undefined) return undefined;
-  // Node decodes headers as latin1.
-  return keyOf(typeof text === 'string' ? Buffer.from(text, 'latin1') : new Uint8Array(0));
 }
 
 export function verifiedVersion(request: FastifyRequest): number | undefined {
@@ -185,23 +142,6 @@ export function verifiedVersion(request: FastifyRequest): number | undefined {
   throw new QedError('version-malformed', 'the header Qed-Verified-Version must be a decimal version');
 }
 
-/** A key of 32 hex digits is decoded; any other key is hashed. */
-export function keyOf(bytes: Uint8Array): Uint8Array {
-  if (bytes.length === 0 || bytes.length > KEY_TEXT_BYTES_MAX)
-    throw new QedError('bad-request', `an idempotency key must have 1 to ${KEY_TEXT_BYTES_MAX} bytes`);
-  const key = idempotencyKeyFromText(nativeHash, bytes);
-  if (key.some((byte) => byte !== 0)) return key;
-  throw new QedError('bad-request', 'an idempotency key must not be all zeros');
-}
-
 function created(reply: FastifyReply, json: string): FastifyReply {
   return sendJson(reply.code(201), json);
-}
-
-/** Ignoring the tenant would log the events unblinded, and readable by the default tenant. */
-export function rejectRequestTenant(request: FastifyRequest): void {
-  if (request.headers['qed-tenant'] === undefined && fieldOf(request.query, 'tenant') === undefined) return;
-  throw new QedError('bad-request', 'this route does not support the header Qed-Tenant or ?tenant=', {
-    hint: 'Set "tenant" in each JSON event, or use a bound key.',
-  });
 }

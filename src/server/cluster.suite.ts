@@ -2,7 +2,7 @@
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { digestOf } from './append-bodies.ts';
+import { digestOf } from '../ingest/http/append-bodies.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import {

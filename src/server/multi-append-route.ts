@@ -11,8 +11,9 @@ import { bindEvents } from '../http/tenant-access.ts';
 import { type Node } from '../node/node.ts';
 import { withIncremental } from '../node/read/receipt-json.ts';
 import { formatReceipt } from '../protocol/proofs/receipt.ts';
-import { BULK_LIMITS, readAll, readEvent } from './append-bodies.ts';
-import { checkAdded, keyOf, rejectRequestTenant, verifiedHeader, verifiedVersion } from './append-routes.ts';
+import { BULK_LIMITS, readAll, readEvent } from '../ingest/http/append-bodies.ts';
+import { keyOf, rejectRequestTenant } from '../ingest/http/append-request.ts';
+import { checkAdded, verifiedHeader, verifiedVersion } from './append-routes.ts';
 
 const REQUESTS_MAX = 256;
 

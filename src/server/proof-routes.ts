@@ -3,7 +3,7 @@ import type { z } from 'zod';
 import { formatIncremental } from '../protocol/proofs/proof.ts';
 import { decodeHex } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { base64Bytes, checkText, digestOf } from './append-bodies.ts';
+import { base64Bytes, checkText, digestOf } from '../ingest/http/append-bodies.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { sendBatched } from '../http/response-batcher.ts';

@@ -12,7 +12,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { createClient } from '../../src/client/client.ts';
-import { readAll } from '../../src/server/append-bodies.ts';
+import { readAll } from '../../src/ingest/http/append-bodies.ts';
 import { injectTransport } from '../fakes/inject-transport.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks } from '../fixtures/test-node.ts';

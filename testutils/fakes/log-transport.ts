@@ -18,7 +18,7 @@ import { memoryBalloon } from './memory-balloon.ts';
 import { batchOf, keyOfSeed } from '../fixtures/signed-log.ts';
 import { formatReceipt } from '../../src/protocol/proofs/receipt.ts';
 import { idempotencyKeyFromText } from '../../src/protocol/salt.ts';
-import { readBulk } from '../../src/server/append-bodies.ts';
+import { readBulk } from '../../src/ingest/http/append-bodies.ts';
 import { draftList, proveReceipt, type AppendedRange } from '../../src/state/prover.ts';
 import { payloadRequest, requestOf, type TestRequest } from '../fixtures/records.ts';
 

@@ -4,7 +4,7 @@ import { addErase } from '../../cmd/erase/erase.ts';
 import { addArchive } from '../../cmd/archive/archive.ts';
 import { addRetention } from '../../cmd/retention/retention.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
-import { digestOf } from '../../src/server/append-bodies.ts';
+import { digestOf } from '../../src/ingest/http/append-bodies.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { until } from '../fixtures/wait-until.ts';

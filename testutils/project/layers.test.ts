@@ -57,6 +57,8 @@ it.each([
   ['an import within a layer', 'src/gateway/a.ts', from('../embed/index.ts'), UPWARD],
   ['a server import in a feature', 'src/features/a/routes.ts', from('../../server/serve.ts'), UPWARD],
   ['a server import in the client', 'src/client/a-node.ts', from('../server/serve.ts'), UPWARD],
+  ['a server import in the gateway', 'src/gateway/a.ts', from('../server/serve.ts'), 'belongs in src/ingest'],
+  ['a clock in a parser', 'src/ingest/otlp/a.ts', 'Date.now();', 'must be pure'],
   ['a client import in the server', 'src/server/a.ts', from('../client/index.ts'), UPWARD],
   ['an import of src/index.ts', 'src/server/a.ts', from('../index.ts'), UPWARD],
   ['a command import in an agent', 'agents/a.ts', from('../cmd/qed.ts'), UPWARD],

@@ -32,7 +32,7 @@ const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 
 /** Pure code receives time, randomness and I/O as arguments. */
 const PURE =
-  /^src\/(trees\/|protocol\/|verify\/|ingest\/|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
+  /^src\/(trees\/|protocol\/|verify\/|ingest\/(?!http\/)|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
 const SIDE_EFFECT =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|fetch\(|getRandomValues)/;
 
@@ -107,6 +107,7 @@ function importError(file: string, target: string, sources: ReadonlyMap<string, 
   if (NOTIFIER_STORE.path.test(target) && from === NOTIFIER_STORE.importer) return undefined;
   if (!isProduct(file)) return undefined;
   if (!isProduct(target)) return 'test code';
+  if (from === 'gateway' && to === 'server') return 'shared request handling belongs in src/ingest';
   return from === to || layerOf(target) < layerOf(file) ? undefined : 'not a lower layer';
 }
 

@@ -2,7 +2,7 @@ import { withApi } from '../../../testutils/fixtures/api-client.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { setRetention } from '../../features/retention/service.ts';
-import { readAll } from '../../server/append-bodies.ts';
+import { readAll } from '../../ingest/http/append-bodies.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { fetchWithheld } from './withheld-payloads.ts';
 

@@ -2,13 +2,13 @@
 // docs/guides/ingestion.md.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { QedError } from '../base/errors.ts';
-import { nativeHash } from '../crypto/hash-node.ts';
-import { errorBody, JSON_TYPE, NDJSON, sendJson, type App } from '../http/create-server.ts';
-import { errorResponses, octets } from '../http/schemas.ts';
-import { validate } from '../http/validation.ts';
-import { RECORD_FORMATS, splitRecords, type RecordFormat } from '../ingest/split.ts';
-import { truncateRecord } from '../ingest/truncate.ts';
+import { QedError } from '../../base/errors.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
+import { errorBody, JSON_TYPE, NDJSON, sendJson, type App } from '../../http/create-server.ts';
+import { errorResponses, octets } from '../../http/schemas.ts';
+import { validate } from '../../http/validation.ts';
+import { RECORD_FORMATS, splitRecords, type RecordFormat } from '../split.ts';
+import { truncateRecord } from '../truncate.ts';
 import {
   acceptGzip,
   createAppendRecords,

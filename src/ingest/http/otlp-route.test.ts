@@ -5,13 +5,13 @@ import { OTLPLogExporter as JsonExporter } from '@opentelemetry/exporter-logs-ot
 import { OTLPLogExporter as ProtobufExporter } from '@opentelemetry/exporter-logs-otlp-proto';
 import { BatchLogRecordProcessor, LoggerProvider, type LogRecordExporter } from '@opentelemetry/sdk-logs';
 import { type LightMyRequestResponse } from 'fastify';
-import { LIST_ENTRIES_MAX } from '../protocol/proofs/list-proof.ts';
-import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
-import { QedError } from '../base/errors.ts';
-import { PRESETS } from '../features/label-rules/presets.ts';
-import { readProtobuf, writeProtobuf } from '../ingest/otlp/protobuf.ts';
-import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
-import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { LIST_ENTRIES_MAX } from '../../protocol/proofs/list-proof.ts';
+import { decodeUtf8, encodeHex } from '../../crypto/encoding.ts';
+import { QedError } from '../../base/errors.ts';
+import { PRESETS } from '../../features/label-rules/presets.ts';
+import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
+import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
+import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 
 const JSON_TYPE = 'application/json';
 const PROTOBUF = 'application/x-protobuf';

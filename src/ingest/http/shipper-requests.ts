@@ -3,22 +3,21 @@ import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { errorTable, QedError, reasonOf } from '../base/errors.ts';
-import { gunzip } from '../base/gunzip.ts';
-import { fieldOf } from '../base/json.ts';
-import { concat, encodeHex, encodeU64, encodeUtf8 } from '../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { nativeDigest } from '../crypto/hash-node.ts';
-import { bodyBytesOf, createBodyMemoryLimit } from '../http/body-memory-limit.ts';
-import { toPublicError, type App } from '../http/create-server.ts';
-import { bindEvents, tenantFor } from '../http/tenant-access.ts';
-import { createTenantShare, type Hold } from '../http/tenant-resource-limit.ts';
-import { type Node } from '../node/node.ts';
-import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
-import { checkTenantName } from '../protocol/tenant.ts';
-import { REQUEST_KEY_BYTES } from '../state/request.ts';
+import { errorTable, QedError, reasonOf } from '../../base/errors.ts';
+import { gunzip } from '../../base/gunzip.ts';
+import { fieldOf } from '../../base/json.ts';
+import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { nativeDigest } from '../../crypto/hash-node.ts';
+import { bodyBytesOf, createBodyMemoryLimit } from '../../http/body-memory-limit.ts';
+import { toPublicError, type App } from '../../http/create-server.ts';
+import { bindEvents, tenantFor } from '../../http/tenant-access.ts';
+import { createTenantShare, type Hold } from '../../http/tenant-resource-limit.ts';
+import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
+import { checkTenantName } from '../../protocol/tenant.ts';
+import { REQUEST_KEY_BYTES } from '../../state/request.ts';
 import { readAll, type Events, type ReadOptions } from './append-bodies.ts';
-import { checkAdded, requestKey } from './append-routes.ts';
+import { requestKey } from './append-request.ts';
 
 /** Also applies after decompression. Collectors send batches of 8,192 records by default. */
 export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;
@@ -36,10 +35,6 @@ export type AddPart = (
   read: (options: ReadOptions) => Events,
   writer: string,
 ) => Promise<unknown>;
-
-export function addTo({ writer: log, reader }: Node): AddPart {
-  return async (key, read, writer) => checkAdded(await log.add({ key, writer, ...read(reader) }));
-}
 
 /** From `?tenant=` or Qed-Tenant. Ignoring either would log the events in the default tenant. */
 function requestedTenant({ headers, query, url }: FastifyRequest): string | undefined {

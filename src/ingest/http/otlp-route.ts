@@ -1,16 +1,16 @@
 // The OTLP/HTTP receiver: POST /v1/logs, as protobuf or JSON, optionally gzipped. Each log record
 // becomes one event (otlp/events.ts).
 import { type FastifyError, type FastifyReply, type FastifyRequest } from 'fastify';
-import { nativeHash } from '../crypto/hash-node.ts';
-import { JSON_TYPE, sendJson, type App } from '../http/create-server.ts';
-import { truncateRecord } from '../ingest/truncate.ts';
-import { openExport, readEvents } from '../ingest/otlp/events.ts';
-import { readJson } from '../ingest/otlp/json.ts';
-import { VALUES_MAX } from '../ingest/otlp/messages.ts';
-import { readProtobuf, writeProtobuf } from '../ingest/otlp/protobuf.ts';
-import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
-import { octets } from '../http/schemas.ts';
-import { bytesOf, checkMedia, parseJson, type JsonLimits } from '../http/request-body.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
+import { JSON_TYPE, sendJson, type App } from '../../http/create-server.ts';
+import { truncateRecord } from '../truncate.ts';
+import { openExport, readEvents } from '../otlp/events.ts';
+import { readJson } from '../otlp/json.ts';
+import { VALUES_MAX } from '../otlp/messages.ts';
+import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
+import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
+import { octets } from '../../http/schemas.ts';
+import { bytesOf, checkMedia, parseJson, type JsonLimits } from '../../http/request-body.ts';
 import {
   acceptGzip,
   createAppendRecords,

@@ -4,19 +4,19 @@
 // JSON and NDJSON must be UTF-8 with bounded nesting. Strings must be valid Unicode: an invalid
 // byte or surrogate would be silently replaced, and a different event logged.
 import { isUtf8 } from 'node:buffer';
-import { checkGivenLabels } from '../protocol/labels.ts';
-import { type AppendRequest } from '../state/request.ts';
-import { CANONICAL_DEPTH_MAX, canonicalJson } from '../crypto/canonical.ts';
-import { isUnicode } from '../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { nativeDigest, nativeHash } from '../crypto/hash-node.ts';
-import { QedError } from '../base/errors.ts';
-import { validate } from '../http/validation.ts';
-import { EVENT_BYTES_MAX, BATCH_EVENTS_MAX, REQUEST_LABELS_MAX } from '../protocol/limits.ts';
-import { eventBody } from '../http/schemas.ts';
-import { badRequest, parseJson, type JsonLimits } from '../http/request-body.ts';
-import { checkTenantName } from '../protocol/tenant.ts';
-import { isObject } from '../base/json.ts';
+import { checkGivenLabels } from '../../protocol/labels.ts';
+import { type AppendRequest } from '../../state/request.ts';
+import { CANONICAL_DEPTH_MAX, canonicalJson } from '../../crypto/canonical.ts';
+import { isUnicode } from '../../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { nativeDigest, nativeHash } from '../../crypto/hash-node.ts';
+import { QedError } from '../../base/errors.ts';
+import { validate } from '../../http/validation.ts';
+import { EVENT_BYTES_MAX, BATCH_EVENTS_MAX, REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
+import { eventBody } from '../../http/schemas.ts';
+import { badRequest, parseJson, type JsonLimits } from '../../http/request-body.ts';
+import { checkTenantName } from '../../protocol/tenant.ts';
+import { isObject } from '../../base/json.ts';
 
 /** An event can be a JSON value itself. */
 export const EVENT_LIMITS: JsonLimits = { depthMax: CANONICAL_DEPTH_MAX + 2, valuesMax: 20_000 };

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
-import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
-import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { QedError } from '../base/errors.ts';
-import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
-import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
+import { administrators, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
+import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { QedError } from '../../base/errors.ts';
+import { UNPARSED_MEMBER } from '../../protocol/label-rules/derive.ts';
+import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 
 let api: TestApi;
 beforeEach(

@@ -1,5 +1,5 @@
 import { type FastifyRequest } from 'fastify';
-import { QedError } from '../base/errors.ts';
+import { QedError } from '../../base/errors.ts';
 import { createAppendRecords } from './shipper-requests.ts';
 
 it('lets other work run while it decodes the records of one part', async () => {

@@ -1,0 +1,71 @@
+// Reads the events and the idempotency key of an append request, for nodes and gateways.
+import { type FastifyRequest } from 'fastify';
+import { nativeHash } from '../../crypto/hash-node.ts';
+import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+import { JSON_TYPE, NDJSON, OCTETS } from '../../http/create-server.ts';
+import { bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
+import { idempotencyKeyFromText } from '../../protocol/salt.ts';
+import {
+  BULK_LIMITS,
+  emptyEvent,
+  EVENT_LIMITS,
+  readBulk,
+  readDigests,
+  readEvent,
+  readLines,
+  type Events,
+  type ReadEvent,
+  type ReadOptions,
+} from './append-bodies.ts';
+
+export const KEY_HEADER = 'idempotency-key';
+const KEY_TEXT_BYTES_MAX = 200;
+
+export function eventOf(request: FastifyRequest): ReadEvent {
+  rejectRequestTenant(request);
+  checkMedia(request.mediaType, [JSON_TYPE, OCTETS]);
+  const event = bytesOf(request.body);
+  if (request.mediaType === JSON_TYPE) return readEvent(parseJson(event, EVENT_LIMITS));
+  if (event.length > 0) return { event };
+  throw emptyEvent('the body is empty');
+}
+
+export function bulkOf(request: FastifyRequest, options: ReadOptions): Events {
+  rejectRequestTenant(request);
+  checkMedia(request.mediaType, [JSON_TYPE, NDJSON]);
+  const bytes = bytesOf(request.body);
+  return request.mediaType === NDJSON
+    ? readLines(bytes, options)
+    : readBulk(parseJson(bytes, BULK_LIMITS), options);
+}
+
+export function digestsOf(request: FastifyRequest): Events {
+  rejectRequestTenant(request);
+  checkMedia(request.mediaType, [OCTETS]);
+  return readDigests(bytesOf(request.body));
+}
+
+export function requestKey(request: FastifyRequest): Uint8Array | undefined {
+  const text = request.headers[KEY_HEADER];
+  if (text === undefined) return undefined;
+  // Node decodes headers as latin1.
+  return keyOf(typeof text === 'string' ? Buffer.from(text, 'latin1') : new Uint8Array(0));
+}
+
+/** A key of 32 hex digits is decoded; any other key is hashed. */
+export function keyOf(bytes: Uint8Array): Uint8Array {
+  if (bytes.length === 0 || bytes.length > KEY_TEXT_BYTES_MAX)
+    throw new QedError('bad-request', `an idempotency key must have 1 to ${KEY_TEXT_BYTES_MAX} bytes`);
+  const key = idempotencyKeyFromText(nativeHash, bytes);
+  if (key.some((byte) => byte !== 0)) return key;
+  throw new QedError('bad-request', 'an idempotency key must not be all zeros');
+}
+
+/** Ignoring the tenant would log the events unblinded, and readable by the default tenant. */
+export function rejectRequestTenant(request: FastifyRequest): void {
+  if (request.headers['qed-tenant'] === undefined && fieldOf(request.query, 'tenant') === undefined) return;
+  throw new QedError('bad-request', 'this route does not support the header Qed-Tenant or ?tenant=', {
+    hint: 'Set "tenant" in each JSON event, or use a bound key.',
+  });
+}
