@@ -15,7 +15,7 @@ import { openLevelStore } from '../storage/level.ts';
 import { openMemoryStore } from '../storage/memory.ts';
 import { type Store, type Write } from '../storage/store.ts';
 import { type ReadHeaders } from '../state/rebuild-hyper.ts';
-import { headerRunOf } from '../state/label-index.ts';
+import { headerRunOf } from '../state/chains/label-index.ts';
 import { openSegments } from '../storage/segments/open.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
 import { type Segments } from '../storage/segments/types.ts';

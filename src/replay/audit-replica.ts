@@ -22,7 +22,7 @@ import {
   stateWrite,
 } from './audit-replica-storage.ts';
 import { type Mismatch, type VerifiedBatch, type Replica, type VerifiedBatches } from './replica.ts';
-import { headerRunOf, type LabelIndex } from '../state/label-index.ts';
+import { headerRunOf, type LabelIndex } from '../state/chains/label-index.ts';
 import {
   loadView,
   planSystemEvent,

@@ -32,7 +32,7 @@ import { indexUpdates } from '../verify/evidence/index-update.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { TREE_ITEMS_MAX } from '../protocol/proofs/multiproof.ts';
 import { keysQuery } from '../trees/hyper/multiproof.ts';
-import { type LinkMismatch } from '../state/label-index.ts';
+import { type LinkMismatch } from '../state/chains/label-index.ts';
 
 export interface EvidenceOptions {
   readonly log: Verifier;

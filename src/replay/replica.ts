@@ -8,7 +8,7 @@ import { entriesOf, type Segment, type ReplayBatch } from './segments.ts';
 import { type NewPayload } from '../storage/segments/types.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { type ValidSystemEvent } from '../state/system-rows.ts';
-import { type LinkMismatch } from '../state/label-index.ts';
+import { type LinkMismatch } from '../state/chains/label-index.ts';
 import { type LogSource } from './log-source.ts';
 import { checkInclusion } from '../trees/history/verify.ts';
 import { leafHash } from '../trees/history/merkle.ts';

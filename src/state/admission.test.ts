@@ -18,7 +18,7 @@ import { requestSaltKey, saltsOf } from '../protocol/salt.ts';
 import { eventDigestOf, tenantFromSecret } from '../protocol/tenant.ts';
 import { memoryDisk, openMemoryStore } from '../storage/memory.ts';
 import { rowKey } from '../storage/numbered-rows.ts';
-import { headerAt } from './chain.ts';
+import { headerAt } from './chains/chain.ts';
 import { type AppendRequest } from './request.ts';
 
 const key = new Uint8Array(16).fill(1);

@@ -46,7 +46,7 @@ import {
   type LastBatch,
 } from './batch.ts';
 import { hashHeaders } from './concatenated-headers.ts';
-import { headerRunOf, type LabelIndex, type HeaderRun, type SeekRow } from './label-index.ts';
+import { headerRunOf, type LabelIndex, type HeaderRun, type SeekRow } from './chains/label-index.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 
 export interface Plan {

@@ -13,7 +13,7 @@ import { effectiveRules } from '../protocol/system-events/label-rules.ts';
 import { blindAll, tenantIdOf } from '../protocol/tenant.ts';
 import { formatWriter } from '../protocol/writer-identity.ts';
 import { type NewPayload } from '../storage/segments/types.ts';
-import { type HeaderRun } from './label-index.ts';
+import { type HeaderRun } from './chains/label-index.ts';
 import { entryCountOf } from './request-codec.ts';
 import { type AppendRequest } from './request.ts';
 import { addRun, type WriterRun } from './table.ts';

@@ -6,7 +6,7 @@ import { KIND } from '../protocol/entry-kinds.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { decodeEntry, encodeEntries, ENTRY_BYTES, type Entry } from '../trees/history/entry.ts';
-import { type HeaderRun } from './label-index.ts';
+import { type HeaderRun } from './chains/label-index.ts';
 
 /** The part of a record in the replicated log that matters to the balloon. */
 export interface Batch {

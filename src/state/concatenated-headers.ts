@@ -1,6 +1,6 @@
 // Operations on concatenated headers.
 import { DIGEST_BYTES, RUN_BYTES_MAX, type Hash } from '../crypto/hash.ts';
-import { type HeaderRun } from './label-index.ts';
+import { type HeaderRun } from './chains/label-index.ts';
 
 /** The batch hasher compiles a module for each length, which pays off only for long runs. */
 const RUN_HEADERS_MIN = 32;

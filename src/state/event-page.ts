@@ -16,7 +16,7 @@ import { hashAt } from '../trees/history/tile.ts';
 import { checkInclusions } from '../trees/history/verify.ts';
 import { corrupt } from './balloon-rows.ts';
 import { readEntry } from './balloon.ts';
-import { type ChainSource } from './chain.ts';
+import { type ChainSource } from './chains/chain.ts';
 import { type StateMachine } from './state-machine.ts';
 
 export interface ProofSource extends Pick<StateMachine, 'balloon' | 'systemPayload' | 'tenantOf'> {

@@ -14,7 +14,7 @@ import { type WriteBuffer } from '../storage/write-buffer.ts';
 import { corrupt, openView, readState } from './balloon-rows.ts';
 import { Balloon } from './balloon.ts';
 import { hyperInMemory } from './hyper-disk/in-memory.ts';
-import { headerRunOf } from './label-index.ts';
+import { headerRunOf } from './chains/label-index.ts';
 import { openPayloadStore } from './payloads.ts';
 import { type StateMachineOptions } from './state-machine.ts';
 import { loadView, readSystemEvent, type SystemRow } from './system-rows.ts';

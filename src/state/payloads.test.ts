@@ -13,7 +13,7 @@ import { memoryDisk } from '../storage/memory.ts';
 import { versionsFrom } from './payloads.ts';
 import { type AppendRequest } from './request.ts';
 import { type StateMachine } from './state-machine.ts';
-import { headerAt } from './chain.ts';
+import { headerAt } from './chains/chain.ts';
 
 const HOUR = 3_600_000;
 

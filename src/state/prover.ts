@@ -11,8 +11,8 @@ import {
 import { encodeReceiptHeaders, type Receipt } from '../protocol/proofs/receipt.ts';
 import { inclusionsProof } from '../trees/history/reader.ts';
 import { readEntry } from './balloon.ts';
-import { createChainCache } from './chain-cache.ts';
-import { draftChain } from './chain-prover.ts';
+import { createChainCache } from './chains/chain-cache.ts';
+import { draftChain } from './chains/chain-prover.ts';
 import {
   draftPage,
   eventAt,
@@ -25,7 +25,7 @@ import {
 } from './event-page.ts';
 import { versionsFrom } from './payloads.ts';
 import { type Outcome } from './request.ts';
-import { headerAt } from './chain.ts';
+import { headerAt } from './chains/chain.ts';
 
 export interface ProverOptions {
   /** Signs the snapshot in which erasures are proven. */

@@ -6,7 +6,7 @@ import { QedError } from '../base/errors.ts';
 import { ENTRY_BYTES, ENTRY_HYPER_AT, ENTRY_INDEX_AT, sharedEntries } from '../trees/history/entry.ts';
 import { entryAt, entryRuns, type HistoryView } from '../trees/history/reader.ts';
 import { HyperTree } from '../trees/hyper/tree.ts';
-import { type HeaderRun, LabelIndex } from './label-index.ts';
+import { type HeaderRun, LabelIndex } from './chains/label-index.ts';
 
 /**
  * Entries staged at a time. Larger than a batch so that shared nodes are hashed only once; there

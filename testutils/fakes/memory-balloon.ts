@@ -8,7 +8,7 @@ import { openView } from '../../src/state/balloon-rows.ts';
 import { Balloon, readEntry, type Plan } from '../../src/state/balloon.ts';
 import { type Batch } from '../../src/state/batch.ts';
 import { type ProofSource } from '../../src/state/event-page.ts';
-import { headerRunOf } from '../../src/state/label-index.ts';
+import { headerRunOf } from '../../src/state/chains/label-index.ts';
 import { erasedVersions, versionsFrom } from '../../src/state/payloads.ts';
 import { rebuildHyper, rebuildIndex } from '../../src/state/rebuild-hyper.ts';
 import { type AppendRequest } from '../../src/state/request.ts';

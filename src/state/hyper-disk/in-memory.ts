@@ -1,4 +1,4 @@
-import { LabelIndex } from '../label-index.ts';
+import { LabelIndex } from '../chains/label-index.ts';
 import { rebuildHyper, rebuildIndex } from '../rebuild-hyper.ts';
 import type { OpenHyper } from './open-hyper.ts';
 

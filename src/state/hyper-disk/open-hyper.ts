@@ -10,7 +10,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type HistoryView } from '../../trees/history/reader.ts';
 import { shareMemory } from '../../trees/hyper/memory-shares.ts';
 import { type HyperTree } from '../../trees/hyper/tree.ts';
-import { LabelIndex } from '../label-index.ts';
+import { LabelIndex } from '../chains/label-index.ts';
 import { checkRoot, hyperReplay, indexReplay, type ReadHeaders, type TreeReplay } from '../rebuild-hyper.ts';
 import { type HyperTuning, quarantine, TreeStore } from './tree-store.ts';
 

@@ -6,7 +6,7 @@ import { runOf, unlinkedHeader } from '../../../testutils/fixtures/unlinked-head
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { appendEntries, emptyHistory } from '../../trees/history/append.ts';
 import { encodeEntries, ENTRY_BYTES } from '../../trees/history/entry.ts';
-import { headerRunOf, LabelIndex } from '../label-index.ts';
+import { headerRunOf, LabelIndex } from '../chains/label-index.ts';
 import { hyperOnDisk, type OpenedHyper, type OpenHyper } from './open-hyper.ts';
 
 const TUNING = {

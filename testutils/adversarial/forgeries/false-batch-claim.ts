@@ -9,7 +9,7 @@ import { HyperTree } from '../../../src/trees/hyper/tree.ts';
 import { type SignedLog } from '../../fixtures/signed-log.ts';
 import { indexUpdates } from '../../../src/verify/evidence/index-update.ts';
 import { decodeHeader } from '../../../src/protocol/header.ts';
-import { headerRunOf, LabelIndex } from '../../../src/state/label-index.ts';
+import { headerRunOf, LabelIndex } from '../../../src/state/chains/label-index.ts';
 import { versionsFrom } from '../../../src/state/payloads.ts';
 import { keysQuery } from '../../../src/trees/hyper/multiproof.ts';
 

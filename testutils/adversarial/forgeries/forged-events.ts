@@ -3,7 +3,7 @@
 import { concatAll } from '../../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { decodeHeader, encodeHeader, type Header, type Link } from '../../../src/protocol/header.ts';
-import { headerRunOf, LabelIndex } from '../../../src/state/label-index.ts';
+import { headerRunOf, LabelIndex } from '../../../src/state/chains/label-index.ts';
 import { versionsFrom } from '../../../src/state/payloads.ts';
 import { encodeEntry, type Entry } from '../../../src/trees/history/entry.ts';
 import { HyperTree } from '../../../src/trees/hyper/tree.ts';

@@ -1,10 +1,10 @@
 // Navigates one chain up to a fixed head. Links lead backwards, and seek rows give the version of
 // every 64th position, so any position is at most 64 headers away.
-import { decodeHeader, findLink, type Header, type Link } from '../protocol/header.ts';
-import { indexKey, type ChainId } from '../protocol/labels.ts';
-import { type EntrySegments } from '../storage/segments/types.ts';
-import { corrupt } from './balloon-rows.ts';
-import { type Balloon } from './balloon.ts';
+import { decodeHeader, findLink, type Header, type Link } from '../../protocol/header.ts';
+import { indexKey, type ChainId } from '../../protocol/labels.ts';
+import { type EntrySegments } from '../../storage/segments/types.ts';
+import { corrupt } from '../balloon-rows.ts';
+import { type Balloon } from '../balloon.ts';
 import { SEEK_INTERVAL } from './label-index.ts';
 
 export interface ChainSource {

@@ -1,10 +1,10 @@
 // Caches what chain queries read. The events of a chain are scattered, so each one would cost a
 // block. Nothing here is trusted: every page is still verified against the roots.
-import { Lru } from '../base/lru.ts';
-import { encodeHex } from '../crypto/encoding.ts';
-import { type ListedEntry } from '../protocol/proofs/listed-entry.ts';
+import { Lru } from '../../base/lru.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
 import { type ChainSource } from './chain.ts';
-import { eventAt, listed, type ProofSource } from './event-page.ts';
+import { eventAt, listed, type ProofSource } from '../event-page.ts';
 
 const EVENTS_BYTES = 48 * 1024 * 1024;
 /** The approximate memory of an event, without the bytes of its header. */

@@ -1,13 +1,13 @@
 // Groups the links of encoded headers by chain, without allocating per label. The index key of each
 // distinct chain is hashed once.
-import { assert } from '../base/errors.ts';
-import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
-import { HEADER_TENANT_AT, HEADER_WRITER_AT, LINK_BYTES } from '../protocol/header.ts';
-import { indexKeyTo, LABEL_DIGEST_BYTES } from '../protocol/labels.ts';
-import { TENANT_ID_BYTES } from '../protocol/tenant.ts';
-import { type JoinedHeaders } from '../storage/segments/types.ts';
-import { type KeyValues } from '../trees/hyper/batch-insert.ts';
-import { viewOf } from '../base/bytes.ts';
+import { assert } from '../../base/errors.ts';
+import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
+import { HEADER_TENANT_AT, HEADER_WRITER_AT, LINK_BYTES } from '../../protocol/header.ts';
+import { indexKeyTo, LABEL_DIGEST_BYTES } from '../../protocol/labels.ts';
+import { TENANT_ID_BYTES } from '../../protocol/tenant.ts';
+import { type JoinedHeaders } from '../../storage/segments/types.ts';
+import { type KeyValues } from '../../trees/hyper/batch-insert.ts';
+import { viewOf } from '../../base/bytes.ts';
 
 /** The well-formed headers of consecutive events. */
 export interface HeaderRun extends JoinedHeaders {

@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto';
-import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
-import { runOf, unlinkedHeader } from '../../testutils/fixtures/unlinked-headers.ts';
-import { ReferenceHyper } from '../../testutils/reference/hyper.ts';
-import { decodeHex, encodeHex } from '../crypto/encoding.ts';
-import { nativeHash } from '../crypto/hash-node.ts';
-import { type Header, type LabelLink } from '../protocol/header.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
+import { runOf, unlinkedHeader } from '../../../testutils/fixtures/unlinked-headers.ts';
+import { ReferenceHyper } from '../../../testutils/reference/hyper.ts';
+import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
+import { type Header, type LabelLink } from '../../protocol/header.ts';
 import { LabelIndex } from './label-index.ts';
 
 const seed = testSeed();

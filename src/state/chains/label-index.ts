@@ -2,13 +2,13 @@
 // place that computes links: apply assigns them; import, recovery and auditors check them.
 //
 // As in the hyper tree, one batch at a time is staged, and readers see it only after `commit`.
-import { getU64, setU64, U64_BYTES, viewOf } from '../base/bytes.ts';
-import { assert } from '../base/errors.ts';
-import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
-import { type Link } from '../protocol/header.ts';
-import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
-import { type Latest } from '../trees/hyper/sorted-leaves.ts';
-import { HyperTree } from '../trees/hyper/tree.ts';
+import { getU64, setU64, U64_BYTES, viewOf } from '../../base/bytes.ts';
+import { assert } from '../../base/errors.ts';
+import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
+import { type Link } from '../../protocol/header.ts';
+import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../trees/history/entry.ts';
+import { type Latest } from '../../trees/hyper/sorted-leaves.ts';
+import { HyperTree } from '../../trees/hyper/tree.ts';
 import { ChainGrouper, type HeaderRun, LINK_WORDS } from './batch-chains.ts';
 
 export type { HeaderRun };

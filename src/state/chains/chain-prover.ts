@@ -1,7 +1,7 @@
 // Proves one page of a chain query: heads, the bounds of the interval, and events in either order.
-import { QedError } from '../base/errors.ts';
-import { indexKey, type ChainId } from '../protocol/labels.ts';
-import { entriesOf, type ChainProof } from '../protocol/proofs/chain-proof.ts';
+import { QedError } from '../../base/errors.ts';
+import { indexKey, type ChainId } from '../../protocol/labels.ts';
+import { entriesOf, type ChainProof } from '../../protocol/proofs/chain-proof.ts';
 import {
   chainIdOf,
   createMatcher,
@@ -11,13 +11,13 @@ import {
   shortestChain,
   type ChainRequest,
   type ResolvedChainRequest,
-} from '../protocol/proofs/chain-query.ts';
-import { type Snapshot } from '../protocol/proofs/proof.ts';
-import { checkPruned, keysQuery } from '../trees/hyper/multiproof.ts';
-import { corrupt } from './balloon-rows.ts';
+} from '../../protocol/proofs/chain-query.ts';
+import { type Snapshot } from '../../protocol/proofs/proof.ts';
+import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
+import { corrupt } from '../balloon-rows.ts';
 import { Chain, headerAt, linkAt } from './chain.ts';
 import { createChainCache, type ChainCache } from './chain-cache.ts';
-import { draftPage, pinSnapshot, proveEvents, type Draft, type ProofSource } from './event-page.ts';
+import { draftPage, pinSnapshot, proveEvents, type Draft, type ProofSource } from '../event-page.ts';
 
 type OpenedChain = Pick<ChainProof, 'index' | 'heads' | 'read'> & { readonly chain: Chain };
 
