@@ -16,21 +16,22 @@ import { type Client } from '../../src/client/client.ts';
 import { type TenantOption } from '../../src/client/session.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
-import { urlOf } from '../../src/http/listen.ts';
 import { NONCE_BYTES, type Salted } from '../../src/protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
-import { apiOptions, UNVERIFIED } from '../cli/admin.ts';
-import { splitList } from '../cli/flags.ts';
+import { adminUrls, apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, trustOptions, type ConnectionFlags } from './connect.ts';
 
 export const changeOptions = { ...trustOptions, verify: connectionOptions.verify, ...apiOptions } as const;
 
-/** As in `apiRequest`, a TLS option selects HTTPS for `host:port`. */
 export function connectionFlagsOf(flags: InferredOptionTypes<typeof changeOptions>): ConnectionFlags {
-  const isTls = flags['tls-ca'] !== undefined || flags.insecure;
-  const endpoint = splitList(flags.endpoint).map((one) => urlOf(one, { flag: '--endpoint', isTls }));
-  return { ...flags, endpoint, forget: false, discover: false, 'max-age': undefined };
+  return {
+    ...flags,
+    endpoint: adminUrls(flags, 'endpoint'),
+    forget: false,
+    discover: false,
+    'max-age': undefined,
+  };
 }
 
 interface Change<Value, Response> {
@@ -113,7 +114,7 @@ async function confirmChange<Value, Response extends { readonly version: number 
   // An identical earlier change may have been reverted since.
   if (!attempts.delete(version))
     return [incomplete(`event ${version} precedes this request, or the request was altered`)];
-  // A delayed attempt can overtake its retry. Each attempt of a key rotation has its own secret.
+  // A proxy can repeat the request. Each attempt of a key rotation has its own secret.
   for (const [later, value] of attempts)
     if (!(await matches(value, response, client)))
       return [incomplete(`event ${later}, another attempt of this request, replaces event ${version}`)];

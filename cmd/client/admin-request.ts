@@ -1,34 +1,87 @@
-// Sends an admin request to the API, with retries while a node starts or a leader is elected.
+// Sends the requests of all administrative commands, with failover, and with retries while a node
+// starts or a leader is elected. A change has no idempotency key, so it is never repeated once it
+// may have taken effect.
+import { type InferredOptionTypes } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
+import { get } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { deadline } from '../../src/client/session.ts';
-import { changeUnknown } from '../cli/admin.ts';
+import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { type adminOptions } from '../cli/admin.ts';
+import { readCa, readSeconds } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { readConnection, type ConnectionFlags } from './connect.ts';
+import { readEndpoints, type ConnectionFlags } from './connect.ts';
+import { withRetryNotice } from './retry-notice.ts';
+
+type AdminFlags = InferredOptionTypes<typeof adminOptions> & Pick<ConnectionFlags, 'tenant'>;
+
+interface Target {
+  readonly endpoints: readonly string[];
+  /** Shown if no endpoint is reachable. */
+  readonly hint: string;
+  /** Makes one attempt at the first endpoint. */
+  readonly once?: boolean;
+}
 
 export async function sendAdminRequest(
-  flags: ConnectionFlags,
+  { endpoints, hint, once = false }: Target,
+  flags: AdminFlags,
   context: ProcessContext,
   request: ApiRequest,
 ): Promise<unknown> {
-  const { options, close } = readConnection(flags, context);
+  const timeoutMs = readSeconds(flags.timeout, '--timeout');
+  // A deadline that has passed allows no retry, and leaves the attempt only `waitMs`.
+  const [retryMs, waitMs] = once ? [0, timeoutMs] : [timeoutMs, request.waitMs ?? 0];
+  const { transport, close } = nodeTransport({
+    ca: readCa(flags['tls-ca']),
+    insecure: flags.insecure,
+    headersTimeout: 0,
+  });
+  // A request that waits is slow by design. Scripts that use --json may treat stderr as a failure.
+  const isQuiet = waitMs > 0 || (flags.json && !context.isTerminal);
   try {
-    // Only the deadline ends an attempt: a slow change could otherwise overtake its retry.
-    const session = openSession({
-      ...options,
+    const { caller, now } = openSession({
+      endpoints,
+      transport: isQuiet
+        ? transport
+        : withRetryNotice(transport, { endpoints, timeoutMs, notify: context.err }),
+      apiKey: flags['api-key'] === '' ? undefined : flags['api-key'],
+      tenant: flags.tenant,
       trust: 'none',
-      maxAgeMs: undefined,
       discover: false,
-      attemptMs: Infinity,
+      readFrom: 'stay',
+      attemptMs: timeoutMs,
+      ...context.network,
     });
     const isWrite = request.method === 'POST';
-    return await session.caller.callJson({ ...request, isWrite }, deadline(session));
+    // A change cannot fail over from a node that hangs, so a read selects one that responds.
+    if (isWrite && endpoints.length > 1) await caller.call(get('/livez'), now() + retryMs);
+    return await caller.callJson({ ...request, isWrite, atMostOnce: isWrite, waitMs }, now() + retryMs);
   } catch (error) {
-    // The SDK's message is about events and their idempotency key.
-    const isUnknown = error instanceof QedError && error.code === 'outcome-unknown';
-    throw isUnknown && error.cause instanceof QedError ? changeUnknown(error.cause) : error;
+    throw error instanceof QedError ? explain(error, hint) : error;
   } finally {
     await close();
   }
+}
+
+export function apiRequest(
+  flags: AdminFlags & Pick<ConnectionFlags, 'endpoint'>,
+  context: ProcessContext,
+  request: ApiRequest,
+): Promise<unknown> {
+  const hint =
+    'Check that the node is running and that this is its API address (--http-addr, port 8800 by default).';
+  return sendAdminRequest({ endpoints: readEndpoints(flags.endpoint), hint }, flags, context, request);
+}
+
+/** The SDK's messages are about events, their idempotency key and the API address. */
+function explain(error: QedError, hint: string): QedError {
+  const { code, message, cause } = error;
+  // Without a cause, the node itself reports that it cannot reach another.
+  if (code === 'unreachable' && cause !== undefined) return new QedError(code, message, { cause, hint });
+  if (code !== 'outcome-unknown' || !(cause instanceof QedError)) return error;
+  return new QedError(code, `${cause.message}; the request may or may not have taken effect`, {
+    cause,
+    hint: `${explain(cause, hint).hint ?? ''} Check the current state before you repeat the command.`.trim(),
+  });
 }

@@ -3,14 +3,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { commandAdder, print, type Command } from '../cli/command.ts';
-import { apiRequest, apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
+import { apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
 import { readSeconds, splitList, usage } from '../cli/flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { type Client } from '../../src/client/client.ts';
-import { tenantName, type TenantOption } from '../../src/client/session.ts';
+import { tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { erasureEvent } from '../../src/protocol/system-events/erasure.ts';
 import {
@@ -23,6 +23,7 @@ import {
 } from './erase-label.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
+import { apiRequest } from '../client/admin-request.ts';
 import { connect } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
@@ -105,14 +106,18 @@ function submitErasure(
   const { reason, wait } = flags;
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
   const body = { ranges, reason, tenant: tenantName(tenant), wait };
-  return submitChange(connectionFlagsOf(flags), context, {
+  const connection = connectionFlagsOf(flags);
+  return submitChange(connection, context, {
     type: erasureEvent,
     client: reader,
     tenant,
     send: async (query) =>
       parseResponse(
         responseSchema,
-        await apiRequest({ ...flags, timeout: flags.timeout + wait }, context, `/erasures${query}`, body),
+        await apiRequest(connection, context, {
+          ...postJson(`/erasures${query}`, body),
+          waitMs: wait * 1000,
+        }),
       ),
     matches: (logged, { ignored }, client) =>
       logged.reason === reason && isDeepStrictEqual(logged.ranges, ranges) && isApplied(ignored, client),

@@ -46,8 +46,8 @@ it.each([
 it.each([
   ['is draining', { isDraining: true }, /has not finished[^]*the log is down/],
   ['has seen no failure', { isDraining: true, failingSince: null }, /Log: +no delivery failure detected/],
-  ['is not draining', { isDraining: false }, /cannot reach/],
-  ['does not respond', undefined, /cannot reach/],
+  ['is not draining', { isDraining: false }, /timed out.*outcome-unknown/],
+  ['does not respond', undefined, /timed out.*outcome-unknown/],
 ])('drain exits with 2 after a timeout if the gateway %s', async (_name, changes, text) => {
   const backlog = { ...DRAINED, acknowledged: 1, waiting: 2, failingSince: 0, trouble: 'the log is down' };
   const server = createServer((request, response) => {

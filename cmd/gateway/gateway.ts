@@ -11,18 +11,14 @@ import type { GatewayEvent } from '../../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from '../cli/command.ts';
 import { createLogger, hardenProcess, logOption, waitForShutdown } from '../cli/daemon.ts';
 import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { readPolicy, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
+import { readPolicy, readText, readUrls, readVkey, usage } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import {
-  adminOptions,
-  apiOptions,
-  apiRequest,
-  parseResponse,
-  requestVia,
-  withExitCodes,
-} from '../cli/admin.ts';
+import { adminOptions, adminUrls, apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
+import { apiRequest, sendAdminRequest } from '../client/admin-request.ts';
+import { get, postJson } from '../../src/client/session.ts';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { software } from '../version/version.ts';
 import { checkCovers } from '../../src/crypto/policy.ts';
 
@@ -79,16 +75,20 @@ const gatewayOptions = {
   'gateway-endpoint': { type: 'string', default: LISTEN, describe: 'Gateway address' },
   ...adminOptions,
 } as const;
-const request = requestVia(
-  'gateway-endpoint',
-  'Check that the gateway is running at this address (--listen). A drain continues after a timeout: see qed gateway status.',
-);
 
 /** Unlike nodes, gateways are not replicas: the response of one says nothing about the others. */
-const gatewayRequest: typeof request = (flags, ...rest) => {
-  if (splitList(flags['gateway-endpoint']).length > 1) throw usage('--gateway-endpoint: specify one gateway');
-  return request(flags, ...rest);
-};
+function gatewayRequest(
+  flags: InferredOptionTypes<typeof gatewayOptions>,
+  context: ProcessContext,
+  request: ApiRequest,
+): Promise<unknown> {
+  context.hideArguments(`qed gateway ${request.path.slice(1)}`);
+  const endpoints = adminUrls(flags, 'gateway-endpoint');
+  if (endpoints.length > 1) throw usage('--gateway-endpoint: specify one gateway');
+  const hint =
+    'Check that the gateway is running at this address (--listen). A drain continues after a timeout: see qed gateway status.';
+  return sendAdminRequest({ endpoints, hint, once: true }, flags, context, request);
+}
 
 const statusResponse = z.object({
   range: z.int().nullable(),
@@ -118,7 +118,7 @@ const status: Command<typeof gatewayOptions> = {
   positional: withExitCodes,
   examples: [['$0 gateway status --gateway-endpoint 127.0.0.1:9001', 'query a specific gateway']],
   async run(flags, context) {
-    const json = await gatewayRequest(flags, context, '/status');
+    const json = await gatewayRequest(flags, context, get('/status'));
     print(context, flags.json, json, describeStatus(parseResponse(statusResponse, json)));
   },
 };
@@ -137,12 +137,12 @@ const drain: Command<typeof drainOptions> = {
   async run(flags, context) {
     let json: unknown;
     try {
-      json = await gatewayRequest(flags, context, '/drain', {});
+      json = await gatewayRequest(flags, context, postJson('/drain', {}));
     } catch (error) {
       if (!(error instanceof QedError) || error.code !== 'outcome-unknown') throw error;
       // The response comes only once the spool is empty, so a running gateway can time out.
       const timeout = Math.min(flags.timeout, adminOptions.timeout.default);
-      json = await gatewayRequest({ ...flags, timeout }, context, '/status').catch(() => undefined);
+      json = await gatewayRequest({ ...flags, timeout }, context, get('/status')).catch(() => undefined);
       if (fieldsOf(json)['isDraining'] !== true) throw error;
       const backlog = describeStatus(parseResponse(statusResponse, json));
       print(context, flags.json, json, `The drain has not finished, and continues.\n${backlog}`);
@@ -165,9 +165,11 @@ const ranges: Command<typeof apiOptions> = {
   positional: withExitCodes,
   examples: [['$0 gateway ranges', 'show the owner and next offset of each range']],
   async run(flags, context) {
+    context.hideArguments('qed gateway ranges');
+    const endpoint = adminUrls(flags, 'endpoint');
     const all: z.output<typeof rangesResponse>['gateways'] = [];
     for (let from = 0; ;) {
-      const json = await apiRequest(flags, context, `/gateways?from=${from}`);
+      const json = await apiRequest({ ...flags, endpoint }, context, get(`/gateways?from=${from}`));
       const { gateways, free } = parseResponse(rangesResponse, json);
       all.push(...gateways);
       const last = gateways.at(-1)?.range ?? RANGE_MAX;

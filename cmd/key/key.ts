@@ -16,7 +16,7 @@ import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
-import { sendAdminRequest } from '../client/admin-request.ts';
+import { apiRequest } from '../client/admin-request.ts';
 import { checkGivenTrust, connect, connectionOptions, type ConnectionFlags } from '../client/connect.ts';
 import { parseResponse, printUnverified } from '../cli/admin.ts';
 
@@ -185,7 +185,7 @@ function send(
   query = '',
 ): Promise<unknown> {
   context.hideArguments('qed key');
-  return sendAdminRequest(flags, context, { ...request, path: request.path + query });
+  return apiRequest(flags, context, { ...request, path: request.path + query });
 }
 
 async function setStatus(

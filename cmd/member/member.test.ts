@@ -150,7 +150,9 @@ it('sends the node ID and reports rejections', async () => {
 
 it('distinguishes usage errors from unreachable nodes', async () => {
   expect(await run('list', '--mgmt-endpoint', 'nonsense')).toMatchObject({ exitCode: 64 });
-  expect(await run('list', '--mgmt-endpoint', '127.0.0.1:1')).toMatchObject({ exitCode: 2 });
+  expect(await run('list', '--mgmt-endpoint', '127.0.0.1:1', '--timeout', '1')).toMatchObject({
+    exitCode: 2,
+  });
   expect(await run('list', '--mgmt-endpoint', address, '--tls-ca', '/nowhere')).toMatchObject({
     exitCode: 64,
   });

@@ -1,12 +1,15 @@
 // qed member: inspects and reconfigures a running cluster. Any node forwards changes to the leader.
 import { z } from 'zod';
-import { type Argv } from 'yargs';
+import { type Argv, type InferredOptionTypes } from 'yargs';
 import { decodeHex } from '../../src/crypto/encoding.ts';
-import { mgmtOptions, mgmtRequest, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
+import { get, postJson } from '../../src/client/session.ts';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
+import { adminUrls, mgmtOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
 import { addCommand, print, type Command } from '../cli/command.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { sendAdminRequest } from '../client/admin-request.ts';
 
 const policyOptions = {
   ...mgmtOptions,
@@ -54,10 +57,12 @@ const listCommand: Command<typeof mgmtOptions> = {
     ['$0 member list -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
   ],
   async run(flags, context) {
-    const response = parseResponse(membersResponse, await mgmtRequest(flags, context, '/members'));
+    const response = parseResponse(membersResponse, await mgmtRequest(flags, context, get('/members')));
     const timeout = Math.min(flags.timeout, 2);
     const complete = await withReplicationLag(response, (endpoint) =>
-      mgmtRequest({ ...flags, 'mgmt-endpoint': endpoint, timeout }, context, '/members'),
+      mgmtRequest({ ...flags, 'mgmt-endpoint': [endpoint], timeout }, context, get('/members'), {
+        once: true,
+      }),
     );
     print(context, flags.json, complete, `${formatTable(rowsOf(complete))}${describeProblems(complete)}`);
   },
@@ -73,8 +78,8 @@ const policy: Command<typeof policyOptions> = {
     ),
   examples: [['$0 member policy -k "$KEY" > policy.txt', 'tolerate one malicious node']],
   async run(flags, context) {
-    const response = parseResponse(membersResponse, await mgmtRequest(flags, context, '/members'));
-    const log = parseResponse(infoResponse, await mgmtRequest(flags, context, '/info'));
+    const response = parseResponse(membersResponse, await mgmtRequest(flags, context, get('/members')));
+    const log = parseResponse(infoResponse, await mgmtRequest(flags, context, get('/info')));
     const text = await policyOf(response, log, flags['max-faulty']);
     print(context, flags.json, { policy: text }, text.trimEnd());
   },
@@ -95,7 +100,7 @@ const remove: Command<typeof nodeOptions> = {
       throw usage('specify the node to remove: --mgmt-endpoint has several addresses');
     const { left } = parseResponse(
       leaveResponse,
-      await mgmtRequest(flags, context, '/leave', nodeBody(flags.node)),
+      await mgmtRequest(flags, context, postJson('/leave', nodeBody(flags.node))),
     );
     printUnverified(
       context,
@@ -115,7 +120,7 @@ const transfer: Command<typeof nodeOptions> = {
   async run(flags, context) {
     const response = parseResponse(
       leaderResponse,
-      await mgmtRequest(flags, context, '/transfer-leadership', nodeBody(flags.node)),
+      await mgmtRequest(flags, context, postJson('/transfer-leadership', nodeBody(flags.node))),
     );
     printUnverified(context, flags.json, response, `${response.leaderId ?? 'another node'} leads.`);
   },
@@ -128,6 +133,23 @@ export function addMember(main: Argv, context: ProcessContext): Argv {
     addCommand(member, remove, context);
     return addCommand(member, transfer, context).demandCommand(1);
   });
+}
+
+async function mgmtRequest(
+  flags: InferredOptionTypes<typeof mgmtOptions>,
+  context: ProcessContext,
+  request: ApiRequest,
+  { once = false } = {},
+): Promise<unknown> {
+  context.hideArguments('qed member');
+  const hint =
+    'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default).';
+  return await sendAdminRequest(
+    { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint, once },
+    flags,
+    context,
+    request,
+  );
 }
 
 function withNode(describe: string) {

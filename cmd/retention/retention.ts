@@ -2,6 +2,7 @@
 import { type Argv } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
+import { postJson } from '../../src/client/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { retentionEvent } from '../../src/protocol/system-events/retention.ts';
 import { readPolicies } from './retention-policies.ts';
@@ -10,8 +11,9 @@ import { usage, parseDuration, UNIT_MS } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
+import { apiRequest } from '../client/admin-request.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
-import { apiRequest, parseResponse, withExitCodes } from '../cli/admin.ts';
+import { parseResponse, withExitCodes } from '../cli/admin.ts';
 
 const tenantOption = {
   type: 'string',
@@ -57,13 +59,18 @@ const set: Command<typeof setOptions> = {
     if (Object.values(change).every((value) => value === undefined))
       throw usage('specify --lifetime, --minimum-age, --hold or --no-hold');
     context.hideArguments('qed retention');
-    const { response, json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
+    const connection = connectionFlagsOf(flags);
+    const { response, json, text, exitCode } = await submitChange(connection, context, {
       type: retentionEvent,
       tenant: flags.tenant,
       send: async (query) =>
         parseResponse(
           setResponse,
-          await apiRequest(flags, context, `/retention${query}`, { ...change, tenant: flags.tenant }),
+          await apiRequest(
+            connection,
+            context,
+            postJson(`/retention${query}`, { ...change, tenant: flags.tenant }),
+          ),
         ),
       confirmed: ['policy'],
       async matches(logged, { policy, version }, client) {

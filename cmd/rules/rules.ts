@@ -16,7 +16,7 @@ import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
-import { sendAdminRequest } from '../client/admin-request.ts';
+import { apiRequest } from '../client/admin-request.ts';
 import { connect } from '../client/connect.ts';
 import { parseResponse, withExitCodes } from '../cli/admin.ts';
 import { showOptions, verdictLines } from '../retention/retention.ts';
@@ -69,7 +69,7 @@ const set: Command<typeof setOptions> = {
       type: rulesEvent,
       tenant: flags.tenant,
       send: async (query) =>
-        parseResponse(setResponse, await sendAdminRequest(flags, context, postJson(`/rules${query}`, body))),
+        parseResponse(setResponse, await apiRequest(flags, context, postJson(`/rules${query}`, body))),
       matches: (logged) => isDeepStrictEqual(logged.rules, rules),
     });
     const { version, unaffectedTenants } = response;

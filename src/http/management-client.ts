@@ -1,4 +1,4 @@
-// Management API client for commands and joining nodes. Rethrows the node's errors.
+// Management API client for joining nodes. Rethrows the node's errors.
 import { z } from 'zod';
 import { directTransport, httpRequest } from '../base/http-client.ts';
 import { decodeJson } from '../crypto/encoding.ts';
@@ -8,12 +8,8 @@ export interface ManagementRequestOptions {
   readonly apiKey?: string | undefined;
   /** Trusted CA certificates in PEM. Default: Node's trust store. */
   readonly ca?: string | undefined;
-  /** Accepts any certificate. */
-  readonly insecure?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Shown if the server is unreachable. */
-  readonly hint?: string | undefined;
 }
 
 export interface ManagementResponse {
@@ -38,10 +34,8 @@ export async function requestManagement(
   } = await httpRequest(url, {
     ...options,
     body: body === undefined ? undefined : JSON.stringify(body),
-    transport: directTransport({ ca: options.ca, rejectUnauthorized: options.insecure !== true }),
-    hint:
-      options.hint ??
-      'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default).',
+    transport: directTransport({ ca: options.ca, rejectUnauthorized: true }),
+    hint: 'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default).',
   });
   const json = decodeJson(bytes);
   const localHost = localAddress.replace(/^::ffff:/, '');

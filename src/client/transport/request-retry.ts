@@ -2,7 +2,7 @@
 // one deadline. Invalid requests fail immediately.
 //
 // A write that may have taken effect without a response fails with `outcome-unknown`. Writes carry
-// an idempotency key, so retrying them on any node is safe.
+// an idempotency key, so retrying them on any node is safe, unless they are marked `atMostOnce`.
 import { backoffMs } from '../../base/retry.ts';
 import type { Clock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
@@ -27,6 +27,8 @@ export interface ApiRequest {
   readonly body?: Uint8Array;
   /** True for a write, which can take effect even if its response is lost. */
   readonly isWrite?: boolean;
+  /** For a write without an idempotency key: retried only if it certainly had no effect. */
+  readonly atMostOnce?: boolean;
   /** Requests a linearizable read. Applies only to log queries. */
   readonly linearizable?: boolean;
   /** Disables retries and returns the response regardless of its status. */
@@ -94,8 +96,7 @@ export function createCaller(options: CallerOptions): Caller {
     for (let round = 0; ;) {
       if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
       const [node, ...others] = queue;
-      const roundTimeoutMs = nodes.count > 1 ? attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round : attemptMs;
-      const [timeoutMs, remainingMs] = [Math.min(roundTimeoutMs, attemptMs), until - now()];
+      const [timeoutMs, remainingMs] = [timeoutOf(request, round), until - now()];
       const result = await tryNode(node!, request, Math.min(timeoutMs, remainingMs), isJson);
       if (result.kind === 'success') return result;
       // An attempt that the deadline cut short must not hide why the earlier ones failed.
@@ -109,8 +110,7 @@ export function createCaller(options: CallerOptions): Caller {
       }
       maybeDone ||= request.isWrite === true && result.maybeDone;
       const wait = queue.length > 0 ? 0 : waitMs([...failures, result], round, options.jitter);
-      const isLast = request.once === true || request.signal?.aborted === true;
-      const isOver = result.kind === 'invalid' || isLast || now() + wait >= until;
+      const isOver = result.kind === 'invalid' || isLast(request, maybeDone) || now() + wait >= until;
       if (isOver || wait === Infinity) throw maybeDone ? outcomeUnknown(error, request) : error;
       discover('soon');
       failures = queue.length > 0 ? [...failures, result] : [];
@@ -118,6 +118,11 @@ export function createCaller(options: CallerOptions): Caller {
       await sleep(wait, request.signal);
       round += 1;
     }
+  }
+
+  function timeoutOf({ atMostOnce }: ApiRequest, round: number): number {
+    if (nodes.count === 1 || atMostOnce === true) return attemptMs;
+    return Math.min(attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round, attemptMs);
   }
 
   /** True if replication lag could explain the error, so a linearizable retry may succeed. */
@@ -196,6 +201,10 @@ function timerOf(sleep: RetryDependencies['sleep']): Clock['after'] {
     // Without a reason, `abort` would create an exception with a stack trace.
     return () => cancelled.abort('cancelled');
   };
+}
+
+function isLast({ once, signal, atMostOnce }: ApiRequest, maybeDone: boolean): boolean {
+  return once === true || signal?.aborted === true || (atMostOnce === true && maybeDone);
 }
 
 function isForLeader({ isWrite, linearizable }: ApiRequest): boolean {

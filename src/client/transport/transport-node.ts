@@ -13,6 +13,8 @@ export interface NodeTransport {
 export interface NodeTransportOptions {
   /** Maximum connections per server. Default: 16. */
   readonly connections?: number;
+  /** In milliseconds; 0 leaves the limit to the request's signal. Default: five minutes. */
+  readonly headersTimeout?: number;
   /** Trusted CA certificates in PEM. Default: Node's built-in roots. */
   readonly ca?: string | undefined;
   /**
@@ -21,9 +23,11 @@ export interface NodeTransportOptions {
   readonly insecure?: boolean | undefined;
 }
 
-export function nodeTransport({ connections = 16, ca, insecure }: NodeTransportOptions = {}): NodeTransport {
+export function nodeTransport(options: NodeTransportOptions = {}): NodeTransport {
+  const { connections = 16, headersTimeout = 300_000, ca, insecure } = options;
   const agent = new Agent({
     connections,
+    headersTimeout,
     connect: { ...(ca === undefined ? {} : { ca }), rejectUnauthorized: insecure !== true },
   });
   return {
