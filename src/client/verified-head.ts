@@ -1,4 +1,4 @@
-// Tracks the head: the latest snapshot that this client has verified.
+// Drives the head tracker. The head is the latest snapshot that this client has verified.
 //
 // All accepted snapshots are mutually consistent, also across restarts if there is a store. A newer
 // snapshot needs a proof that it extends the head. An older one needs a proof that the head extends
@@ -14,7 +14,8 @@ import {
 } from '../protocol/proofs/proof.ts';
 import {
   checkSignedSnapshot,
-  verifyIncremental,
+  incrementalHashes,
+  notExtended,
   type Primitives,
   type VerifiedSnapshot,
 } from '../protocol/proofs/verify.ts';
@@ -22,7 +23,8 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { contradiction, type Evidence } from '../verify/evidence/evidence.ts';
-import { Recent } from '../protocol/snapshot-conflicts.ts';
+import { headOf, type SnapshotHead } from '../verify/snapshot-head.ts';
+import { initialState, pairOf, step, verifiedAt, type HeadState } from '../verify/tracker.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
@@ -79,8 +81,7 @@ export interface VerifiedHead {
 const ACCEPTED_MAX = 1_024;
 
 export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
-  const accepted = new Recent<SignedSnapshot>(ACCEPTED_MAX);
-  let head: SignedSnapshot | undefined;
+  let state = initialState<SnapshotHead>(ACCEPTED_MAX);
   /** The last value of the store that the head is known to cover. */
   let stored: unknown;
   /** Coalesced appends share one snapshot object. */
@@ -102,8 +103,7 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
     if (saved === undefined) return;
     const signed = parseSignedSnapshot(saved);
     checkSignature(signed);
-    [head, stored] = [signed, saved];
-    accepted.set(signed.snapshot.version, signed);
+    [state, stored] = [initialState(ACCEPTED_MAX, headOf(log, signed)), saved];
   }
 
   /** Saves a head. Returns it, or a consistent later one that another client has saved. */
@@ -122,7 +122,7 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
       if (previous === undefined) continue;
       const other = parseSignedSnapshot(previous);
       checkSignature(other);
-      await compare(other, signed, fetchProof);
+      await advance(initialState(1, headOf(log, other)), signed, fetchProof);
       if (other.snapshot.version >= signed.snapshot.version) signed = other;
     }
   }
@@ -133,21 +133,39 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
     return verified;
   }
 
-  /** Throws unless the snapshots are consistent, after reporting any evidence. */
-  async function compare(
-    known: SignedSnapshot,
+  /**
+   * Returns the state that includes a snapshot, or throws after reporting any evidence. The caller
+   * receives every failure, so no head stays pending and no clock is needed.
+   */
+  async function advance(
+    before: HeadState<SnapshotHead>,
     signed: SignedSnapshot,
     fetchProof: FetchIncremental,
-  ): Promise<void> {
+    proven?: Prefix,
+  ): Promise<HeadState<SnapshotHead>> {
+    const head = headOf(log, signed);
+    const prefix = proven && { size: proven.version + 1, root: proven.historyDigest };
+    const offered = step(before, { kind: 'head', head, prefix, at: 0 }, primitives.hash);
+    if (offered.outcome === 'consistent') return offered.state;
+    const known = verifiedAt(before, head.size) ?? before.verified!;
+    const { older, newer } = pairOf(known, head);
+    const [start, end] = [older.size - 1, newer.size - 1];
     let incremental: unknown = null;
     try {
-      await checkConsistent(known.snapshot, signed.snapshot, primitives, async (start, end) => {
-        incremental = await fetchProof(start, end);
-        return incremental;
-      });
+      if (offered.outcome === 'forked') throw twoHistories(end);
+      incremental = await fetchProof(start, end);
+      const proof = {
+        older,
+        newer,
+        startRoot: older.root,
+        hashes: incrementalHashes(incremental, start, end),
+      };
+      const next = step(offered.state, { kind: 'proof', ...proof }, primitives.hash);
+      if (next.outcome !== 'consistent') throw notExtended(start, end);
+      return next.state;
     } catch (error) {
       if (error instanceof QedError && error.kind === 'verification')
-        onEvidence?.(contradiction(log, [known, signed], incremental, primitives.hash));
+        onEvidence?.(contradiction(log, [known.signed, signed], incremental, primitives.hash));
       throw error;
     }
   }
@@ -160,21 +178,19 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
   ): Promise<void> {
     const { version } = signed.snapshot;
     if (version < since) throw rolledBack(`version ${version} as its latest`, since);
-    const known = accepted.get(version) ?? head;
-    if (known !== undefined && !(prefix && isSameState(known.snapshot, prefix)))
-      await compare(known, signed, fetchProof);
-    if (head === undefined || head.snapshot.version < version) head = await save(signed, fetchProof);
-    accepted.set(version, signed);
+    const next = await advance(state, signed, fetchProof, prefix);
+    const saved = next.verified === state.verified ? signed : await save(signed, fetchProof);
+    state = saved === signed ? next : await advance(next, saved, fetchProof, signed.snapshot);
   }
 
   return {
     async version() {
       await open();
-      return head?.snapshot.version ?? -1;
+      return (state.verified?.size ?? 0) - 1;
     },
     async signedSnapshot() {
       await open();
-      return head && formatSignedSnapshot(head);
+      return state.verified && formatSignedSnapshot(state.verified.signed);
     },
     async accept(signed, since, fetchProof, prefix) {
       await open();
@@ -185,25 +201,10 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
   };
 }
 
-/** Throws unless one snapshot extends the other. */
-async function checkConsistent(
-  known: Snapshot,
-  received: Snapshot,
-  primitives: Primitives,
-  fetchProof: FetchIncremental,
-): Promise<void> {
-  if (received.version === known.version) {
-    if (equalBytes(known.historyDigest, received.historyDigest)) return;
-    throw new QedError(
-      'consistency-mismatch',
-      `the log signed two histories for version ${received.version}`,
-      {
-        hint: 'Keep both signed snapshots as evidence of the fork.',
-      },
-    );
-  }
-  const [start, end] = received.version > known.version ? [known, received] : [received, known];
-  verifyIncremental(await fetchProof(start.version, end.version), { start, end }, primitives);
+function twoHistories(version: number): QedError {
+  return new QedError('consistency-mismatch', `the log signed two histories for version ${version}`, {
+    hint: 'Keep both signed snapshots as evidence of the fork.',
+  });
 }
 
 /** The error for a response older than the previously verified version `since`. */

@@ -117,21 +117,27 @@ export function verifyIncremental(
   if (start.version > end.version) {
     throw new QedError('range-reversed', `version ${start.version} is after version ${end.version}`);
   }
-  const proof = parseIncremental(json);
-  if (proof.start !== start.version || proof.end !== end.version) {
-    throw verificationError(
-      'query-mismatch',
-      `the proof is about versions ${proof.start} to ${proof.end}, not ${start.version} to ${end.version}`,
-    );
-  }
+  const hashes = incrementalHashes(json, start.version, end.version);
   const [startSize, endSize] = [start.version + 1, end.version + 1];
   const { hash } = primitives;
-  if (!checkConsistency(hash, startSize, start.historyDigest, endSize, end.historyDigest, proof.hashes)) {
+  if (!checkConsistency(hash, startSize, start.historyDigest, endSize, end.historyDigest, hashes))
+    throw notExtended(start.version, end.version);
+}
+
+/** The unverified hashes of an incremental proof. Throws if it is about other versions. */
+export function incrementalHashes(json: unknown, start: number, end: number): readonly Uint8Array[] {
+  const proof = parseIncremental(json);
+  if (proof.start !== start || proof.end !== end) {
     throw verificationError(
-      'consistency-mismatch',
-      `version ${end.version} does not extend version ${start.version}`,
+      'query-mismatch',
+      `the proof is about versions ${proof.start} to ${proof.end}, not ${start} to ${end}`,
     );
   }
+  return proof.hashes;
+}
+
+export function notExtended(start: number, end: number): QedError {
+  return verificationError('consistency-mismatch', `version ${end} does not extend version ${start}`);
 }
 
 /** Verifies the checkpoint signature, and the snapshot against the checkpoint. */
