@@ -22,11 +22,10 @@ import {
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { type SignedCheckpoint } from '../witness/witness.ts';
-import { openVerifiedHistory } from './verified-history.ts';
 import { createSizeWatermarks } from './size-watermarks.ts';
 import { watchNodes } from './node-checks.ts';
 import { trackHeartbeat } from './heartbeat.ts';
-import { openConsistencyChecker, type ConsistencyChecker } from './consistency-checks.ts';
+import { HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { registerMetrics, statusOf, type MonitorComponents } from './status.ts';
 import { watchStores } from './store-checks.ts';
 
@@ -74,6 +73,8 @@ export interface Monitor {
   readonly close: () => Promise<void>;
 }
 
+/** The nodes are one source, because node-checks.ts reports each one that is down or behind. */
+const ANY_NODE = 'log';
 const BATCH = 64;
 /** Time by which a poll may be overdue. Slow responses can delay it without any request failing. */
 const POLL_OVERDUE_MS = 60_000;
@@ -93,7 +94,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
     if (hasEnded) return;
     void endWait();
     parts = openParts(agent, { ...options, timing }, log, { journal, metrics: follow });
-    const { head } = parts.history;
+    const { head } = parts.tracker;
     const from = head ? `version ${head.snapshot.version}` : 'its first snapshot';
     logger.info(`watching ${log.verifier.name} from ${from} on`);
     stopPolling = startPolling(parts, agent, timing.everyMs, options.now);
@@ -111,14 +112,14 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
   trustResolver.known.then(start).catch((error: unknown) => agent.alert(startFailure('monitor', error)));
 
   return {
-    head: () => parts?.history.head,
-    knownSize: () => parts?.checker.knownSize() ?? 0,
+    head: () => parts?.tracker.head,
+    knownSize: () => parts?.tracker.knownSize() ?? 0,
     observe({ size, root, note }) {
       const { log } = trustResolver;
       if (!log || size === 0) return;
-      // The history's cache is empty after a restart.
+      // The tracker's cache is empty after a restart.
       const line = journal.line(size - 1);
-      const known = parts?.history.known(size - 1) ?? (line === undefined ? undefined : parseLine(line));
+      const known = parts?.tracker.known(size - 1) ?? (line === undefined ? undefined : parseLine(line));
       if (known === undefined || equalBytes(known.snapshot.historyDigest, root)) return;
       agent.alert(splitViewAlert(log.verifier, size - 1, known.checkpoint, note));
     },
@@ -160,26 +161,26 @@ function openParts(
     source,
     named: options.endpoints,
     async onSigned(signed) {
-      await checker.tryVerify(signed);
+      await tracker.tryVerify(signed, ANY_NODE);
       heartbeat.onPolled(signed);
     },
   });
-  const history = openVerifiedHistory({
-    log,
-    primitives,
+  const tracker = new HeadTracker({
+    ...shared,
     state,
+    sources: [ANY_NODE],
+    onSize: watermarks.record,
     provers: nodes.list,
     before: (version) => journaledBefore(journal, version),
   });
-  if (history.head) watermarks.record(history.head.snapshot.version + 1);
-  const checker = openConsistencyChecker({ ...shared, history, state });
+  if (tracker.head) watermarks.record(tracker.head.snapshot.version + 1);
   const onFailure = (error: unknown): void => logger.error({ err: error }, 'cannot save a snapshot');
   const stores = watchStores({
     ...shared,
     urls: options.stores,
     apiKey: options.storeKey,
-    onOlder: checker.tryVerify,
-    onDropped: () => checker.drop(1),
+    onOlder: (signed) => tracker.tryVerify(signed),
+    onDropped: () => tracker.drops.add(1),
     onFailure,
   });
   const heartbeat = trackHeartbeat({ ...shared, policy });
@@ -188,20 +189,20 @@ function openParts(
     journal,
     log: known,
     metrics,
-    head: () => history.head,
+    head: () => tracker.head,
     onAdded: (added) => added.forEach(stores.expect),
-    onDropped: () => checker.drop(1),
-    onPeerHead: (head) => void checker.expect(head).catch(onFailure),
+    onDropped: () => tracker.drops.add(1),
+    onPeerHead: (head) => void tracker.expect(head).catch(onFailure),
     onGossip(received) {
       const { kind, signedSnapshot } = received;
       heartbeat.onGossip(received);
       if (kind !== 'new') return;
-      checker.expect(signedSnapshot).catch(onFailure);
+      tracker.expect(signedSnapshot).catch(onFailure);
       if (signedSnapshot.snapshot.version < journal.versionLast) stores.offerOlder(signedSnapshot);
     },
   });
-  const worker = verifyJournal(agent, options, journal, checker);
-  return { ...shared, history, checker, nodes, stores, heartbeat, intake: ingester, worker };
+  const worker = verifyJournal(agent, options, journal, tracker);
+  return { ...shared, tracker, nodes, stores, heartbeat, intake: ingester, worker };
 }
 
 /** The newest snapshot of the journal up to a version. */
@@ -217,7 +218,7 @@ function verifyJournal(
   agent: Agent,
   { jitter }: MonitorOptions,
   journal: Journal,
-  checker: ConsistencyChecker,
+  tracker: HeadTracker,
 ): DeliveryWorker {
   return startDeliveryWorker({
     name: 'verification',
@@ -228,7 +229,7 @@ function verifyJournal(
       for (const item of items) {
         // Throwing keeps the cursor, so the batch is verified after a restart.
         signal.throwIfAborted();
-        await checker.verify(parseLine(journal.lineOf(item).line));
+        await tracker.verify(parseLine(journal.lineOf(item).line));
       }
     },
     onFailure(error) {
@@ -236,7 +237,7 @@ function verifyJournal(
       const isLocal = error instanceof QedError && error.code.startsWith('store-');
       agent.logger[isLocal ? 'error' : 'debug']({ err: error }, 'verification incomplete; retrying');
     },
-    onGap: checker.drop,
+    onGap: tracker.drops.add,
     jitter,
   });
 }
@@ -256,7 +257,7 @@ function trackBacklog(worker: DeliveryWorker, conditions: Conditions, now: () =>
 
 /** Runs all periodic checks until the returned function is called. */
 function startPolling(
-  { checker, nodes, heartbeat, worker }: MonitorComponents,
+  { tracker, nodes, heartbeat, worker }: MonitorComponents,
   { logger, conditions }: Agent,
   everyMs: number,
   now: () => number,
@@ -265,10 +266,10 @@ function startPolling(
   let polledAt = now();
   const stopPolls = repeat(everyMs, async () => {
     try {
-      if (!isResumed) await checker.resume();
+      if (!isResumed) await tracker.resume();
       isResumed = true;
       await nodes.poll();
-      await checker.retry();
+      await tracker.retry();
       heartbeat.watch(nodes.list().some((node) => node.gossips));
       polledAt = now();
     } catch (error) {

@@ -14,7 +14,6 @@ import { QedError } from '../../src/base/errors.ts';
 import { dialable } from '../../src/client/transport/node-pool.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { createLogClient, classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
-import { createConsistencyCheck, type ConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { createSnapshotSource, type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
@@ -42,7 +41,6 @@ export interface NodesOptions extends Omit<WatchContext, 'raise'> {
 export interface WatchedNode {
   readonly url: string;
   readonly client: LogClient;
-  readonly prove: ConsistencyCheck;
   /** The current log size, or undefined while the node is unreachable. */
   size: number | undefined;
   /** The largest size reported, or undefined before the first response. */
@@ -71,12 +69,10 @@ export function watchNodes(options: NodesOptions): Nodes {
       if (nodes.has(url)) continue;
       const own = createSnapshotSource({ ...options, apiKey: source.apiKey, urls: [url] });
       const client = createLogClient(own, options.now);
-      const prove = createConsistencyCheck(log, client, primitives);
       nodes.set(url, {
         url,
         source: own,
         client,
-        prove,
         size: undefined,
         sizeMax: undefined,
         gossips: false,

@@ -5,16 +5,14 @@ import { type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
-import { type VerifiedHistory } from './verified-history.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
 import { type Nodes } from './node-checks.ts';
 import { type Heartbeat } from './heartbeat.ts';
-import { type ConsistencyChecker } from './consistency-checks.ts';
+import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { type Stores } from './store-checks.ts';
 
 export interface MonitorComponents {
-  readonly history: VerifiedHistory;
-  readonly checker: ConsistencyChecker;
+  readonly tracker: HeadTracker;
   readonly nodes: Nodes;
   readonly stores: Stores;
   readonly heartbeat: Heartbeat;
@@ -26,19 +24,20 @@ export interface MonitorComponents {
 }
 
 export function statusOf(parts: MonitorComponents): Readonly<Record<string, unknown>> {
-  const { history, checker, nodes, stores, heartbeat, watermarks, journal, worker } = parts;
-  const version = history.head?.snapshot.version ?? -1;
+  const { tracker, nodes, stores, heartbeat, watermarks, journal, worker } = parts;
+  const version = tracker.head?.snapshot.version ?? -1;
   const heardMs = heartbeat.heardMs();
   return {
     verified: {
       version: version < 0 ? null : version,
       complete: journal.complete < 0 ? null : journal.complete,
     },
+    consistency: tracker.health(),
     behind: {
       events: Math.max(0, watermarks.sizeBefore(0) - version - 1),
       snapshots: worker.stats().waiting,
-      unproven: checker.unproven(),
-      skipped: checker.dropped(),
+      unproven: tracker.unproven(),
+      skipped: tracker.drops.total(),
       eventsPerSecond: Math.round(watermarks.rate()),
       heardSecondsAgo: heardMs === undefined ? null : Math.round(heardMs / 1000),
     },
@@ -58,14 +57,14 @@ export function registerMetrics(
     registry,
     'qed_agent_verified_events',
     'Log size in the latest verified snapshot.',
-    () => getComponents() && (getComponents()?.history.head?.snapshot.version ?? -1) + 1,
+    () => getComponents() && (getComponents()?.tracker.head?.snapshot.version ?? -1) + 1,
   );
   gauge(registry, 'qed_monitor_heard_seconds', 'Time since gossip last delivered the latest head.', () => {
     const heardMs = getComponents()?.heartbeat.heardMs();
     return heardMs === undefined ? undefined : heardMs / 1000;
   });
   gauge(registry, 'qed_monitor_unproven', 'Signed snapshots awaiting a consistency proof.', () =>
-    getComponents()?.checker.unproven(),
+    getComponents()?.tracker.unproven(),
   );
   gauges(registry, 'qed_monitor_node_events', 'Log size reported by a node.', 'node', () =>
     (getComponents()?.nodes.list() ?? []).flatMap(({ url, size }) =>

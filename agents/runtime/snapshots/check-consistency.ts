@@ -10,14 +10,17 @@ import {
 import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
 import { parseIncremental, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { verifyIncremental, type Primitives } from '../../../src/protocol/proofs/verify.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
+import { decodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../../src/crypto/hash.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { checkConsistency } from '../../../src/trees/history/verify.ts';
 import { nodeHash } from '../../../src/trees/history/merkle.ts';
 import { subtreesOf, tilePosition } from '../../../src/trees/history/position.ts';
+import { type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
+import { type Pair, type Proof } from '../../../src/verify/tracker.ts';
 import { type LogClient } from '../log/log-client.ts';
+import { type WatchContext } from '../log/watch-context.ts';
 
 /** Resolves with undefined if they belong to one history. Rejects if the log does not respond. */
 export type ConsistencyCheck = (one: SignedSnapshot, other: SignedSnapshot) => Promise<Evidence | undefined>;
@@ -76,6 +79,22 @@ export function createConsistencyCheck(
       throw error;
     }
   }
+}
+
+/** Fetches the tracker's input for two heads: a proof of consistency, of a fork, or of nothing. */
+export async function fetchProof(
+  { log, primitives }: Pick<WatchContext, 'log' | 'primitives'>,
+  client: Pick<LogClient, 'incremental' | 'tile'>,
+  { older, newer }: Pair<SnapshotHead>,
+): Promise<Proof<SnapshotHead>> {
+  if (older.size === newer.size) return { older, newer, startRoot: newer.root, hashes: [] };
+  const response = await client.incremental(older.size - 1, newer.size - 1);
+  const fetched = { tile: client.tile, incremental: () => Promise.resolve(response) };
+  const evidence = await createConsistencyCheck(log, fetched, primitives)(older.signed, newer.signed);
+  if (evidence?.kind !== 'inconsistent')
+    return { older, newer, startRoot: older.root, hashes: parseIncremental(response).hashes };
+  const startRoot = evidence.startRoot === null ? older.root : decodeHex(evidence.startRoot)!;
+  return { older, newer, startRoot, hashes: evidence.hashes.map((hex) => decodeHex(hex)!) };
 }
 
 /** True if the evidence alone proves that the log misbehaved. */

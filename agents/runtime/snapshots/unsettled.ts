@@ -64,7 +64,13 @@ export function openUnsettled(
       }
       saved.add(idOf(signed));
       const value = encodeUtf8(formatLine(signed));
-      await state.write([{ type: 'put', key: keyOf(signed), value }], { durable });
+      try {
+        await state.write([{ type: 'put', key: keyOf(signed), value }], { durable });
+      } catch (error) {
+        // Otherwise a retry would succeed without writing.
+        saved.delete(idOf(signed));
+        throw error;
+      }
     },
     async remove(signed) {
       if (saved.delete(idOf(signed))) await state.write([{ type: 'del', key: keyOf(signed) }], { durable });

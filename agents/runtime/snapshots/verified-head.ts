@@ -25,6 +25,10 @@ export function readVerifiedHead(
   }
 }
 
-export function saveVerifiedHead(state: Store, head: SignedSnapshot): Promise<void> {
-  return state.write([{ type: 'put', key: HEAD, value: encodeUtf8(formatLine(head)) }], { durable: false });
+export function saveVerifiedHead(
+  state: Store,
+  head: SignedSnapshot,
+  { durable = false } = {},
+): Promise<void> {
+  return state.write([{ type: 'put', key: HEAD, value: encodeUtf8(formatLine(head)) }], { durable });
 }

@@ -1,0 +1,102 @@
+// Simulates the tracker's driver with failed writes, power failures and withheld or forged proofs.
+import { QedError } from '../../../src/base/errors.ts';
+import { parseSignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
+import { crashDisk, memoryDisk, openMemoryStore } from '../../../src/storage/memory.ts';
+import { tileBytes } from '../../../src/trees/history/tlog-tiles.ts';
+import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
+import { logOf } from '../../../testutils/fakes/stub-log.ts';
+import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
+import { NATIVE } from '../../../testutils/fixtures/signed-log.ts';
+import { type AlertInput } from '../alerts/alerts.ts';
+import { type LogClient } from '../log/log-client.ts';
+import { HeadTracker } from './head-tracker.ts';
+
+const SIZE = 12;
+const logs = [logOf(SIZE), logOf(SIZE, 7)];
+const { trust } = logs[0]!;
+const signed = logs.map((log) =>
+  log.snapshots.map(({ version }) => parseSignedSnapshot(log.signedSnapshot(version))),
+);
+
+function createWorld(random: Random) {
+  const disk = memoryDisk();
+  const alerts: AlertInput[] = [];
+  const faults = { rate: 0 };
+  const fails = () => random.chance(faults.rate);
+  const withheld = () => Promise.reject(new QedError('version-unknown', 'withheld'));
+  const clients = logs.map((log): Pick<LogClient, 'covering' | 'incremental' | 'tile'> => ({
+    covering: withheld,
+    incremental: (start, end) =>
+      fails()
+        ? withheld()
+        : Promise.resolve(fails() ? { start, end, hashes: [] } : log.incremental(start, end)),
+    tile: (name) => Promise.resolve(tileBytes(log.balloon.view, name)),
+  }));
+
+  async function restart(): Promise<HeadTracker> {
+    crashDisk(disk, random.below(2));
+    const store = openMemoryStore(disk);
+    const tracker = new HeadTracker({
+      log: trust.log,
+      primitives: NATIVE,
+      state: {
+        ...store,
+        write: (...args) =>
+          fails() ? Promise.reject(new QedError('store-closed', 'injected')) : store.write(...args),
+      },
+      raise: (alert) => void alerts.push(alert),
+      conditions: { set: () => undefined, open: () => [] },
+      now: () => 0,
+      sources: ['log'],
+      provers: () => clients.map((client, at) => ({ url: `node${at}`, client })),
+      before: () => Promise.resolve(undefined),
+      onSize: () => undefined,
+      maxOutageMs: 1,
+    });
+    await untilSaved(() => tracker.resume());
+    return tracker;
+  }
+
+  return { faults, restart, forks: () => alerts.filter(({ kind }) => kind === 'tampering') };
+}
+
+async function untilSaved(action: () => Promise<void>): Promise<void> {
+  try {
+    await action();
+  } catch (error) {
+    if (!(error instanceof QedError) || error.message !== 'injected') throw error;
+    await untilSaved(action);
+  }
+}
+
+const seed = testSeed();
+it(`proves every fork that it saw once, and accuses no honest log (seed ${seed})`, async () => {
+  const random = seededRandom(seed);
+  for (let run = 0; run < 40; run++) {
+    const { faults, restart, forks } = createWorld(random);
+    const forkAt = run % 4 === 0 ? -1 : random.below(4);
+    let tracker = await restart();
+    faults.rate = 0.4;
+    for (let turn = 0; turn < 4; turn++) {
+      const one = random.pick(signed[Number(turn === forkAt)]!);
+      await untilSaved(() => (random.chance(0.5) ? tracker.expect(one) : tracker.tryVerify(one)));
+      if (random.chance(0.4)) tracker = await restart();
+    }
+    faults.rate = 0;
+    tracker = await restart();
+    await tracker.retry();
+    expect([forks().length > 0, tracker.unproven()]).toEqual([forkAt >= 0, 0]);
+    for (const { evidence } of forks()) expect(verifyEvidence(evidence, trust, NATIVE).conclusive).toBe(true);
+  }
+});
+
+it.each([1, 2, 3, 4, 8])('has conclusive evidence of a fork from size %i', async (size) => {
+  const { restart, forks } = createWorld(seededRandom(1));
+  const tracker = await restart();
+  expect(tracker.health().status).toBe('incomplete');
+  await tracker.tryVerify(signed[0]![size - 1]!, 'log');
+  expect(tracker.health().status).toBe('verified');
+  await tracker.tryVerify(signed[1]![SIZE - 1]!, 'log');
+  expect(tracker.health().status).toBe('failed');
+  expect(verifyEvidence(forks()[0]?.evidence, trust, NATIVE).conclusive).toBe(true);
+});
