@@ -11,6 +11,7 @@ import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
 import { tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
+import { trackReadiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { startAudit, type Audit } from './audit-loop.ts';
@@ -144,6 +145,7 @@ function clientOf(at: World): LogClient {
 }
 
 interface Started {
+  readonly unmet: () => readonly string[];
   readonly audit: Audit;
   readonly coverage: Coverage;
 }
@@ -198,7 +200,9 @@ async function start(
     segmentEntries,
     archived,
   });
+  const readiness = trackReadiness(now);
   const audit = startAudit({
+    readiness,
     ...parts,
     coverage,
     onCompared: () => undefined,
@@ -206,7 +210,7 @@ async function start(
     timing: { pollMs: 10, backoffFirstMs: 1, backoffLastMs: 5 },
   });
   open.push(audit);
-  return { audit, coverage };
+  return { audit, coverage, unmet: () => readiness.unmet().map(({ check }) => check) };
 }
 
 /** Simulates a kill, but releases the disk lock. */
@@ -248,6 +252,25 @@ const kinds = (at: World): string[] =>
 
 const isOutage = (at: World, subject: string): boolean =>
   at.alerts.some((one) => one.kind === 'outage' && one.subject === subject);
+
+it('is ready only after it has replayed a signed head, and while the log serves it', async () => {
+  const at = world({ size: 0, rejection: (query) => (query === 'tile' ? 'unreachable' : undefined) });
+  const { unmet } = await start(at);
+  await looksOn(at);
+  expect(unmet()).toEqual(['log', 'replay']);
+  at.size = 4;
+  await looksOn(at);
+  expect(unmet()).toEqual(['replay']);
+  at.rejection = () => undefined;
+  await until('it is ready', () => unmet().length === 0);
+  at.skewMs += 600_000;
+  await looksOn(at);
+  expect(unmet()).toEqual([]);
+  at.size = 2;
+  at.skewMs += 61_000;
+  await looksOn(at);
+  expect(unmet()).toEqual(['log']);
+});
 
 /** Verifies evidence as a third party, using only the vkey. */
 function verdict({ evidence }: AlertInput) {

@@ -21,6 +21,7 @@ import { conflictAlert, forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { isSignedBy } from '../runtime/snapshots/signatures.ts';
 import { idOf, openUnsettled } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
+import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Coverage } from './full-coverage.ts';
 
@@ -58,6 +59,7 @@ export interface AuditOptions extends WatchContext {
   readonly prove: ConsistencyCheck;
   readonly coverage: Coverage;
   readonly state: Store;
+  readonly readiness: Readiness;
   /** Called when a snapshot was compared. */
   readonly onCompared: (origin: SnapshotOrigin) => void;
   /** Called when a local failure has stopped the audit. */
@@ -112,6 +114,8 @@ const LISTED = Uint8Array.of(0x78, 0x6c); // x l
 export function startAudit(options: AuditOptions): Audit {
   const { log, client, coverage, state, primitives, raise, conditions, now } = options;
   const timing = { ...auditTiming, ...options.timing };
+  const logCheck = options.readiness.declare('log', POLL_OVERDUE_MS);
+  const replayCheck = options.readiness.declare('replay', BACKLOG_MS);
   const stop = new AbortController();
   const pending = new Map<number, Pending>();
   const inbox: Pending[] = [];
@@ -300,6 +304,10 @@ export function startAudit(options: AuditOptions): Audit {
     if (reported === undefined) return;
     watchAge(reported.version);
     if (reported.signed !== undefined) await handleSnapshot(pendingOf(reported.signed, 'log'));
+    if (reported.signed !== undefined && reported.version >= newest) {
+      logCheck.pass();
+      if (unproven.size === 0) replayCheck.progress(coverage.size, reported.version + 1);
+    }
     await compareListed();
   }
 

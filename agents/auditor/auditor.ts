@@ -169,7 +169,7 @@ async function start(
   context: AuditorContext,
 ): Promise<Running> {
   const { verifier: log } = known;
-  const { primitives, state, conditions, transport } = agent;
+  const { primitives, state, conditions, readiness, transport } = agent;
   const { metrics, signal, onFatal } = context;
   const now = (): number => performance.now();
   const watch: WatchContext = { log, primitives, conditions, raise: agent.alert, now };
@@ -184,7 +184,7 @@ async function start(
   const coverage = await openCoverage(agent, options, watch, { client, limiter, signal, onSigned });
   const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
   const prove = createConsistencyCheck(log, client, primitives);
-  const audit = startAudit({ ...watch, client, prove, coverage, state, onCompared, onFatal });
+  const audit = startAudit({ ...watch, client, prove, coverage, state, readiness, onCompared, onFatal });
   const probes = startProbes({
     ...watch,
     client,
@@ -198,6 +198,7 @@ async function start(
     watchStore({
       ...watch,
       url,
+      readiness,
       store: createSnapshotSource({
         urls: [url],
         apiKey: options.storeKey,

@@ -10,12 +10,14 @@ import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { quorumTimeOf, type Policy } from '../../src/crypto/policy.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
+import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
 
 export interface HeartbeatOptions extends Omit<WatchContext, 'raise'> {
   readonly policy: Policy | undefined;
   readonly watermarks: SizeWatermarks;
+  readonly readiness: Readiness;
   readonly maxAgeMs: number;
   readonly maxLagMs: number;
 }
@@ -35,12 +37,14 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
   const { log, conditions, watermarks, maxAgeMs, maxLagMs, now } = options;
   // A policy without a quorum provides no timestamp.
   const policy = options.policy?.quorum.kind === 'none' ? undefined : options.policy;
+  const cosigned = policy && options.readiness.declare('cosignatures', maxAgeMs);
   const startedAt = now();
   let heartbeatAt: number | undefined;
   let size = 0;
 
   function beat(at: number): void {
     heartbeatAt = Math.max(at, heartbeatAt ?? at);
+    cosigned?.pass(now() - at);
   }
 
   function onPolled({ checkpoint, snapshot }: SignedSnapshot): void {

@@ -20,6 +20,7 @@ import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts'
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
+import { trackReadiness, type Readiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { openAgentIdentity } from '../runtime/identity.ts';
 import { openTrustResolver } from '../runtime/log/resolve-trust.ts';
@@ -75,6 +76,7 @@ interface World {
   disk: MemoryDisk;
   hear: (received: Received) => void;
   heads?: Heads;
+  readiness?: Readiness;
   policy?: Policy;
   keep?: number;
   isUnknown?: boolean;
@@ -198,8 +200,10 @@ async function agentOf(at: World): Promise<Agent> {
   const raise = (input: AlertInput): void => void at.alerts.push(input);
   const state = openMemoryStore(at.disk);
   const urls = [...at.nodes.keys()].filter((url) => !url.includes('hidden'));
+  at.readiness = trackReadiness(clock.now);
   return {
     name: 'monitor0',
+    readiness: at.readiness,
     identity: openAgentIdentity(undefined, 'monitor0'),
     trustResolver: await openTrustResolver({
       store: state,
@@ -286,6 +290,38 @@ function checked(at: World, kind = 'tampering') {
 }
 
 const TAMPERING = 'tampering history consistency-mismatch';
+
+describe('readiness', () => {
+  const unmet = (at: World) => at.readiness!.unmet().map(({ check }) => check);
+
+  it('needs every configured node and store, and ends when a poll hangs', async () => {
+    const at = world({ a: {}, b: { rejection: { code: 'forbidden' } } }, { store: { isDown: true } });
+    await start(at);
+    expect(unmet(at)).toEqual(['node http://b', 'store http://store']);
+    at.nodes.get('http://b')!.rejection = undefined;
+    at.stores.get('http://store')!.isDown = false;
+    await until('it is ready', () => unmet(at).length === 0);
+    // No loop runs between these two lines.
+    at.now += 61_000;
+    expect(unmet(at)).toHaveLength(4);
+    await until('an idle log is confirmed', () => unmet(at).length === 0);
+  });
+
+  it.each<[string, Partial<NodeModel>]>([
+    ['claims to be empty', { rejection: { code: 'log-empty' } }],
+    ['is rolled back', { size: 5 }],
+    ['withholds a proof', { size: 20, rejection: { code: 'forbidden', path: /proofs|tile/ } }],
+  ])('does not return after a restart if the log %s', async (_name, change) => {
+    const at = world({ a: {} });
+    await start(at);
+    expect(unmet(at)).toEqual([]);
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    Object.assign(at.nodes.get('http://a')!, change);
+    await start(at);
+    expect(unmet(at)).toContain('log');
+  });
+});
 
 describe('an honest log', () => {
   it('is followed from every source without alerts', async () => {
@@ -533,6 +569,15 @@ describe('an outdated snapshot', () => {
     const head = { origin: log.trust.log.name, size: version + 1, root: reported.historyDigest };
     return { ...json, checkpoint: addSignatures(checkpoint, cosigner.cosign(head, seconds)) };
   };
+
+  it('is ruled out by a recent cosignature before the monitor is ready', async () => {
+    const at = { ...world({ a: { size: 20 } }), policy };
+    await start(at);
+    at.hear(received(cosigned(at.now / 1000 - 61), 'repeated'));
+    expect(at.readiness!.unmet()).toMatchObject([{ check: 'cosignatures' }]);
+    at.hear(received(cosigned(at.now / 1000), 'repeated'));
+    expect(at.readiness!.unmet()).toEqual([]);
+  });
 
   it('is not reported when a peer relays heads before they are cosigned', async () => {
     const at = world({ a: { gossips: true, size: 20 } });

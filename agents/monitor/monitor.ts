@@ -20,6 +20,7 @@ import {
   type SubscriptionMetrics,
 } from '../runtime/snapshots/subscription.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
+import { POLL_OVERDUE_MS } from '../runtime/readiness.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { type SignedCheckpoint } from '../witness/witness.ts';
 import { createSizeWatermarks } from './size-watermarks.ts';
@@ -76,8 +77,11 @@ export interface Monitor {
 /** The nodes are one source, because node-checks.ts reports each one that is down or behind. */
 const ANY_NODE = 'log';
 const BATCH = 64;
-/** Time by which a poll may be overdue. Slow responses can delay it without any request failing. */
-const POLL_OVERDUE_MS = 60_000;
+
+function pollMaxAgeMs({ everyMs, maxOutageMs }: MonitorTiming): number {
+  // On a busy log, one poll confirms the size that the previous one has seen.
+  return 2 * everyMs + Math.max(maxOutageMs, POLL_OVERDUE_MS);
+}
 
 /** Resolves when the journal is open. Watching starts when the log is known. */
 export async function startMonitor(agent: Agent, options: MonitorOptions): Promise<Monitor> {
@@ -97,7 +101,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
     const { head } = parts.tracker;
     const from = head ? `version ${head.snapshot.version}` : 'its first snapshot';
     logger.info(`watching ${log.verifier.name} from ${from} on`);
-    stopPolling = startPolling(parts, agent, timing.everyMs, options.now);
+    stopPolling = startPolling(parts, agent, timing, options.now);
   }
 
   /** Reports an outage if the log's vkey cannot be resolved. */
@@ -150,6 +154,7 @@ function openParts(
     primitives,
     transport,
     conditions,
+    readiness: agent.readiness,
     watermarks,
     journal,
     raise,
@@ -160,6 +165,7 @@ function openParts(
     ...shared,
     source,
     named: options.endpoints,
+    pollMaxAgeMs: pollMaxAgeMs(timing),
     async onSigned(signed) {
       await tracker.tryVerify(signed, ANY_NODE);
       heartbeat.onPolled(signed);
@@ -258,10 +264,12 @@ function trackBacklog(worker: DeliveryWorker, conditions: Conditions, now: () =>
 /** Runs all periodic checks until the returned function is called. */
 function startPolling(
   { tracker, nodes, heartbeat, worker }: MonitorComponents,
-  { logger, conditions }: Agent,
-  everyMs: number,
+  { logger, conditions, readiness }: Agent,
+  timing: MonitorTiming,
   now: () => number,
 ) {
+  const { everyMs } = timing;
+  const check = readiness.declare('log', pollMaxAgeMs(timing));
   let isResumed = false;
   let polledAt = now();
   const stopPolls = repeat(everyMs, async () => {
@@ -272,6 +280,9 @@ function startPolling(
       await tracker.retry();
       heartbeat.watch(nodes.list().some((node) => node.gossips));
       polledAt = now();
+      // A saved head counts only as far as a node still serves it.
+      const size = Math.min(nodes.list()[0]?.size ?? 0, (tracker.head?.snapshot.version ?? -1) + 1);
+      if (size > 0 && tracker.unproven() === 0) check.progress(size, tracker.knownSize());
     } catch (error) {
       logger.error({ err: error }, 'cannot poll the log');
     }

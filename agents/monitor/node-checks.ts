@@ -15,6 +15,7 @@ import { dialable } from '../../src/client/transport/node-pool.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { createLogClient, classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { createSnapshotSource, type SnapshotSource } from '../runtime/log/snapshot-source.ts';
+import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type SizeWatermarks } from './size-watermarks.ts';
 
@@ -33,6 +34,9 @@ export interface NodesOptions extends Omit<WatchContext, 'raise'> {
   readonly watermarks: SizeWatermarks;
   readonly maxLagMs: number;
   readonly maxOutageMs: number;
+  readonly readiness: Readiness;
+  /** How long a successful poll counts towards readiness. */
+  readonly pollMaxAgeMs: number;
   /** Called with each signed snapshot. Resolves once it is checked. */
   readonly onSigned: (signed: SignedSnapshot, url: string) => Promise<void>;
   readonly jitter: () => number;
@@ -63,6 +67,12 @@ interface Watched extends WatchedNode {
 export function watchNodes(options: NodesOptions): Nodes {
   const { log, source, conditions, primitives, watermarks, maxLagMs, maxOutageMs } = options;
   const nodes = new Map<string, Watched>();
+  const checks = new Map(
+    [...new Set(options.named)].map((url) => [
+      url,
+      options.readiness.declare(`node ${url}`, options.pollMaxAgeMs),
+    ]),
+  );
 
   function addNewNodes(): void {
     for (const url of source.urls) {
@@ -89,7 +99,9 @@ export function watchNodes(options: NodesOptions): Nodes {
       conditions.set('inconsistent', `node ${url}`, undefined, 0);
       node.size = (signed?.snapshot.version ?? -1) + 1;
       node.sizeMax = Math.max(node.sizeMax ?? 0, node.size);
-      if (signed) await options.onSigned(signed, url);
+      if (signed === undefined) return undefined;
+      await options.onSigned(signed, url);
+      checks.get(url)?.pass();
       return undefined;
     } catch (error) {
       const failure = classifyFailure(error);

@@ -6,6 +6,7 @@ import { type Transport } from '../../src/client/transport/transport.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
+import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { conflictsOf } from '../store/conflicts.ts';
 import { watchStore, type StoreWatch } from '../store/cross-check.ts';
@@ -15,6 +16,7 @@ export interface StoresOptions extends WatchContext {
   readonly apiKey: string | undefined;
   readonly transport: Transport;
   readonly journal: Journal;
+  readonly readiness: Readiness;
   /** Called with snapshots already evicted from the journal. */
   readonly onOlder: (signed: SignedSnapshot) => Promise<void>;
   /** Called when too many older snapshots await a proof. */

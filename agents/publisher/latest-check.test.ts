@@ -2,13 +2,14 @@
 import { QedError } from '../../src/base/errors.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { trackReadiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { createLatestCheck } from './latest-check.ts';
 
 const log = signedLog([1, 2, 3].map((byte) => [new Uint8Array(32).fill(byte)]));
 const fork = signedLog([1, 4, 5].map((byte) => [new Uint8Array(32).fill(byte)]));
 
-function setUp() {
+function setUp(readiness = trackReadiness(() => 0)) {
   const at = { now: 0, from: log, served: 0 as number | undefined, versionLast: 0, open: new Set<string>() };
   const check = createLatestCheck({
     log: log.trust.log,
@@ -20,6 +21,8 @@ function setUp() {
       line: (version) =>
         version <= at.versionLast ? JSON.stringify(log.signedSnapshot(version)) : undefined,
     },
+    readiness,
+    onCurrent: () => undefined,
     failover: () => undefined,
     onContradiction: ({ other }) => void at.open.add(`fork at ${other.snapshot.version}`),
     latest: () =>
@@ -82,4 +85,17 @@ it('does not report a node that is always slightly behind', async () => {
   expect(await after(9_000)).toEqual([]);
   expect(await after(9_000, { served: 1, versionLast: 2 })).toEqual([]);
   expect(await after(9_000)).toEqual([]);
+});
+
+it.each([
+  ['unreachable', { served: undefined }],
+  ['rolled back', { versionLast: 2 }],
+  ['ahead of the journal', { served: 2 }],
+])('is not ready at startup while the log is %s', async (_name, change) => {
+  const readiness = trackReadiness(() => 0);
+  const after = setUp(readiness);
+  await after(0, change);
+  expect(readiness.unmet()).toMatchObject([{ check: 'log' }]);
+  await after(0, { served: 2, versionLast: 2 });
+  expect(readiness.unmet()).toEqual([]);
 });

@@ -10,6 +10,7 @@ import { type Verifier } from '../../src/crypto/vkey.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { ROLLBACK_MS, type Conditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
+import { type Readiness } from '../runtime/readiness.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
 
@@ -18,6 +19,9 @@ export interface LatestCheckOptions extends Pick<LogClient, 'latest' | 'failover
   readonly journal: Pick<Journal, 'versionLast' | 'line'>;
   readonly primitives: Primitives;
   readonly conditions: Pick<Conditions, 'set'>;
+  readonly readiness: Readiness;
+  /** Called when the journal has caught up with a head that the log serves. */
+  readonly onCurrent: () => void;
   readonly onContradiction: (found: Contradiction) => void;
 }
 
@@ -31,6 +35,8 @@ const HEADS_MAX = 256;
 /** The returned function must be called regularly. */
 export function createLatestCheck(options: LatestCheckOptions) {
   const { log, journal, latest, failover, primitives, conditions, onContradiction } = options;
+  // A success dates from when its head was served, and the next one can take as long again.
+  const check = options.readiness.declare('log', 2 * UNLISTED_MS);
   /** Kept until the journal reaches it, so that a later response cannot withdraw it. */
   let target = -1;
   /** Kept until the log reaches it, so that a node that is always slightly behind is accepted. */
@@ -81,6 +87,8 @@ export function createLatestCheck(options: LatestCheckOptions) {
       conditions.set('outage', 'log', { code, message }, OUTAGE_MS);
     }
     compareWithJournal();
+    const versions = [served, journal.versionLast];
+    if (served >= 0 && check.progress(Math.min(...versions), Math.max(...versions))) options.onCurrent();
     if (journal.versionLast >= target) {
       conditions.set('stale', 'head');
       target = served;

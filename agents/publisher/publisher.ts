@@ -4,6 +4,7 @@
 import { repeat } from '../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { startFailure } from '../runtime/alerts/alerts.ts';
+import { BACKLOG_MS } from '../runtime/alerts/conditions.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
@@ -70,17 +71,19 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow, onDropped: watchdog.drop });
     const { latest, failover } = createLogClient(agent.source, Date.now);
     const onContradiction = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
+    sinks.push(...openSinks(agent, options, log, onContradiction));
+    for (const sink of sinks) workers.push(deliver(agent, journal, sink, metrics));
     const check = createLatestCheck({
       ...agent,
       log: log.verifier,
       journal,
       latest,
       failover,
+      // Until then, even an unreachable sink has nothing waiting.
+      onCurrent: declareSinkChecks(agent, workers),
       onContradiction,
     });
     stopLatestCheck = repeat(LATEST_MS, check);
-    sinks.push(...openSinks(agent, options, log, onContradiction));
-    for (const sink of sinks) workers.push(deliver(agent, journal, sink, metrics));
     logger.info(
       `publishing the snapshots of ${log.verifier.name} to ${[...sinks, ...servers].map(({ name }) => name).join(', ')}`,
     );
@@ -97,6 +100,17 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
       await Promise.all(workers.map((one) => one.close()));
       await Promise.all([...sinks, ...servers].map((one) => one.close()));
     },
+  };
+}
+
+/** Returns a function that reports the progress of every sink. */
+function declareSinkChecks({ readiness }: Agent, workers: readonly DeliveryWorker[]): () => void {
+  const sinks = workers.map(({ name, stats }) => ({ stats, check: readiness.declare(name, BACKLOG_MS) }));
+  return () => {
+    for (const { stats, check } of sinks) {
+      const { delivered, lost, waiting } = stats();
+      check.progress(delivered + lost, delivered + lost + waiting);
+    }
   };
 }
 

@@ -153,9 +153,28 @@ it("compares a peer's head with its own snapshots", async () => {
   await until('the fork', () => agent.health() === 'tampering');
 });
 
+it('names a sink that has received nothing, and stays reachable', async () => {
+  const stub = await serveStubLog(logOf(1), 0);
+  opened.push(stub.close);
+  const agent = await agentOf({ qedUrls: [stub.url], vkey: log });
+  await (await openJournal(agent.state, 100)).add([snapshotOf(logOf(1), 0)]);
+  opened.push((await startPublisher(agent, { endpoints: [stub.url], sinks: [], keep: 100 })).close);
+  await until('the log is checked', () => agent.readiness.unmet().length < 2);
+  expect(JSON.parse(await textAt(`http://${agent.metricsAddr}/healthcheck`))).toEqual({
+    status: 'degraded',
+    unmet: [{ check: `sink ${stub.url}`, state: 'missing', passedSecondsAgo: null }],
+  });
+  agent.readiness.declare('replay', 1_000).pass(90_000);
+  const { out } = await runCommand(addAgent, ['agent', 'status', '--agent-endpoint', agent.metricsAddr]);
+  expect(out).toContain(`missing   sink ${stub.url}: has not succeeded yet`);
+  expect(out).toMatch(/overdue +replay: last succeeded \d+ s ago/);
+  expect((await fetch(`http://${agent.metricsAddr}/readyz`)).status).toBe(200);
+});
+
 it('is degraded once a write to its state has failed', () =>
   withTempDir(async (directory) => {
     const agent = await agentOf({ statePath: directory, vkey: log });
+    agent.readiness.declare('log', Infinity).pass();
     const health = async () => (await fetch(`http://${agent.metricsAddr}/healthcheck`)).status;
     expect(await health()).toBe(200);
     await agent.state.close();
@@ -184,6 +203,8 @@ async function listener(directory: string): Promise<void> {
   expect([await health(unknowing), await exitCode(unknowing)]).toEqual([503, 2]);
 
   const first = await agentOf({ statePath: directory, vkey: log });
+  expect([await health(first), await exitCode(first)]).toEqual([503, 2]);
+  first.readiness.declare('log', Infinity).pass();
   expect([await health(first), await exitCode(first)]).toEqual([200, 0]);
   first.alert({ kind: 'outage', subject: 'log', message: 'no response' });
   expect([await health(first), await exitCode(first)]).toEqual([503, 2]);
@@ -199,6 +220,7 @@ async function listener(directory: string): Promise<void> {
   expect(others).toEqual([]);
   mkdirSync(join(evidence, 'acknowledged'));
   renameSync(join(evidence, file!), join(evidence, 'acknowledged', file!));
+  second.readiness.declare('log', Infinity).pass();
   expect([await health(second), await exitCode(second)]).toEqual([200, 0]);
 
   // The same evidence stays acknowledged. Other evidence is a new case.

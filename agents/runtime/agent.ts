@@ -30,6 +30,7 @@ import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
+import { trackReadiness, type Readiness } from './readiness.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
@@ -83,6 +84,7 @@ export interface Agent {
   readonly gossipAddr: string;
   readonly alert: (input: AlertInput) => void;
   readonly conditions: Conditions;
+  readonly readiness: Readiness;
   /**
    * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and theirs
    * go to `receiveHead`. A peer's head is signed, but the log may not have published it.
@@ -191,15 +193,17 @@ async function composeAgent(
   const members = joinMembers({ options, gossip, source, trustResolver, conditions, urlListeners });
   closeLater(members.close);
   let roleStatus: () => Readonly<Record<string, unknown>> = () => ({});
+  const readiness = trackReadiness(() => performance.now());
   function health(): Health {
     if (evidence.tampering().length > 0) return 'tampering';
     const isChecking =
-      trustResolver.log !== undefined && !DEGRADED_KINDS.some((kind) => alerts.stats().open[kind] > 0);
+      readiness.unmet().length === 0 && !DEGRADED_KINDS.some((kind) => alerts.stats().open[kind] > 0);
     return isChecking ? 'ready' : 'degraded';
   }
   const status = (): unknown => ({
     ...statusOf({ options, identity, trustResolver, gossip, members, alerts, source }),
     health: health(),
+    unmet: readiness.unmet(),
     tampering: evidence.tampering(),
     ...roleStatus(),
   });
@@ -210,7 +214,7 @@ async function composeAgent(
       logger,
     },
     registry,
-    { status, health },
+    { status, health, unmet: readiness.unmet },
   );
   closeLater(() => app.close());
   const metricsAddr = formatAddress(await listen(app, options.metrics));
@@ -236,6 +240,7 @@ async function composeAgent(
       alerts.raise(alert);
     },
     conditions,
+    readiness,
     listen(log, receive, receiveHead, heads) {
       const snapshots = joinSnapshots(gossip, {
         trust: { log: log.verifier },

@@ -1,19 +1,26 @@
 // Serves metrics, health and status for stores and agents on a separate port.
 //
 // /healthcheck returns 200 if healthy, 409 if tampering is proven, and 503 if a check failed or
-// could not run.
+// has not succeeded recently.
 import { type Registry } from 'prom-client';
 import { createApp, sendJson, type App, type AppOptions } from '../../src/http/create-server.ts';
 import { livenessRoute } from '../../src/http/liveness.ts';
+import { type Readiness } from './readiness.ts';
 
 export type Health = 'ready' | 'tampering' | 'degraded';
 
 const statusOfHealth: Readonly<Record<Health, number>> = { ready: 200, tampering: 409, degraded: 503 };
 
+interface Reports {
+  readonly status?: () => unknown;
+  readonly health: () => Health;
+  readonly unmet?: Readiness['unmet'];
+}
+
 export async function buildMetricsServer(
   options: AppOptions,
   registry: Registry,
-  { status, health }: { readonly status?: () => unknown; readonly health: () => Health },
+  { status, health, unmet }: Reports,
 ): Promise<App> {
   const app = await createApp(options);
   const config = { scope: 'anyone' } as const;
@@ -22,11 +29,15 @@ export async function buildMetricsServer(
     return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
   });
   livenessRoute(app);
-  // Findings do not affect readiness: an agent that has evidence must stay reachable.
+  // Independent of health: an agent that has evidence must stay reachable, and so must a witness,
+  // which a node may need in order to start.
   app.get('/readyz', { config }, (_request, reply) => sendJson(reply, JSON.stringify({ status: 'ready' })));
   app.get('/healthcheck', { config }, (_request, reply) => {
     const current = health();
-    return sendJson(reply.code(statusOfHealth[current]), JSON.stringify({ status: current }));
+    return sendJson(
+      reply.code(statusOfHealth[current]),
+      JSON.stringify({ status: current, unmet: unmet?.() }),
+    );
   });
   if (status) app.get('/status', { config }, (_request, reply) => sendJson(reply, JSON.stringify(status())));
   return app;

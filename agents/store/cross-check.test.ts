@@ -2,6 +2,7 @@
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
+import { trackReadiness, type Readiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { watchStore, type StoreWatch } from './cross-check.ts';
 import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
@@ -33,7 +34,7 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((one) => one.close()));
 });
 
-function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
+function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch; readiness: Readiness } {
   const at: World = {
     holds,
     fails: undefined,
@@ -49,7 +50,9 @@ function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
     if (!at.alerts.some(({ kind, subject }) => kind === alert.kind && subject === alert.subject))
       at.alerts.push(alert);
   };
+  const readiness = trackReadiness(now);
   const watch = watchStore({
+    readiness,
     url: 'http://store',
     store: {
       published(from, limit) {
@@ -73,7 +76,7 @@ function start(holds: SignedSnapshot[]): { at: World; watch: StoreWatch } {
     timing: { everyMs: 2 },
   });
   open.push(watch);
-  return { at, watch };
+  return { at, watch, readiness };
 }
 
 const turnsOn = async (at: World): Promise<void> => {
@@ -244,4 +247,14 @@ it.each([
   const before = at.turns;
   await until('a relisting', () => at.turns > before + 14);
   expect(at.alerts.map(({ code }) => code)).toEqual(codes);
+});
+
+it('does not count a poll that read nothing for lack of room as a success', async () => {
+  const { at, readiness } = start(range(0, 2));
+  await turnsOn(at);
+  expect(readiness.unmet()).toEqual([]);
+  at.hasRoom = false;
+  at.skewMs += 61_000;
+  await turnsOn(at);
+  expect(readiness.unmet()).toMatchObject([{ check: 'store http://store', state: 'overdue' }]);
 });

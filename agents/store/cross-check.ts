@@ -12,6 +12,7 @@ import { concat, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
+import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 
@@ -26,6 +27,7 @@ const storeTiming: StoreTiming = { everyMs: 2_000, graceMs: 30_000, outageMs: 30
 
 export interface StoreWatchOptions extends WatchContext {
   readonly url: string;
+  readonly readiness: Readiness;
   readonly store: Pick<SnapshotSource, 'published'>;
   /** Snapshots that the store must have, including those that an earlier run has seen. */
   readonly journal?: Pick<Journal, 'from' | 'head'>;
@@ -75,6 +77,10 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   const { url, store, journal, log, primitives, conditions, now } = options;
   const timing = { ...storeTiming, ...options.timing };
   const subject = `store ${url}`;
+  const check = options.readiness.declare(
+    subject,
+    timing.everyMs + Math.max(timing.outageMs, POLL_OVERDUE_MS),
+  );
   const gossiped = new Recent<State & { readonly at: number }>(KNOWN_MAX);
   /** Expected snapshots that the store has skipped. Separate, so that a backfill evicts none. */
   const skipped = new Recent<State & { readonly at: number }>(KNOWN_MAX);
@@ -237,13 +243,15 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
   if (journal?.head) expect(journal.head);
   const close = repeat(timing.everyMs, async (signal) => {
     try {
-      if (await readNew(signal)) {
+      const isRead = await readNew(signal);
+      if (isRead) {
         await compareGossiped();
         // Counted only on success, so that a failing request is repeated and raises the outage.
         if (polls % RELIST_POLLS === RELIST_POLLS - 1) await relistRange();
         polls += 1;
       }
       await options.afterPoll?.();
+      if (isRead) check.pass();
       conditions.set('outage', subject);
     } catch (error) {
       if (signal.aborted) return;

@@ -81,12 +81,19 @@ function describe(url: string, status: unknown): string {
     ),
     ['peers', String(itemsOf(entriesOf(fields.get('gossip')).get('peers')).length)],
     ['health', textOf(fields.get('health'))],
+    ...itemsOf(fields.get('unmet')).map(unmetRow),
     ...itemsOf(fields.get('tampering')).map((file): [string, string] => ['evidence', textOf(file)]),
     ['alerts', flat(entriesOf(fields.get('alerts')).get('raised'))],
     ...itemsOf(fields.get('wrong')).map((what): [string, string] => ['wrong', textOf(what)]),
     ...itemsOf(fields.get('sinks')).map((sink): [string, string] => ['sink', flat(sink)]),
   ];
   return [head, ...rows.map(([name, text]) => `  ${name.padEnd(10)}${text}`)].join('\n');
+}
+
+function unmetRow(unmet: unknown): [string, string] {
+  const seconds = fieldOf(unmet, 'passedSecondsAgo');
+  const when = typeof seconds === 'number' ? `last succeeded ${seconds} s ago` : 'has not succeeded yet';
+  return [textOf(fieldOf(unmet, 'state')), `${textOf(fieldOf(unmet, 'check'))}: ${when}`];
 }
 
 /** Formats `heardSecondsAgo: 6` as `heard seconds ago 6`, omitting null values. */

@@ -18,6 +18,7 @@ const METRICS: Readonly<Record<string, number>> = {
 const alertsResponse = z.array(
   z.looseObject({ alert: z.looseObject({ agent: z.looseObject({ role: z.string() }) }) }),
 );
+const healthResponse = z.object({ unmet: z.array(z.object({ check: z.string() })) });
 
 const metricsOf = ({ name, urlOf }: RunningWorkload): string => urlOf(METRICS[name] ?? 8600);
 
@@ -39,7 +40,16 @@ it('runs the Compose deployment end to end', () =>
       env: { QED_API_KEY: KEY },
     });
     const [gatewayUrl] = await gateway.waitForOutput(/^qed .* at (http:\S+)/m);
-    for (const one of parts) await until(`${one.name} is healthy`, () => isHealthy(metricsOf(one)));
+    const monitor = others.find(({ name }) => name === 'monitor')!;
+    for (const one of parts.filter((part) => part !== monitor))
+      await until(`${one.name} is healthy`, () => isHealthy(metricsOf(one)));
+    await until('the monitor lacks only the two nodes that were not started', async () => {
+      const response = await fetch(`${metricsOf(monitor)}/healthcheck`).catch(() => undefined);
+      const unmet = response ? healthResponse.parse(await response.json()).unmet : [];
+      return (
+        unmet.length === 2 && unmet.every(({ check }) => check.startsWith('node ') && check !== `node ${api}`)
+      );
+    });
 
     const body = '{"event":"alice pays bob 10"}';
     const headers = { 'api-key': KEY, 'content-type': 'application/json' };

@@ -19,7 +19,7 @@ export function logOf(count: number, seed = 1): SignedLog {
   return signedLog(Array.from({ length: count }, () => [random.bytes(32)]));
 }
 
-export async function serveStubLog(log: SignedLog): Promise<StubLog> {
+export async function serveStubLog(log: SignedLog, latest?: number): Promise<StubLog> {
   const published = log.snapshots.map(({ version }) => version);
   const lines = new Map<number, string>();
   const vkey = formatVkey(log.trust.log);
@@ -42,6 +42,7 @@ export async function serveStubLog(log: SignedLog): Promise<StubLog> {
     if (url.pathname === '/info')
       response.end(JSON.stringify({ vkey, gossipAddr: null, version: published.at(-1) ?? null }));
     else if (url.pathname === '/snapshots') list(url, response);
+    else if (url.pathname === '/snapshots/latest' && latest !== undefined) response.end(line(latest));
     else response.writeHead(404).end('{}');
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

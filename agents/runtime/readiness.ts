@@ -1,0 +1,68 @@
+// An agent is ready only while each of its checks has recently succeeded. Roles report successes,
+// not failures, so a loop that hangs, throws or never starts cannot leave the agent ready.
+//
+// Nothing is persisted: after a restart, every check must succeed again.
+
+/** Time by which a poll may be late. Slow responses can delay it without any request failing. */
+export const POLL_OVERDUE_MS = 60_000;
+
+export interface Check {
+  /** Records a success that is `ageMs` old. */
+  readonly pass: (ageMs?: number) => void;
+  /**
+   * For work that follows a growing log, and so may never be complete. Succeeds once `done` reaches
+   * an earlier `total`, as of the time of that total. Returns true on success.
+   */
+  readonly progress: (done: number, total: number) => boolean;
+}
+
+export interface UnmetCheck {
+  readonly check: string;
+  readonly state: 'missing' | 'overdue';
+  readonly passedSecondsAgo: number | null;
+}
+
+export interface Readiness {
+  /** A role must declare all its checks before it reports the first success. */
+  readonly declare: (name: string, maxAgeMs: number) => Check;
+  readonly unmet: () => readonly UnmetCheck[];
+}
+
+export function trackReadiness(now: () => number): Readiness {
+  const checks: { readonly name: string; readonly maxAgeMs: number; passedAt: number }[] = [];
+
+  function declare(name: string, maxAgeMs: number): Check {
+    const check = { name, maxAgeMs, passedAt: -Infinity };
+    checks.push(check);
+    let goal: { readonly total: number; readonly at: number } | undefined;
+    return {
+      pass(ageMs = 0) {
+        check.passedAt = Math.max(check.passedAt, now() - Math.max(0, ageMs));
+      },
+      progress(done, total) {
+        const current = { total, at: now() };
+        goal ??= current;
+        if (done < goal.total) return false;
+        check.passedAt = done >= total ? current.at : goal.at;
+        goal = current;
+        return true;
+      },
+    };
+  }
+
+  function unmet(): readonly UnmetCheck[] {
+    if (checks.length === 0) return [missing('startup')];
+    return checks.flatMap(({ name, maxAgeMs, passedAt }): readonly UnmetCheck[] => {
+      if (passedAt === -Infinity) return [missing(name)];
+      const ageMs = now() - passedAt;
+      if (ageMs <= maxAgeMs) return [];
+      return [{ check: name, state: 'overdue', passedSecondsAgo: Math.round(ageMs / 1000) }];
+    });
+  }
+
+  return { declare, unmet };
+}
+
+function missing(check: string): UnmetCheck {
+  return { check, state: 'missing', passedSecondsAgo: null };
+}
