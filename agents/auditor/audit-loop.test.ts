@@ -15,7 +15,7 @@ import { trackReadiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { startAudit, type Audit } from './audit-loop.ts';
-import { openFullCoverage, type Coverage } from './full-coverage.ts';
+import { openCoverage, type Coverage } from './coverage.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { startProbes, type Probes } from './membership-probes.ts';
@@ -189,7 +189,7 @@ async function start(
   const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
   const parts = { ...watch, client, prove, state, below, onSigned };
   const limiter = createRateLimiter({ widthMax: 4, slowMs: 1_000, now, sleep: () => Promise.resolve() });
-  const coverage = openFullCoverage({
+  const coverage = openCoverage({
     ...parts,
     files: { ...filesOfLog(log), get: (name) => filesOfLog(at.log).get(name) },
     readers: readersOf(() => at.log),

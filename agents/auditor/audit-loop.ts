@@ -23,7 +23,7 @@ import { idOf, openUnsettled } from '../runtime/snapshots/unsettled.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type Coverage } from './full-coverage.ts';
+import { type Coverage } from './coverage.ts';
 
 /** Where a snapshot came from. */
 export type SnapshotOrigin = 'gossip' | 'log' | 'store';

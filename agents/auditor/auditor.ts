@@ -19,7 +19,7 @@ import { startAudit, type Audit, type SnapshotOrigin } from './audit-loop.ts';
 import { createBootstrap } from '../../src/archive/bootstrap.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { watchBackdating } from './backdating.ts';
-import { openFullCoverage, type Coverage } from './full-coverage.ts';
+import { openCoverage, type Coverage } from './coverage.ts';
 import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
 import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
 import { startProbes, type Probes } from './membership-probes.ts';
@@ -181,7 +181,7 @@ async function start(
     sleep: (ms) => sleep(ms, signal),
   });
   const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
-  const coverage = await openCoverage(agent, options, watch, { client, limiter, signal, onSigned });
+  const coverage = await openAgentCoverage(agent, options, watch, { client, limiter, signal, onSigned });
   const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
   const prove = createConsistencyCheck(log, client, primitives);
   const audit = startAudit({ ...watch, client, prove, coverage, state, readiness, onCompared, onFatal });
@@ -249,7 +249,7 @@ interface FetchContext {
   readonly onSigned: (signed: SignedSnapshot) => void;
 }
 
-async function openCoverage(
+async function openAgentCoverage(
   agent: Agent,
   { statePath, memory, bootstrapFrom, publicOnly, skipsPayloads }: AuditorOptions,
   watch: WatchContext,
@@ -275,7 +275,7 @@ async function openCoverage(
           `cannot read entries from ${bootstrapFrom.name}; falling back to the log`,
         ),
       );
-    return openFullCoverage({
+    return openCoverage({
       ...watch,
       client,
       prove,

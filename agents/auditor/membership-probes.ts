@@ -8,7 +8,7 @@ import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Audit } from './audit-loop.ts';
-import { type Coverage, type Picked } from './full-coverage.ts';
+import { type Coverage, type Picked } from './coverage.ts';
 
 export type ProbeKind = 'presence' | 'absence';
 export type ProbeOutcome = 'verified' | 'refused';

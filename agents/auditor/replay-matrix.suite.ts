@@ -20,7 +20,7 @@ import { batchOf, type SignedLog, NATIVE, signedLog } from '../../testutils/fixt
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
-import { openFullCoverage, type FullOptions } from './full-coverage.ts';
+import { openCoverage, type CoverageOptions } from './coverage.ts';
 import { type AuditOptions, audit } from './one-shot/audit.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { TABLES } from '../../src/features/tables.ts';
@@ -88,11 +88,11 @@ export const auditOf = ({ log, files, readers }: Forged, options: Partial<AuditO
 export async function openAgent(
   { log, signed, served, files, readers }: Forged,
   scope: AuditScope = {},
-  saved: Partial<Pick<FullOptions, 'replica' | 'state' | 'statePath'>> = {},
+  saved: Partial<Pick<CoverageOptions, 'replica' | 'state' | 'statePath'>> = {},
 ) {
   const alerts: AlertInput[] = [];
   const raise = (alert: AlertInput): void => void alerts.push(alert);
-  const coverage = openFullCoverage({
+  const coverage = openCoverage({
     log,
     raise,
     signal,

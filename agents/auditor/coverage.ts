@@ -23,7 +23,7 @@ import { replay } from '../../src/replay/replay.ts';
 import { implicatesLog, type Rule, type Violation } from '../../src/replay/public-rules.ts';
 import { createPrivateData, isAccessDenied, READ_KEY_HINT, type PrivateDataOptions } from './private-data.ts';
 
-export interface FullOptions extends Omit<WatchContext, 'now'>, PrivateDataOptions {
+export interface CoverageOptions extends Omit<WatchContext, 'now'>, PrivateDataOptions {
   readonly client: LogClient;
   readonly limiter: RateLimiter;
   readonly prove: ConsistencyCheck;
@@ -67,9 +67,9 @@ export interface Picked {
   readonly version: number;
 }
 
-export type Coverage = ReturnType<typeof openFullCoverage>;
+export type Coverage = ReturnType<typeof openCoverage>;
 
-export function openFullCoverage(options: FullOptions) {
+export function openCoverage(options: CoverageOptions) {
   const { log, client, limiter, prove, replica, state, primitives, raise, conditions } = options;
   const trust = { log };
   const privateData = createPrivateData(options);
