@@ -49,10 +49,6 @@ export function checkPath(path: string): void {
   assert(PATH.test(path), `invalid archive path ${JSON.stringify(path)}`);
 }
 
-export function isPath(path: string): boolean {
-  return PATH.test(path);
-}
-
 const REPLACE = 'Replace the file from an intact copy, or archive to a new location.';
 
 export function corruptFile({ name }: Files, path: string, reason: string): QedError {
