@@ -44,7 +44,7 @@ export function fuzzVerifier(seed: number, inputs: number): FuzzCounts {
   return counts;
 }
 
-const INCOMPLETE = ['cosignatures-missing', 'header-missing', 'tenant-key-missing'];
+const INCOMPLETE = ['cosignatures-missing', 'header-missing', 'tenant-key-missing', 'result-incomplete'];
 
 function outcome({ run, kinds }: Target, random: Random, where: string): string {
   try {

@@ -1,8 +1,8 @@
 // A short fuzz run. Run the long one with `npm run chaos fuzz`.
 import { fuzzVerifier } from './run.ts';
 
-const inputs = 2_000;
-/** Fixed, because so few inputs do not reach every outcome under every seed. */
+const inputs = 10_000;
+/** Fixed, because a short run may not reach every outcome under every seed. */
 const seed = 1;
 
 it(`${inputs} mutated and random inputs yield a correct result or a typed error`, () => {

@@ -2,6 +2,7 @@
 // with no alerts. After the nodes are killed, Prometheus must fire an alert, and the store must
 // receive alerts from the auditor and monitor.
 import { z } from 'zod';
+import { createClient } from '../../../src/client/client.ts';
 import {
   readCompose,
   readPods,
@@ -45,6 +46,10 @@ function execute(name: string, deployed: readonly Workload[], report: (line: str
       );
       return new URL(part!.urlOf(Number(port))).host;
     }
+    const nodes = parts.filter(({ name: part }) => roleOf(part) === undefined);
+    // Agents become healthy by verifying a snapshot, and an empty log has none.
+    const endpoints = nodes.map(({ urlOf }) => urlOf(8800));
+    await createClient({ endpoints, apiKey: KEY, trust: 'none', deadlineMs: LIMIT_MS }).add('first');
     for (const { name: part, urlOf } of parts) {
       const role = roleOf(part);
       const url = `${urlOf(role === undefined ? 8600 : METRICS[role])}/healthcheck`;
@@ -55,7 +60,6 @@ function execute(name: string, deployed: readonly Workload[], report: (line: str
         );
       await until(`${part} is healthy`, isHealthy, LIMIT_MS);
     }
-    const nodes = parts.filter(({ name: part }) => roleOf(part) === undefined);
     const prometheus =
       findProgram('prometheus') === undefined ? undefined : await startPrometheus(directory, resolveTarget);
     try {
