@@ -52,6 +52,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'consistency-mismatch': 'The later snapshot does not extend the earlier one.',
   'head-rollback':
     'The log returned an older state than one verified earlier. If it was recreated on purpose, delete the stored head. A node also reports this when its own data is older than a signed checkpoint.',
+  'history-lost':
+    'The log signed versions that, according to the trust file, a recovery has lost. Append those events again.',
   'head-stale': "The latest state of the log exceeds the caller's maximum age, or is dated in the future.",
   'entry-backdated': 'An entry is dated over five minutes before a time at which the log did not contain it.',
   'log-invalid': 'The log signed entries that violate a rule for labels or system events.',
@@ -72,6 +74,10 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The proofs cover only part of the request. Narrow it, or set `allowIncomplete` and read the verdict.',
   'vkey-unknown':
     'No vkey is configured, or it does not match the stored head, policy or archive. Pass the right one with --vkey, or `trust` in the SDK.',
+  'trust-outdated':
+    'The log has another origin than expected. Check the endpoint, or get the new trust file from the operator.',
+  'key-revoked':
+    'The proof is signed by a revoked key. Link it to the current log with qed client verify --refresh.',
   unreachable: 'No endpoint responded in time. Check the endpoints and the network.',
   'server-failed':
     'The server reported a failure or sent an invalid response. Check its logs and any proxies.',

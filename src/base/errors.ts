@@ -63,6 +63,7 @@ const rows = {
   'receipt-mismatch': { kind: 'verification', status: 422 },
   'consistency-mismatch': { kind: 'verification', status: 422 },
   'head-rollback': { kind: 'verification', status: 422 },
+  'history-lost': { kind: 'verification', status: 422 },
   'head-stale': { kind: 'verification', status: 422 },
   'entry-backdated': { kind: 'verification', status: 422 },
   'log-invalid': { kind: 'verification', status: 422 },
@@ -79,6 +80,8 @@ const rows = {
   'erasure-time': { kind: 'unavailable', status: 503 },
   'result-incomplete': { kind: 'unavailable', status: 503 },
   'vkey-unknown': { kind: 'caller', status: 400 },
+  'trust-outdated': { kind: 'caller', status: 409 },
+  'key-revoked': { kind: 'caller', status: 409 },
   unreachable: { kind: 'unavailable', status: 503 },
   'server-failed': { kind: 'unavailable', status: 502 },
 

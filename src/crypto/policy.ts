@@ -45,7 +45,10 @@ const POLICY_CHARS_MAX = 256 * 1024;
 const KEYS_MAX = 100;
 const GROUPS_MAX = 100;
 
-export function parsePolicy(text: string): Policy {
+/** Parsers for the lines of a format that extends policies, by keyword. */
+type Extensions = Readonly<Record<string, (words: readonly string[]) => void>>;
+
+export function parsePolicy(text: string, extensions: Extensions = {}): Policy {
   if (text.length > POLICY_CHARS_MAX) throw malformed(`it has more than ${POLICY_CHARS_MAX} characters`);
   // Tab and newline are the only control characters. A string with a lone surrogate is not text.
   // eslint-disable-next-line no-control-regex -- the expression looks for control characters
@@ -63,7 +66,8 @@ export function parsePolicy(text: string): Policy {
     const [keyword, ...words] = line.split(/[ \t]+/).filter((word) => word !== '');
     if (keyword === undefined || keyword.startsWith('#')) continue;
     try {
-      parser.parseLine(keyword, words);
+      if (Object.hasOwn(extensions, keyword)) extensions[keyword]!(words);
+      else parser.parseLine(keyword, words);
     } catch (error) {
       if (!(error instanceof QedError)) throw error;
       throw malformed(`line ${at + 1}: ${error.message}`, error.hint);

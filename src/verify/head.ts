@@ -1,0 +1,99 @@
+// Opens signed checkpoints under a trust file. This is the only place that selects a log key.
+import { QedError } from '../base/errors.ts';
+import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
+import { portableVerify, type Verify } from '../crypto/ed25519.ts';
+import { equalBytes } from '../crypto/encoding.ts';
+import { parseNote } from '../crypto/note.ts';
+import { type Verifier } from '../crypto/vkey.ts';
+import { keysOf, type PastKey, type TreeHead, type TrustRoot } from './trust.ts';
+
+declare const opened: unique symbol;
+
+/** A checkpoint that a listed key has signed. Cosignatures are checked separately. */
+export interface Head extends Checkpoint {
+  readonly [opened]: true;
+  readonly note: string;
+  readonly key: Verifier;
+}
+
+/**
+ * - `live`: a response of the log. It needs the `log` or `next` key.
+ * - `saved`: part of a saved proof. An unrevoked `past` key also counts, up to its size.
+ * - `stored`: any listed key counts, because the caller compares the head with a live one.
+ */
+export type HeadUse = 'live' | 'saved' | 'stored';
+
+export function openHead(
+  trust: TrustRoot,
+  note: string,
+  use: HeadUse,
+  verify: Verify = portableVerify,
+): Head {
+  // The unverified origin only selects the key.
+  const { origin } = parseCheckpoint(parseNote(note).text);
+  const key = keysOf(trust).find(({ name }) => name === origin);
+  if (!key) throw unlistedOrigin(trust, origin);
+  const head = { ...openCheckpoint(note, key, verify), note, key } as Head;
+  const past = pastOf(trust, head);
+  if (!past || use === 'stored') return head;
+  if (use === 'live') throw replacedOrigin(origin, trust.log.name);
+  if (head.size > past.size) throw historyLost(head, past);
+  if (head.size === past.size && !equalBytes(head.root, past.root))
+    throw new QedError('consistency-mismatch', `the checkpoint contradicts the past line of ${origin}`);
+  if (past.isRevoked)
+    throw new QedError('key-revoked', `cannot verify offline: the key of ${origin} is revoked`, {
+      hint: 'Link the proof to the current log with qed client verify --refresh.',
+    });
+  return head;
+}
+
+export function pastOf({ past }: TrustRoot, { origin }: Pick<Checkpoint, 'origin'>): PastKey | undefined {
+  return past.find(({ verifier }) => verifier.name === origin);
+}
+
+/** A tree that the live tree must extend, and the error if it does not. */
+export interface RequiredPrefix extends TreeHead {
+  readonly code: 'consistency-mismatch' | 'trust-outdated';
+}
+
+export interface Continuity {
+  readonly prefixes: readonly RequiredPrefix[];
+  /** The stored head is beyond this cut. Set it aside, report that once, and rewind cursors. */
+  readonly lostAfter: PastKey | undefined;
+}
+
+/** What must be proven before `live` replaces `stored`. */
+export function continuity(trust: TrustRoot, stored: Head | undefined, live: Head): Continuity {
+  const standby = trust.next?.name;
+  if (stored && stored.origin === standby && live.origin !== standby)
+    throw replacedOrigin(live.origin, standby);
+  const past = stored && pastOf(trust, stored);
+  const lostAfter = past && stored.size > past.size ? past : undefined;
+  // The file does not say where the standby key took over, so a mismatch may be a declared loss.
+  const code =
+    live.origin === standby && stored?.origin !== standby ? 'trust-outdated' : 'consistency-mismatch';
+  const prefixes = [trust.past[0], lostAfter ? undefined : stored].flatMap((tree): RequiredPrefix[] =>
+    tree && tree.size > 0 ? [{ size: tree.size, root: tree.root, code }] : [],
+  );
+  return { prefixes, lostAfter };
+}
+
+export function historyLost({ origin, size }: Checkpoint, cut: TreeHead): QedError {
+  return new QedError(
+    'history-lost',
+    `versions ${cut.size} to ${size - 1} of ${origin} were lost in a recovery`,
+    { hint: 'Keep the signed checkpoint as evidence, and append the lost events again.' },
+  );
+}
+
+export function unlistedOrigin({ log }: TrustRoot, origin: string): QedError {
+  return new QedError('trust-outdated', `the origin ${origin} is not trusted: expected ${log.name}`, {
+    hint: 'Check that this is the right log. If it has changed its key, get the new trust file from its operator.',
+  });
+}
+
+function replacedOrigin(origin: string, current: string): QedError {
+  return new QedError('trust-outdated', `the response is from ${origin}, which ${current} has replaced`, {
+    hint: `Use a node or archive of ${current}.`,
+  });
+}

@@ -1,0 +1,106 @@
+// The trust file: a C2SP policy with two more keywords. A bare vkey is also a trust file.
+//
+//   log  <vkey> [<url>]                   the current key, exactly once
+//   next <vkey>                           an optional standby key
+//   past <vkey> <size> <root> [revoked]   an earlier key and the tree that it left, newest first
+//
+// The file travels out of band. Verifiers never write it, and never learn a key from the log.
+import { QedError } from '../base/errors.ts';
+import { decodeBase64, decodeDecimal, encodeBase64, equalBytes } from '../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../crypto/hash.ts';
+import { parsePolicy, type Policy } from '../crypto/policy.ts';
+import { formatVkey, LOG_KEY, parseVkey, type Verifier } from '../crypto/vkey.ts';
+
+export interface TreeHead {
+  readonly size: number;
+  readonly root: Uint8Array;
+}
+
+export interface PastKey extends TreeHead {
+  readonly verifier: Verifier;
+  readonly isRevoked: boolean;
+}
+
+export interface TrustRoot {
+  readonly log: Verifier;
+  readonly next: Verifier | undefined;
+  readonly past: readonly PastKey[];
+  /** Undefined if no witness is listed. */
+  readonly policy: Policy | undefined;
+}
+
+/** Trusts a single key. */
+export function trustKey(log: Verifier, policy?: Policy): TrustRoot {
+  return checked({ log, next: undefined, past: [], policy });
+}
+
+export function parseTrust(text: string): TrustRoot {
+  if (!/\s/.test(text.trim())) return trustKey(parseVkey(text.trim()));
+  const next: Verifier[] = [];
+  const past: PastKey[] = [];
+  const { logs, ...policy } = parsePolicy(text, {
+    next([vkey, ...more]) {
+      if (vkey === undefined || more.length > 0) throw new QedError('option-malformed', 'expected one vkey');
+      next.push(parseVkey(vkey));
+    },
+    past: (words) => void past.push(parsePast(words)),
+  });
+  if (logs.length !== 1) throw malformed('it needs exactly one log line');
+  if (next.length > 1) throw malformed('it has more than one next line');
+  return checked({
+    log: logs[0]!.verifier,
+    next: next[0],
+    past,
+    policy: policy.witnesses.length > 0 ? { ...policy, logs: [] } : undefined,
+  });
+}
+
+function parsePast([vkey = '', decimal = '', base64 = '', ...flags]: readonly string[]): PastKey {
+  const [size, root] = [decodeDecimal(decimal), decodeBase64(base64)];
+  const isRevoked = flags.join(' ') === 'revoked';
+  if (size === undefined || root?.length !== DIGEST_BYTES || (flags.length > 0 && !isRevoked))
+    throw new QedError('option-malformed', 'expected a vkey, a size, a base64 root and optionally "revoked"');
+  return Object.freeze({ verifier: parseVkey(vkey), size, root, isRevoked });
+}
+
+/** All listed keys, newest first. */
+export function keysOf({ log, next, past }: TrustRoot): readonly Verifier[] {
+  return [...(next ? [next] : []), log, ...past.map(({ verifier }) => verifier)];
+}
+
+function checked(trust: TrustRoot): TrustRoot {
+  const { next, past, policy } = trust;
+  const keys = keysOf(trust);
+  for (const [at, { name, type, publicKey }] of keys.entries()) {
+    if (type !== LOG_KEY) throw new QedError('key-malformed', `${name} is a cosigner key, not a log key`);
+    if (keys.slice(0, at).some((other) => other.name === name || equalBytes(other.publicKey, publicKey)))
+      throw malformed(`the origin or key of ${name} is listed twice`);
+  }
+  if (past.some(({ size }, at) => size < (past[at + 1]?.size ?? 0)))
+    throw malformed('past lines must be ordered by size, largest first');
+  // Witnesses would cosign two histories under two origins.
+  if (next && policy && policy.quorum.kind !== 'none') throw malformed('a next line requires "quorum none"');
+  return Object.freeze({ ...trust, past: Object.freeze(past) });
+}
+
+/**
+ * The trust file after the log has continued at `cut` under `key`. Witnesses, quorum and comments
+ * are kept. Throws if the key or its origin has been used before.
+ */
+export function continueTrust(text: string, key: Verifier, cut: TreeHead, isRevoked: boolean): string {
+  const { log, past } = parseTrust(text);
+  const pastLines = [{ ...cut, verifier: log, isRevoked }, ...past].map((line) => {
+    const { size, root } = line.size > cut.size ? cut : line;
+    return `past ${formatVkey(line.verifier)} ${size} ${encodeBase64(root)}${line.isRevoked ? ' revoked' : ''}\n`;
+  });
+  const rest = /\s/.test(text.trim())
+    ? text.replace(/^[ \t]*(?:log|next|past)[ \t].*\n/gm, '')
+    : 'quorum none\n';
+  const continued = `log ${formatVkey(key)}\n${pastLines.join('')}${rest}`;
+  parseTrust(continued);
+  return continued;
+}
+
+function malformed(reason: string): QedError {
+  return new QedError('option-malformed', `invalid trust file: ${reason}`);
+}
