@@ -63,9 +63,12 @@ export function checkNotRepeated(
   aliases: Readonly<Record<string, readonly string[]>>,
 ): void {
   const given = args.map((arg) => toDashed(/^--?([\w-]+)(?:=|$)/.exec(arg)?.[1] ?? ''));
+  const variables = variableNames();
   for (const name of names) {
     const spellings = [name, ...(aliases[name] ?? [])].map(toDashed);
-    if (Array.isArray(flags[name]) || given.filter((one) => spellings.includes(one)).length > 1)
+    // yargs would silently choose between QED_TRUST and QED_VKEY.
+    const counts = [given, variables].map((all) => all.filter((one) => spellings.includes(one)).length);
+    if (Array.isArray(flags[name]) || counts.some((count) => count > 1))
       throw usage(`--${name} is given more than once`);
   }
 }
@@ -105,10 +108,14 @@ export function checkNotEmpty(flags: Readonly<Record<string, unknown>>, names: r
 }
 
 function foreignVariables(table: Record<string, Options>): string[] {
+  const own = Object.entries(table).flatMap(([name, { alias = [] }]) => [name].concat(alias));
+  return variableNames().filter((name) => name !== 'config' && !own.includes(name));
+}
+
+function variableNames(): string[] {
   return Object.keys(process.env)
     .filter((variable) => variable.startsWith(PREFIX))
-    .map((variable) => variable.slice(PREFIX.length).toLowerCase().replaceAll('_', '-'))
-    .filter((name) => name !== 'config' && !Object.hasOwn(table, name));
+    .map((variable) => variable.slice(PREFIX.length).toLowerCase().replaceAll('_', '-'));
 }
 
 export function readSettings(path: string, table: Record<string, Options> = {}): Record<string, unknown> {

@@ -1,0 +1,28 @@
+// The --trust flag of every verifying command.
+import { reasonOf } from '../../src/base/errors.ts';
+import { parseTrust, type TrustRoot } from '../../src/verify/trust.ts';
+import { readText, usage } from './flags.ts';
+
+/** Declare it as `trust: trustOption`. */
+export const trustOption = {
+  alias: 'vkey',
+  type: 'string',
+  describe: "The log's trust file, .pub file or vkey",
+} as const;
+
+export const TRUST_HINT =
+  'Get the trust file or vkey, such as example.org/audit+1a2b3c4d+AbCd…, from the log operator and pass it with --trust.';
+
+export function readTrustText(given: string): string {
+  // File names may contain plus signs too; the vkey interpretation takes precedence.
+  return /^[^+\s]+\+[0-9a-f]{8}\+/.test(given) ? given : readText(given, '--trust', TRUST_HINT);
+}
+
+export function readTrust(given: string): TrustRoot {
+  const text = readTrustText(given);
+  try {
+    return parseTrust(text);
+  } catch (cause) {
+    throw usage(`--trust: ${reasonOf(cause)}`, { cause });
+  }
+}
