@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { WebSocket } from 'ws';
 import { programPath } from '../../testutils/e2e/harness/programs.ts';
 import { runTutorial } from '../../testutils/e2e/harness/tutorial.ts';
-import { until } from '../../testutils/fixtures/wait-until.ts';
+import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { parseTrace, type TraceEvent } from '../../src/consensus/trace/format.ts';
 import { verifyLoad } from './local/verify-load.ts';
 import { missingEtcd } from './local/etcd.ts';
@@ -23,17 +23,29 @@ const [, program = ''] = process.argv;
 beforeAll(() => void (process.argv[1] = programPath('qed')));
 afterAll(() => void (process.argv[1] = program));
 
+/** A busy machine can cause an election at any time. */
+const ANY_LEADER = { leaderId: expect.stringMatching(/^node[123]$/) as string };
+
 interface Status {
   readonly nodes: readonly { readonly role?: string }[];
+  readonly etcd: readonly { readonly isLeader: boolean }[];
+}
+
+function settledStatus(): Promise<Status> {
+  return found('one leader and two followers', async () => {
+    const { exitCode, out } = await cluster('status', '--json');
+    const status = JSON.parse(out) as Status;
+    const roles = status.nodes.map(({ role }) => role).sort();
+    return exitCode === 0 && roles.join() === 'follower,follower,leader' ? status : undefined;
+  });
 }
 
 it('starts, reports status, survives failover, ignores reused pids and cleans up', async () => {
   await ok('create');
-  expect(await ok('run')).toMatchObject({ leaderId: 'node1' });
+  expect(await ok('run')).toMatchObject(ANY_LEADER);
   const again = await cluster('run');
   expect(again).toMatchObject({ exitCode: 2, err: expect.stringContaining('already running') as string });
-  const status = (await ok('status')) as Status;
-  expect(status.nodes.map(({ role }) => role).sort()).toEqual(['follower', 'follower', 'leader']);
+  await settledStatus();
   expect((await cluster('status')).out.split('\n')[0]).toMatch(
     /^node +state +role +term +version +lag +round trips +pid/,
   );
@@ -46,10 +58,11 @@ it('starts, reports status, survives failover, ignores reused pids and cleans up
   expect(await ok('delay', 'remove')).toMatchObject({ delayMs: 0 });
   const failover = await cluster('failover', '--kill', '--rounds', '1');
   expect(failover).toMatchObject({ exitCode: 0 });
-  expect(failover.out).toMatch(/^round 1: killed the leader node1; node[23] leads after [\d.]+ s/);
+  const round = /^round 1: killed the leader (node\d); (?!\1)node\d leads after [\d.]+ s/;
+  expect(failover.out).toMatch(round);
   expect(failover.out).toContain('\n0 acknowledged events lost');
   await checkTheJudge();
-  await checkTraces();
+  await checkTraces(round.exec(failover.out)![1]!);
   await checkStrangers();
 
   const running = openCluster(directory);
@@ -79,8 +92,13 @@ async function checkSinks(): Promise<void> {
   const running = openCluster(directory);
   const socket = new WebSocket(`ws://127.0.0.1:${running.publisher.ports.ws}/?from=0`);
   const received = once(socket, 'message');
-  const headers = { 'api-key': running.apiKey, 'content-type': 'application/json' };
-  await fetch(`${urlOf(running.nodes[0]!)}/events`, { method: 'POST', headers, body: '{"event":"a"}' });
+  const headers = {
+    'api-key': running.apiKey,
+    'idempotency-key': 'first-event-of-the-test',
+    'content-type': 'application/json',
+  };
+  const request = { method: 'POST', headers, body: '{"event":"a"}' };
+  await until('the append', async () => (await fetch(`${urlOf(running.nodes[0]!)}/events`, request)).ok);
   const { checkpoint } = JSON.parse(String((await received)[0])) as { checkpoint: string };
   socket.close();
   expect(checkpoint).toContain(`— ${running.origin}/node`);
@@ -127,7 +145,7 @@ async function checkTheJudge(): Promise<void> {
 }
 
 /** The nodes have traced the failover. */
-async function checkTraces(): Promise<void> {
+async function checkTraces(killed: string): Promise<void> {
   const running = openCluster(directory);
   const live = liveTraceSource(running);
   expect(parseTrace(await live(undefined, '0')).head.nodes).toEqual(['node1', 'node2', 'node3']);
@@ -142,7 +160,7 @@ async function checkTraces(): Promise<void> {
   expect(leaders[0]).toBe('node1');
   expect(new Set(leaders).size).toBeGreaterThan(1);
   const isCrash = (event: TraceEvent): boolean =>
-    event.kind === 'life' && event.is === 'down' && event.node === 'node1';
+    event.kind === 'life' && event.is === 'down' && event.node === killed;
   expect(merged.events.some(isCrash)).toBe(true);
   expect(merged.events.some(({ kind }) => kind === 'add')).toBe(true);
 }
@@ -170,11 +188,8 @@ async function checkStrangers(): Promise<void> {
 
 itUnless(missingEtcd())('runs a log on etcd, with delays and a paused leader', async () => {
   await ok('create', '--engine', 'etcd');
-  expect(await ok('run')).toMatchObject({ leaderId: 'node1' });
-  const { nodes, etcd } = (await ok('status')) as Status & {
-    readonly etcd: readonly { isLeader: boolean }[];
-  };
-  expect(nodes.map(({ role }) => role).sort()).toEqual(['follower', 'follower', 'leader']);
+  expect(await ok('run')).toMatchObject(ANY_LEADER);
+  const { etcd } = await settledStatus();
   expect(etcd.map(({ isLeader }) => isLeader).sort()).toEqual([false, false, true]);
   expect((await cluster('status')).out).toMatch(/^etcd +state +role +pid/m);
   await ok('delay', 'add', '50ms');
