@@ -1,7 +1,7 @@
 // qed client export: writes a part of the log to a file, which `qed client verify` checks offline.
 import { closeSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { renameDurably, temporaryPath } from '../../src/base/atomic-file.ts';
-import { UNCHECKED } from '../../src/client/checks.ts';
+import { UNCHECKED } from '../../src/verify/checks.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';

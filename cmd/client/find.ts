@@ -1,5 +1,5 @@
 // qed client find: lists the events with a label and verifies completeness.
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
+import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions, payloadOptions } from './connect.ts';
 import { filterOptions, ORDERS, readFilter } from './label-flags.ts';

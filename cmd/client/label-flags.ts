@@ -1,7 +1,7 @@
 // The flags that select events by label.
 import { reasonOf } from '../../src/base/errors.ts';
-import { dateLabels, type DateRange } from '../../src/client/date-labels.ts';
-import { type Clause, type Clauses } from '../../src/client/query.ts';
+import { dateLabels, type DateRange } from '../../src/verify/queries/date-labels.ts';
+import { type Clause, type Clauses } from '../../src/verify/queries/label-run.ts';
 import { isRuleName } from '../../src/protocol/label-rules/rule.ts';
 import { usage } from '../cli/flags.ts';
 

@@ -1,6 +1,6 @@
 // qed client list: shows a part of the log, in order.
-import { UNCHECKED } from '../../src/client/checks.ts';
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
+import { UNCHECKED } from '../../src/verify/checks.ts';
+import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { connect, connectionOptions, readOptions, payloadOptions, tenantOptions } from './connect.ts';

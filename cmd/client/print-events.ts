@@ -1,6 +1,6 @@
 // How commands show events: a line for each, as text or as JSON.
 import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
+import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { lacksLabels } from '../../src/protocol/proofs/payloads.ts';
 import { KIND, kindName } from '../../src/protocol/entry-kinds.ts';
 

@@ -1,6 +1,6 @@
 // Prints results in the original QED's format, followed by the verdict.
 import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
-import { describeVerdict, type Checked, type ClientVerdict } from '../../src/client/checks.ts';
+import { describeVerdict, type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type ScopedVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 

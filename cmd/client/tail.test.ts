@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { httpRequest } from '../../src/base/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/index-node.ts';
-import { RULES_UNCHECKED } from '../../src/client/query.ts';
+import { RULES_UNCHECKED } from '../../src/verify/queries/label-run.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';

@@ -1,9 +1,9 @@
 // qed client tail: shows the latest events and, with -f, follows new ones.
 import { type InferredOptionTypes } from 'yargs';
-import { UNCHECKED, type Check, type ClientVerdict } from '../../src/client/checks.ts';
+import { UNCHECKED, type Check, type ClientVerdict } from '../../src/verify/checks.ts';
 import { type Client } from '../../src/client/client.ts';
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
-import { isRulesUnchecked, type Clauses } from '../../src/client/query.ts';
+import { type LoggedEvent } from '../../src/verify/logged-event.ts';
+import { isRulesUnchecked, type Clauses } from '../../src/verify/queries/label-run.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type RangeBound } from '../../src/client/list.ts';
 import { openCursor, type Cursor } from './feed/cursor.ts';

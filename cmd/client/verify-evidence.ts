@@ -8,7 +8,7 @@ import { verifyEvidence as checkEvidence } from '../../src/verify/evidence/verif
 import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../src/verify/evidence/evidence.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { declaredVkey } from '../../src/client/saved-proof.ts';
-import { evidenceVerdict } from '../../src/client/checks.ts';
+import { evidenceVerdict } from '../../src/verify/checks.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeJson } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';

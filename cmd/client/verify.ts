@@ -17,7 +17,7 @@ import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { printVerdict } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
-import { describeQuery } from '../../src/client/query.ts';
+import { describeQuery } from '../../src/verify/queries/label-run.ts';
 
 const options = {
   proof: {

@@ -12,7 +12,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
 import { counted, eventLine } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
-import { type ClientVerdict } from '../../src/client/checks.ts';
+import { type ClientVerdict } from '../../src/verify/checks.ts';
 import { DEFAULT_DIRECTORY } from '../cluster/local/layout.ts';
 import { findLocalNode } from '../cluster/local/processes.ts';
 

@@ -1,10 +1,10 @@
 // Erases the payloads of a label. The log is the only state, so another run erases what remains.
 import { errorTable, QedError } from '../../src/base/errors.ts';
 import { decideVerdict, type CheckResult, type ScopedVerdict, type Verdict } from '../../src/base/verdict.ts';
-import { type Check } from '../../src/client/checks.ts';
+import { type Check } from '../../src/verify/checks.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type FindOptions } from '../../src/client/find.ts';
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
+import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { type TenantOption } from '../../src/client/session.ts';
 import { kindOfChainName } from '../../src/protocol/entry-kinds.ts';
 import {

@@ -7,7 +7,7 @@ import { QedError } from '../base/errors.ts';
 import { isObject } from '../base/json.ts';
 import { COALESCED_BYTES_MAX } from './transport/coalesce.ts';
 import { type ApiRequest } from './transport/request-retry.ts';
-import { conclude, type Checked, appendCheck, type Check } from './checks.ts';
+import { conclude, type Checked, appendCheck, type Check } from '../verify/checks.ts';
 import {
   bytesOf,
   deadline,

@@ -8,7 +8,7 @@ import { verifyBundle } from './saved-proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { parseCsvRow } from './csv.ts';
 import { verifyExport } from './export.ts';
-import { type LoggedEvent } from './logged-event.ts';
+import { type LoggedEvent } from '../verify/logged-event.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { QedError } from '../base/errors.ts';
 

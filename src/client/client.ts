@@ -24,7 +24,7 @@ import {
   type AddOptions,
   type BulkOptions,
 } from './append.ts';
-import { requireComplete, type Checked } from './checks.ts';
+import { requireComplete, type Checked } from '../verify/checks.ts';
 import { createCoalescer } from './transport/coalesce.ts';
 import { type Info } from './responses.ts';
 import {
@@ -74,8 +74,8 @@ import {
 import { createViewerToken, type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 import { createQuorumTracker } from './witness-quorum.ts';
 import { fetchTransport, type Transport } from './transport/transport.ts';
-import { type LoggedEvent } from './logged-event.ts';
-import { type LabelQuery } from './query.ts';
+import { type LoggedEvent } from '../verify/logged-event.ts';
+import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { createTenantResolver, detectMissingSuffix, readCredential } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
 

@@ -23,7 +23,7 @@ import { QedError } from '../base/errors.ts';
 import { listPages } from './list.ts';
 import { type Session } from './session.ts';
 import { countPayloads, formatErasures, readErasures } from '../protocol/proofs/payloads.ts';
-import { requireComplete } from './checks.ts';
+import { requireComplete } from '../verify/checks.ts';
 import { ErasureSnapshots } from './erasure-snapshots.ts';
 import {
   CSV_HEADER,
@@ -36,7 +36,7 @@ import {
   type RowPage,
   type VerifiedExport,
 } from './export-rows.ts';
-import { clockOf, type ClockOptions } from './logged-event.ts';
+import { clockOf, type ClockOptions } from '../verify/logged-event.ts';
 import { type Fields } from '../base/json.ts';
 import { openQueryExport, QUERY_KIND } from './export-query.ts';
 import { fileChecks } from './file-checks.ts';

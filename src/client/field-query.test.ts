@@ -4,7 +4,7 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { singleKey } from '../http/auth.ts';
-import { dateLabels } from './date-labels.ts';
+import { dateLabels } from '../verify/queries/date-labels.ts';
 import { createClient, verifyExport, type Client, type FindOptions, type LabelQuery } from './index.ts';
 
 let api: TestApi;

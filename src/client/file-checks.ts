@@ -13,10 +13,10 @@ import {
   unprovenTenant,
   type Check,
   type CheckName,
-} from './checks.ts';
+} from '../verify/checks.ts';
 import { type VerifiedExport } from './export-rows.ts';
-import { countsCheck } from './logged-event.ts';
-import { clausesOf, describeQuery } from './query.ts';
+import { countsCheck } from '../verify/logged-event.ts';
+import { clausesOf, describeQuery } from '../verify/queries/label-run.ts';
 import { type BundleQuery } from './saved-fields.ts';
 import { type VerifiedFind } from './saved-label.ts';
 import { type VerifiedSavedReceipt } from './saved-receipt.ts';

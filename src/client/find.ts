@@ -1,10 +1,10 @@
 // Label queries, with a proof that the result is complete.
 import { QedError } from '../base/errors.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { conclude, requireComplete, type Check, type ClientVerdict } from './checks.ts';
-import { asLogged, countsCheck, PayloadTally, type LoggedEvent } from './logged-event.ts';
+import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';
+import { asLogged, countsCheck, PayloadTally, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
-import { type LabelQuery } from './query.ts';
+import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { formatLabelBundle } from './saved-label.ts';
 import { type Session } from './session.ts';
 

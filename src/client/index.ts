@@ -101,12 +101,12 @@ export {
   type TlogProof,
   type VerifiedTlogProof,
 } from './tlog-proof.ts';
-export { type Check, type Checked, type CheckName, type ClientVerdict } from './checks.ts';
+export { type Check, type Checked, type CheckName, type ClientVerdict } from '../verify/checks.ts';
 export { type QuorumProof } from './quorum-proof.ts';
 export { verifyFile, type CheckedFile, type FileRequest, type ProofFile } from './verify-file.ts';
-export { type LoggedEvent } from './logged-event.ts';
-export { type DateRange } from './date-labels.ts';
-export { type LabelQuery } from './query.ts';
+export { type LoggedEvent } from '../verify/logged-event.ts';
+export { type DateRange } from '../verify/queries/date-labels.ts';
+export { type LabelQuery } from '../verify/queries/label-run.ts';
 export { type VerifiedSavedReceipt } from './saved-receipt.ts';
 export {
   chainRequest,

@@ -20,7 +20,7 @@ import {
   inclusionCheck,
   type Check,
   type Checked,
-} from './checks.ts';
+} from '../verify/checks.ts';
 import {
   deadline,
   get,
@@ -33,9 +33,9 @@ import {
 } from './session.ts';
 import { countPayloads, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { acceptErasures } from './erasure-snapshots.ts';
-import { asLogged, countsCheck, type LoggedEvent } from './logged-event.ts';
+import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { type ApiRequest } from './transport/request-retry.ts';
-import { type LabelQuery } from './query.ts';
+import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
 /** A version of the log, or a time. */

@@ -5,7 +5,7 @@ import { decideVerdict } from '../base/verdict.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
-import { passed, type Checked } from './checks.ts';
+import { passed, type Checked } from '../verify/checks.ts';
 import {
   fetchMembership,
   fetchMemberships,

@@ -23,7 +23,7 @@ import {
   type Check,
   type Checked,
   passed,
-} from './checks.ts';
+} from '../verify/checks.ts';
 import { fetchQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import {
   fetchIncremental,

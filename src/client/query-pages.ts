@@ -4,12 +4,19 @@ import { parseChain, type SignedChain } from '../protocol/proofs/chain-proof.ts'
 import { type Interval } from '../protocol/proofs/chain-query.ts';
 import { accountChain, chainRequest, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
 import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { passed } from './checks.ts';
+import { passed } from '../verify/checks.ts';
 import { acceptErasures } from './erasure-snapshots.ts';
-import { fieldNames } from './field-query.ts';
+import { fieldNames } from '../verify/queries/field-query.ts';
 import { checkInterval, timeOf, type RangeBound } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
-import { clausesOf, dateRulesOf, hasTenant, QueryRun, type LabelQuery, type Query } from './query.ts';
+import {
+  clausesOf,
+  dateRulesOf,
+  hasTenant,
+  QueryRun,
+  type LabelQuery,
+  type Query,
+} from '../verify/queries/label-run.ts';
 import {
   acceptSnapshot,
   checkPinned,

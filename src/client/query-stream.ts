@@ -2,7 +2,7 @@
 // also contains the events of other tenants.
 import { QedError } from '../base/errors.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { conclude, inclusionCheck, requireComplete } from './checks.ts';
+import { conclude, inclusionCheck, requireComplete } from '../verify/checks.ts';
 import {
   isAborted,
   reportRetryable,
@@ -12,9 +12,9 @@ import {
   type ListOptions,
   type Selection,
 } from './list.ts';
-import { asLogged, countsCheck, type LoggedEvent } from './logged-event.ts';
+import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, type QueryOptions, type QueryPage } from './query-pages.ts';
-import { isRulesUnchecked } from './query.ts';
+import { isRulesUnchecked } from '../verify/queries/label-run.ts';
 import { type Session } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 

@@ -5,8 +5,8 @@ import { type Hash } from '../crypto/hash.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { readTenantKey } from '../protocol/proofs/listed-entry.ts';
 import { blind, tenantFromKey, type Tenant } from '../protocol/tenant.ts';
-import { type ClockOptions } from './logged-event.ts';
-import { type LabelQuery } from './query.ts';
+import { type ClockOptions } from '../verify/logged-event.ts';
+import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { fetchQuorumProof, formatQuorum } from './quorum-proof.ts';
 import { deadline, tenantName, type AcceptedSnapshot, type Session, type TenantOption } from './session.ts';
 

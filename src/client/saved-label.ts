@@ -23,10 +23,17 @@ import {
   type VerifiedSnapshot,
 } from '../protocol/proofs/verify.ts';
 import { type Tenant } from '../protocol/tenant.ts';
-import { type Check } from './checks.ts';
+import { type Check } from '../verify/checks.ts';
 import { ErasureSnapshots } from './erasure-snapshots.ts';
-import { asLogged, clockOf, type LoggedEvent } from './logged-event.ts';
-import { clausesOf, dateRulesOf, hasTenant, QueryRun, type Clauses, type Query } from './query.ts';
+import { asLogged, clockOf, type LoggedEvent } from '../verify/logged-event.ts';
+import {
+  clausesOf,
+  dateRulesOf,
+  hasTenant,
+  QueryRun,
+  type Clauses,
+  type Query,
+} from '../verify/queries/label-run.ts';
 import {
   formatBundle,
   formatTenant,

@@ -21,7 +21,7 @@ import {
 import { encodeHex, isSize } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Incremental, type Membership } from './proof-requests.ts';
-import { requireComplete } from './checks.ts';
+import { requireComplete } from '../verify/checks.ts';
 import { formatQuorum, verifyQuorumProof, type WithQuorum } from './quorum-proof.ts';
 import { verifySavedLabel } from './saved-label.ts';
 import { fileChecks, type VerifiedBundle } from './file-checks.ts';

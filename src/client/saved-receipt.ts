@@ -23,7 +23,7 @@ import {
   type Trust,
   type VerifiedSnapshot,
 } from '../protocol/proofs/verify.ts';
-import { clockOf } from './logged-event.ts';
+import { clockOf } from '../verify/logged-event.ts';
 import {
   formatBundle,
   formatTenant,

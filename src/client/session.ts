@@ -10,7 +10,7 @@ import { checkCovers } from '../crypto/policy.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { QedError, type ErrorCode } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
-import { passed, QUORUM_CHECK, signatureCheck, type Check } from './checks.ts';
+import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
 import { toJsonValue } from './json-value.ts';
 import { rolledBack, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { PUBLISHED_MAX, type Quorum, type QuorumTracker } from './witness-quorum.ts';

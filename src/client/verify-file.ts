@@ -11,7 +11,7 @@ import {
   requireComplete,
   signatureCheck,
   type Checked,
-} from './checks.ts';
+} from '../verify/checks.ts';
 import { openExport } from './export.ts';
 import { verifyTlogProof } from './tlog-proof.ts';
 import { fileChecks, REQUEST_OPTIONS, requestedChecks, type FileContent } from './file-checks.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type Client } from '../../src/client/client.ts';
 import { verifyExport } from '../../src/client/export.ts';
-import { type LoggedEvent } from '../../src/client/logged-event.ts';
+import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
 import { readPolicies } from '../../cmd/retention/retention-policies.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';

@@ -5,7 +5,7 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../../src/crypto/encoding.ts';
-import { UNCHECKED, type ClientVerdict } from '../../../src/client/checks.ts';
+import { UNCHECKED, type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { tenantName } from '../../../src/client/session.ts';
 import { LABELS_MAX } from '../../../src/protocol/labels.ts';

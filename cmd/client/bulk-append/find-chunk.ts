@@ -1,6 +1,6 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
 import { QedError, usage } from '../../../src/base/errors.ts';
-import { type ClientVerdict } from '../../../src/client/checks.ts';
+import { type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { SKEW_MS } from '../../../src/protocol/limits.ts';
 import { MEMBERSHIPS_MAX } from '../../../src/protocol/proofs/multiproof.ts';

@@ -8,7 +8,7 @@ import { fieldOf } from '../../../src/base/json.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { type RangeBound } from '../../../src/client/list.ts';
-import { type Clauses } from '../../../src/client/query.ts';
+import { type Clauses } from '../../../src/verify/queries/label-run.ts';
 import { type HeadStore } from '../../../src/client/verified-head.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
 

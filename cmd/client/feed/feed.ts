@@ -1,7 +1,7 @@
 // Delivers a stream of verified events in batches: at least once, in order and without gaps.
 import { QedError } from '../../../src/base/errors.ts';
 import { sleep } from '../../../src/base/sleep.ts';
-import { type LoggedEvent } from '../../../src/client/logged-event.ts';
+import { type LoggedEvent } from '../../../src/verify/logged-event.ts';
 
 const BATCH_EVENTS_MAX = 500;
 /** A larger event is sent alone. */

@@ -7,7 +7,7 @@ import { administrators, clientOf, postAs, withApi } from '../../../testutils/fi
 import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
 import { testDisks, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { createClient } from '../../client/client.ts';
-import { type LabelQuery } from '../../client/query.ts';
+import { type LabelQuery } from '../../verify/queries/label-run.ts';
 import { parseViewerLink } from '../../client/viewer-token.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { macKey } from './token.ts';

@@ -2,7 +2,7 @@
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
-import { describeVerdict, type ClientVerdict } from '../../client/checks.ts';
+import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { type Path } from './proof-path.ts';

@@ -1,5 +1,5 @@
 // The payload of an event, or the reason why it is missing.
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND, kindName } from '../../protocol/entry-kinds.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';

@@ -1,5 +1,5 @@
 // The explorer as an operator sees it: for client events, or for administrative events.
-import { hasTenant } from '../../client/query.ts';
+import { hasTenant } from '../../verify/queries/label-run.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';

@@ -1,7 +1,7 @@
 // Shared hooks: clock, hash routing and asynchronous queries.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
-import { needsQuorum } from '../../client/checks.ts';
+import { needsQuorum } from '../../verify/checks.ts';
 import { type Client } from '../../client/client.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';

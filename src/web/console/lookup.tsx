@@ -3,7 +3,7 @@ import { useRef, useState } from 'preact/hooks';
 import { type Membership, type MembershipQuery } from '../../client/proof-requests.ts';
 import { formatMembershipBundle } from '../../client/saved-proof.ts';
 import { type EventFound } from '../../client/list.ts';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
 import { formatVkey } from '../../crypto/vkey.ts';

@@ -1,4 +1,4 @@
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { cellOf, defaultColumns, fieldColumns, titleOf, UNNAMED } from './columns.ts';
 

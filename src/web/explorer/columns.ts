@@ -1,5 +1,5 @@
 // Table columns. A column is a label name such as `actor`, or a JSON pointer such as `/user/ip`.
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { compilePointers, scanJson } from '../../protocol/label-rules/scanner.ts';

@@ -2,7 +2,7 @@
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Client } from '../../client/client.ts';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { fieldOf } from '../console/components.tsx';
 import { useQuery } from '../console/hooks.tsx';
 import { fieldColumns, labelColumns, titleOf } from './columns.ts';

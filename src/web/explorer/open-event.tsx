@@ -1,7 +1,7 @@
 // The detail panel for the version in the URL, which need not be among the loaded rows.
 import { type ComponentProps } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { ErrorNotice, Note } from '../console/components.tsx';
 import { formatNumber } from '../console/format.ts';
 import { useQuery } from '../console/hooks.tsx';

@@ -1,6 +1,6 @@
 // The explorer's query and its form in the URL fragment, which is never sent to the server.
 import { type FindOptions } from '../../client/find.ts';
-import { type Clauses } from '../../client/query.ts';
+import { type Clauses } from '../../verify/queries/label-run.ts';
 import { decodeDecimal } from '../../crypto/encoding.ts';
 import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 

@@ -1,7 +1,7 @@
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
-import { type ClientVerdict } from '../../client/checks.ts';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { ALL_EVENTS } from './query.ts';
 import { addPage, pageOptions, type Direction, type Results } from './results.ts';
 import { summarize } from './summary.ts';

@@ -1,9 +1,9 @@
 // The rows that the explorer holds: a bounded window without gaps over a result of any size.
 // Every page is a `client.find` call, which proves that it has all matches of its interval.
-import { type ClientVerdict } from '../../client/checks.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Client } from '../../client/client.ts';
 import { type FindOptions } from '../../client/find.ts';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { findOptionsOf, type ExplorerQuery } from './query.ts';
 
 const LIMITS = {

@@ -1,7 +1,7 @@
 // The search bar: label chips and a combobox. Suggestions are unverified hints from the server.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Client } from '../../client/client.ts';
-import { type Clauses } from '../../client/query.ts';
+import { type Clauses } from '../../verify/queries/label-run.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { addLabel, nameOf, removeLabel, type ExplorerQuery } from './query.ts';
 

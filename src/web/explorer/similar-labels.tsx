@@ -1,6 +1,6 @@
 // Labels match exactly, so an empty result often comes from a misspelled or partial label.
 import { type Client } from '../../client/client.ts';
-import { type Clauses } from '../../client/query.ts';
+import { type Clauses } from '../../verify/queries/label-run.ts';
 import { useQuery } from '../console/hooks.tsx';
 import { revealControls } from './detail/payload-tokens.ts';
 import { addLabel, removeLabel, type ExplorerQuery } from './query.ts';

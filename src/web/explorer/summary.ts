@@ -1,8 +1,8 @@
 // The words of the verdict line. The status comes from the client's verdict or from its error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
-import { type ClientVerdict } from '../../client/checks.ts';
-import { isRulesUnchecked, RULES_UNCHECKED } from '../../client/query.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
+import { isRulesUnchecked, RULES_UNCHECKED } from '../../verify/queries/label-run.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';

@@ -1,6 +1,6 @@
 // The result table. All rows have one height, and only those near the viewport are in the DOM.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { Content } from '../console/content.tsx';
 import { cellOf, isUnknown, titleOf, widthOf } from './columns.ts';

@@ -1,7 +1,7 @@
 // Loads the pages of a query, one request at a time.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { type QedError } from '../../base/errors.ts';
-import { type ClientVerdict } from '../../client/checks.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Client } from '../../client/client.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { asQedError, useRetry } from '../console/hooks.tsx';

@@ -3,7 +3,7 @@ import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { type QedError } from '../../base/errors.ts';
-import { type ClientVerdict } from '../../client/checks.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { Checks } from '../console/components.tsx';
 import { type Summary } from './summary.ts';
 

@@ -1,6 +1,6 @@
 // States which events a verified query file covers, and which it does not.
 import { type VerifiedFind } from '../../client/saved-label.ts';
-import { describeQuery } from '../../client/query.ts';
+import { describeQuery } from '../../verify/queries/label-run.ts';
 import { type FileContent, type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { formatNumber } from '../console/format.ts';

@@ -3,8 +3,8 @@ import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../../verify/evidence/evide
 import { verifyEvidence } from '../../verify/evidence/verify.ts';
 import { type Trust } from '../../protocol/proofs/verify.ts';
 import { declaredVkey } from '../../client/saved-proof.ts';
-import { evidenceVerdict, type ClientVerdict } from '../../client/checks.ts';
-import { type LoggedEvent } from '../../client/logged-event.ts';
+import { evidenceVerdict, type ClientVerdict } from '../../verify/checks.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { PROOF_FORMAT } from '../../client/saved-fields.ts';
 import { TLOG_PROOF_MARK } from '../../client/tlog-proof.ts';
 import { verifyFile, type FileContent, type FileRequest, type ProofFile } from '../../client/verify-file.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { dataPath, type Cluster, type ClusterNode, type Program } from '../../../cmd/cluster/local/layout.ts';
 import { until } from '../../../cmd/cluster/local/node-status.ts';
-import { type LoggedEvent } from '../../../src/client/logged-event.ts';
+import { type LoggedEvent } from '../../../src/verify/logged-event.ts';
 import { openLevelStore } from '../../../src/storage/level.ts';
 import { nodeDisk } from '../../../src/storage/disk.ts';
 import { diskFiles } from '../../../src/storage/segments/disk-files.ts';

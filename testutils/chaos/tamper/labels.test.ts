@@ -9,7 +9,7 @@ import { digestOf } from '../../reference/balloon.ts';
 import { startMaliciousServer, type MaliciousServer } from './malicious-server.ts';
 import { type ChainJson } from '../../../src/protocol/proofs/chain-proof.ts';
 import { chainRequest } from '../../../src/protocol/proofs/chain-verify.ts';
-import { QueryRun } from '../../../src/client/query.ts';
+import { QueryRun } from '../../../src/verify/queries/label-run.ts';
 import { LEAF_TAG } from '../../../src/trees/hyper/verify.ts';
 import { inclusionsProof } from '../../../src/trees/history/reader.ts';
 

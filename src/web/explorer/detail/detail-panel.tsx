@@ -1,8 +1,8 @@
 // One event in full: its payload, labels and proof.
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type ClientVerdict } from '../../../client/checks.ts';
+import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { KIND, kindName } from '../../../protocol/entry-kinds.ts';

@@ -1,9 +1,9 @@
 // Fetches what the detail panel shows beyond a row. It uses only label queries, because tenant keys
 // and viewer tokens may not request other proofs.
 import { QedError } from '../../../base/errors.ts';
-import { type ClientVerdict } from '../../../client/checks.ts';
+import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
 import { type Snapshot } from '../../../protocol/proofs/proof.ts';

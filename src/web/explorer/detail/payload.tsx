@@ -1,7 +1,7 @@
 // The payload of an event, or who removed it, when and why.
 import { useMemo } from 'preact/hooks';
 import { type Client } from '../../../client/client.ts';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { ErrorNotice } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';

@@ -1,7 +1,7 @@
 // Exports the current query. A file is saved without confirmation only if its verdict is verified.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type QedError } from '../../../base/errors.ts';
-import { type ClientVerdict } from '../../../client/checks.ts';
+import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';

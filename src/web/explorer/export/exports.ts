@@ -1,10 +1,10 @@
 // Builds the exports of a query. A failed check throws, so it yields no file. An incomplete result
 // says so in its name and in its content.
 import { QedError } from '../../../base/errors.ts';
-import { UNCHECKED, type ClientVerdict } from '../../../client/checks.ts';
+import { UNCHECKED, type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { formatCsvRow } from '../../../client/csv.ts';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
 import { findOptionsOf, type ExplorerQuery } from '../query.ts';

@@ -1,6 +1,6 @@
 // The printable report of a query. It replaces the page while it is open.
 import { render } from 'preact';
-import { type LoggedEvent } from '../../../client/logged-event.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { Checks } from '../../console/components.tsx';
 import { formatCount, formatNumber, INCOMPLETE } from '../../console/format.ts';
 import { revealControls } from '../detail/payload-tokens.ts';

@@ -1,7 +1,7 @@
 // A range of the events' own dates, as alternatives among the labels of a date rule.
-import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, type OptionNames } from '../base/options.ts';
-import { CHAINS_MAX } from '../protocol/proofs/chain-query.ts';
+import { QedError } from '../../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
+import { CHAINS_MAX } from '../../protocol/proofs/chain-query.ts';
 
 const DAY_MS = 86_400_000;
 

@@ -3,12 +3,12 @@
 //
 // The first page proves all heads. The clause with the fewest events is then read in full, its
 // chains are merged, and the proven headers decide the other clauses.
-import { QedError } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
-import { isSize } from '../crypto/encoding.ts';
-import { type Hash } from '../crypto/hash.ts';
-import { isTenantKind, kindOfChainName } from '../protocol/entry-kinds.ts';
-import { unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
+import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+import { isSize } from '../../crypto/encoding.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { isTenantKind, kindOfChainName } from '../../protocol/entry-kinds.ts';
+import { unindexedLabel, UNPARSED_LABEL } from '../../protocol/label-rules/derive.ts';
 import {
   PAGE_EVENTS_DEFAULT,
   PAGE_EVENTS_MAX,
@@ -16,16 +16,16 @@ import {
   shortestChain,
   type ChainSelector,
   type Interval,
-} from '../protocol/proofs/chain-query.ts';
+} from '../../protocol/proofs/chain-query.ts';
 import {
   chainRequest,
   pinnedQuery,
   type ChainQuery,
   type VerifiedChain,
-} from '../protocol/proofs/chain-verify.ts';
-import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { type Tenant } from '../protocol/tenant.ts';
-import { describeInterval, passed, type Check } from './checks.ts';
+} from '../../protocol/proofs/chain-verify.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { type Tenant } from '../../protocol/tenant.ts';
+import { describeInterval, passed, type Check } from '../checks.ts';
 import { dateLabels, type DateRange } from './date-labels.ts';
 import { fieldNames, FieldQuery, type Clauses, type Reads } from './field-query.ts';
 

@@ -1,17 +1,17 @@
 // Queries by field. A label `name:value` stands for a payload field only where a rule of that name
 // was in force and could index the event. This module proves whether that holds. It does no I/O.
-import { QedError } from '../base/errors.ts';
-import { type Hash } from '../crypto/hash.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import { labelsOfValue, unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
-import { isRuleName, type LabelRule } from '../protocol/label-rules/rule.ts';
-import { compilePointers, scanJson } from '../protocol/label-rules/scanner.ts';
-import { createMatcher, type ChainSelector } from '../protocol/proofs/chain-query.ts';
-import { pinnedQuery, type ChainQuery, type VerifiedChain } from '../protocol/proofs/chain-verify.ts';
-import { headerOf } from '../protocol/proofs/listed-entry.ts';
-import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { rulesEvent } from '../protocol/system-events/label-rules.ts';
-import { type Check } from './checks.ts';
+import { QedError } from '../../base/errors.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { labelsOfValue, unindexedLabel, UNPARSED_LABEL } from '../../protocol/label-rules/derive.ts';
+import { isRuleName, type LabelRule } from '../../protocol/label-rules/rule.ts';
+import { compilePointers, scanJson } from '../../protocol/label-rules/scanner.ts';
+import { createMatcher, type ChainSelector } from '../../protocol/proofs/chain-query.ts';
+import { pinnedQuery, type ChainQuery, type VerifiedChain } from '../../protocol/proofs/chain-verify.ts';
+import { headerOf } from '../../protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
+import { type Check } from '../checks.ts';
 
 /** An event matches if it has a label of every clause. */
 export type Clauses = readonly (readonly string[])[];

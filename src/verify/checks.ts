@@ -1,6 +1,6 @@
 // The checks that clients perform, and their descriptions. Responses and saved files are reported
 // in the same words, whether by the SDK, a command or the console.
-import { type CheckedEvidence } from '../verify/evidence/verify.ts';
+import { type CheckedEvidence } from './evidence/verify.ts';
 import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type Policy } from '../crypto/policy.ts';
