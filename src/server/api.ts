@@ -24,6 +24,7 @@ import { FEATURES } from '../features/index.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { privateRoutes } from './private-file-routes.ts';
 import { scheduledReads } from './scheduled-reads.ts';
+import { checkOriginHeader, ORIGIN_HEADER } from '../protocol/origin-header.ts';
 
 export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions {
   readonly outbox: Pick<Outbox, 'published' | 'newest'>;
@@ -38,6 +39,12 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access, FEATURES) };
   const { outbox, access } = options;
   const app = await createApp(options);
+  // Covers forwarded writes too, because all members have the same key.
+  app.addHook('onRequest', ({ headers }, _reply, done) => {
+    const expected = headers[ORIGIN_HEADER];
+    if (expected !== undefined) checkOriginHeader(String(expected), node.identity.signer.verifier.name);
+    done();
+  });
   await documentApi(app, options.software);
   appendRoutes(app, node);
   multiAppendRoute(app, node);

@@ -134,6 +134,10 @@ export class ReferenceLog {
     };
   }
 
+  consistency(start: number, end: number): string[] {
+    return this.#history.proof(BigInt(start + 1), BigInt(end + 1)).map(hex);
+  }
+
   inclusion(events: readonly (ListedEntryJson | null)[], at = this.last): string[] {
     return this.#history
       .beside(
@@ -300,7 +304,7 @@ export class ReferenceLog {
       .filter(({ version }) => page.some(({ erasedBy }) => erasedBy === version))
       .map(({ version }) => this.event(version));
     if (events.length === 0) return null;
-    const consistency = this.#history.proof(BigInt(at + 1), BigInt(this.last + 1)).map(hex);
+    const consistency = this.consistency(at, this.last);
     return { events, history: this.inclusion(events), signedSnapshot: this.signedSnapshot(), consistency };
   }
 }

@@ -5,6 +5,7 @@ import { makeHeaderVectors } from './headers.ts';
 import { makeMembershipVectors } from './memberships.ts';
 import { makePayloadVectors } from './payloads.ts';
 import { makeReceiptVectors } from './receipts.ts';
+import { makeTrustVectors } from './trust.ts';
 
 export const GENERATORS = {
   headers: makeHeaderVectors,
@@ -12,6 +13,7 @@ export const GENERATORS = {
   payloads: makePayloadVectors,
   chains: makeChainVectors,
   memberships: makeMembershipVectors,
+  trust: makeTrustVectors,
 };
 
 export const vectorPath = (name: string): string => new URL(`./${name}.json`, import.meta.url).pathname;

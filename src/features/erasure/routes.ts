@@ -1,5 +1,6 @@
 // The route that erases payloads. Their digests and proofs remain.
 import { z } from 'zod';
+import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
@@ -7,6 +8,7 @@ import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
 import { errorResponses, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
 import { type Node } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
+import { ORIGIN_HEADER } from '../../protocol/origin-header.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
 import { type RouteOptions } from '../feature.ts';
 import { eraseEvents, ignoredVersions } from './service.ts';
@@ -63,6 +65,7 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
         tags: ['add'],
         summary: 'Erase payloads from every node, and log the erasure and its reason',
         description:
+          'Requires the header Qed-Origin: the percent-encoded origin that the versions were read from. ' +
           'Ignores system events and events of other tenants. Fails under a hold or before the minimum age. ' +
           'Returns 202 if the erasure is in effect on the nodes, but not yet in the archive.',
         querystring: nonceQuery,
@@ -73,6 +76,10 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
     async (request, reply) => {
       const { wait = WAIT_SECONDS, ...erasure } = jsonBody(erasureBody, request, JSON_LIMITS);
       erasure.tenant = tenantFor(request.credential, erasure.tenant);
+      if (request.headers[ORIGIN_HEADER] === undefined)
+        throw new QedError('bad-request', 'an erasure requires the Qed-Origin header', {
+          hint: 'Name the origin that you read the versions from: a recovery can assign them to other events.',
+        });
       // Erasures are permanent events, so a bound key could otherwise grow the log at any rate.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
       const { version } = await eraseEvents(
