@@ -16,6 +16,7 @@ import {
   post,
   postBytes,
   acceptSnapshot,
+  withOrigin,
   type Content,
   type IdempotencyKey,
   type Session,
@@ -179,8 +180,13 @@ function formatItem({ payload, payloadDigest, labels, tenant }: Item): object {
 }
 
 /** Names the verified head, so that the response can prove consistency with it. */
-function withHead(request: ApiRequest, version: number, item: string | undefined): ApiRequest {
-  const headers = version < 0 ? {} : { 'qed-verified-version': String(version) };
+function withHead(
+  request: ApiRequest,
+  origin: Readonly<Record<string, string>>,
+  version: number,
+  item: string | undefined,
+): ApiRequest {
+  const headers = version < 0 ? origin : { ...origin, 'qed-verified-version': String(version) };
   return {
     ...request,
     headers: { ...request.headers, ...headers },
@@ -220,8 +226,11 @@ function append(session: Session, items: readonly Item[], options: BulkOptions):
   /** A stale receipt causes a retry, which can fail although the events are logged. */
   let logged: number | undefined;
   return notRolledBack(session, async (attempt, since) => {
-    const sent = withHead(request, (await session.head?.version()) ?? -1, item);
-    const response = readResponse(await attempt.caller.callJson(sent, until));
+    const reply = await withOrigin(attempt, until, async (origin) => {
+      const sent = withHead(request, origin, (await session.head?.version()) ?? -1, item);
+      return attempt.caller.callJson(sent, until);
+    });
+    const response = readResponse(reply);
     [, logged] = response.versions;
     const events = await sentEvents(session, items);
     const query = { events, idempotencyKey, createdAt, now: session.now(), credential: session.writer };

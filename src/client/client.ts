@@ -9,10 +9,10 @@
 import { startTimer } from '../base/timer.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
-import { checkTrust, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
+import { type Primitives } from '../protocol/proofs/verify.ts';
 import { portableVerify } from '../crypto/ed25519.ts';
 import { portableHash } from '../crypto/hash.ts';
-import { parseVkey } from '../crypto/vkey.ts';
+import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
 import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import {
@@ -95,10 +95,10 @@ export interface ClientOptions {
   /** An API key or viewer token. A bound credential also selects its tenant. */
   readonly apiKey?: string | undefined;
   /**
-   * The log's vkey, which `qed start` prints, or an object with the key and a policy whose quorum
-   * must cosign every snapshot. `'none'` disables verification.
+   * The text of the log's trust file, or the vkey that `qed start` prints. `'none'` disables
+   * verification.
    */
-  readonly trust: Trust | string;
+  readonly trust: TrustInput;
   /**
    * Returns a partly verified result instead of throwing. The caller must then read its `verdict`.
    * A failed check still throws. Default: false.
@@ -174,7 +174,7 @@ export interface Client {
    * The trust configuration, also usable for files: `verifyBundle(file, {}, client.trust)`.
    * Undefined if verification is disabled.
    */
-  readonly trust: Trust | undefined;
+  readonly trust: TrustRoot | undefined;
   /** The latest verified snapshot. */
   readonly head: () => Promise<SignedSnapshotJson | undefined>;
 }
@@ -294,7 +294,7 @@ export function openSession(options: ClientOptions): Session {
   });
   const session: Session = {
     caller,
-    head: trust && createVerifiedHead({ log: trust.log, primitives, store: options.headStore, onEvidence }),
+    head: trust && createVerifiedHead({ trust, primitives, store: options.headStore, onEvidence }),
     trust,
     quorumTracker: trust?.policy && createQuorumTracker({ trust, primitives, sleep, now }),
     maxAgeMs,
@@ -316,10 +316,9 @@ export function openSession(options: ClientOptions): Session {
 }
 
 /** Rejects a missing or empty `trust`, which JavaScript callers can pass by accident. */
-function readTrust(trust: Trust | string | undefined): Trust | undefined {
+function readTrust(trust: TrustInput | undefined): TrustRoot | undefined {
   if (trust === 'none') return undefined;
-  if (trust !== undefined && trust !== '')
-    return typeof trust === 'string' ? { log: parseVkey(trust) } : checkTrust(trust);
+  if (trust !== undefined && trust !== '') return toTrustRoot(trust);
   throw new QedError('vkey-unknown', 'createClient requires the trust option', {
     hint: "Set trust to the log's vkey, which qed start prints. With trust: 'none', responses are not verified.",
   });

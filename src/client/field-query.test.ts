@@ -37,7 +37,7 @@ async function post(url: string, payload: object): Promise<void> {
     method: 'POST',
     url,
     payload,
-    headers: { authorization: 'Bearer key' },
+    headers: { authorization: 'Bearer key', 'qed-origin': api.node.identity.origin },
   });
   expect(response.statusCode).toBeLessThan(300);
 }

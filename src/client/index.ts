@@ -82,7 +82,8 @@ export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';
 export { verifyExport, type ExportFormat, type ExportOptions, type VerifiedExport } from './export.ts';
 export { type VerifiedFind } from './saved-label.ts';
-export { type HeadStore } from './verified-head.ts';
+export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
+export { HistoryLostError, type HeadStore } from './verified-head.ts';
 export {
   type FollowOptions,
   type ListOptions,

@@ -3,16 +3,17 @@ import { fieldOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
-import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
-import { type Primitives, type Trust } from '../protocol/proofs/verify.ts';
+import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
+import { type Primitives } from '../protocol/proofs/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
-import { checkCovers } from '../crypto/policy.ts';
+import { originHeader } from '../protocol/origin-header.ts';
+import { type TrustRoot } from '../verify/trust.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { QedError, type ErrorCode } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
 import { toJsonValue } from './json-value.ts';
-import { rolledBack, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
+import { rolledBack, type HeadSource, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { PUBLISHED_MAX, type Quorum, type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../protocol/tenant.ts';
 import { type PayloadClock } from '../protocol/proofs/payloads.ts';
@@ -21,7 +22,7 @@ export interface Session {
   readonly caller: Caller;
   /** Undefined if verification is disabled. */
   readonly head: VerifiedHead | undefined;
-  readonly trust: Trust | undefined;
+  readonly trust: TrustRoot | undefined;
   /** Undefined without a policy. */
   readonly quorumTracker: QuorumTracker | undefined;
   /** Maximum age of the latest snapshot: by quorum time with a policy, else by the log's clock. */
@@ -121,6 +122,43 @@ export async function notRolledBack<Result>(
   }
 }
 
+/**
+ * Sends a write with the headers that name the expected origin. If the node has another one, the
+ * write is repeated once, provided that the trust file accepts the log. Not for requests that name
+ * versions, which a recovery can reuse.
+ */
+export async function withOrigin<Result>(
+  session: Session,
+  until: number,
+  send: (headers: Readonly<Record<string, string>>) => Promise<Result>,
+): Promise<Result> {
+  const { head } = session;
+  if (!head) return send({});
+  // Reporting a loss after the write would make a logged event look rejected.
+  if (await head.isPast()) await acceptLatest(head, headSource(session, until));
+  try {
+    return await send(originHeader((await head.key()).name));
+  } catch (error) {
+    if (!isCode(error, 'trust-outdated') || !session.trust?.next) throw error;
+  }
+  await acceptLatest(head, headSource(linearizableSession(session), until));
+  return send(originHeader((await head.key()).name));
+}
+
+async function acceptLatest(head: VerifiedHead, source: HeadSource): Promise<void> {
+  await head.accept(parseSignedSnapshot(await source.latest()), 0, source);
+}
+
+function headSource(session: Session, until: number, known?: unknown): HeadSource {
+  return {
+    incremental: (start, end) =>
+      fieldOf(known, 'start') === start && fieldOf(known, 'end') === end
+        ? Promise.resolve(known)
+        : fetchIncremental(session, start, end, until),
+    latest: () => session.caller.callJson(get('/snapshots/latest'), until),
+  };
+}
+
 function isCode(error: unknown, code: ErrorCode): boolean {
   return error instanceof QedError && error.code === code;
 }
@@ -153,15 +191,11 @@ export async function acceptSnapshot(
   until: number,
   { prefix, incremental }: Shortcuts = {},
 ): Promise<AcceptedSnapshot> {
-  const { head, trust, quorumTracker, caller, now } = session;
-  if (!head || !trust) return { signedSnapshot: signed, cosigned: undefined, checks: [] };
-  checkCovers(trust.policy, trust.log);
-  const proofOf = (start: number, end: number): Promise<unknown> =>
-    fieldOf(incremental, 'start') === start && fieldOf(incremental, 'end') === end
-      ? Promise.resolve(incremental)
-      : fetchIncremental(session, start, end, until);
-  await head.accept(signed, since, proofOf, prefix);
-  const checks = [signatureCheck(trust.log, signed.snapshot.version + 1)];
+  const { head, quorumTracker, caller, now } = session;
+  if (!head) return { signedSnapshot: signed, cosigned: undefined, checks: [] };
+  const source = headSource(session, until, incremental);
+  const { key, size } = await head.accept(signed, since, source, prefix);
+  const checks = [signatureCheck(key, size)];
   const quorum = await quorumTracker?.waitForQuorum(signed, {
     async published(version) {
       const path = `/snapshots?from=${version}&limit=${PUBLISHED_MAX}`;
@@ -170,7 +204,7 @@ export async function acceptSnapshot(
       if (list.length === 0) caller.rotate();
       return list;
     },
-    accept: (one) => head.accept(one, -1, proofOf),
+    accept: (one) => head.accept(one, -1, source),
     waitMs: until - now() - QUORUM_MARGIN_MS,
   });
   if (quorum) checks.push(QUORUM_CHECK);

@@ -4,6 +4,8 @@
 // snapshot needs a proof that it extends the head. An older one needs a proof that the head extends
 // it, and is accepted only for a historical query or a request that started before the head
 // advanced, because concurrent responses can arrive out of order.
+//
+// A tracker follows one origin. A new one starts once the rules of the trust file are satisfied.
 import { Mutex } from '../base/mutex.ts';
 import {
   formatSignedSnapshot,
@@ -12,25 +14,39 @@ import {
   type SignedSnapshotJson,
   type Snapshot,
 } from '../protocol/proofs/proof.ts';
-import {
-  checkSignedSnapshot,
-  incrementalHashes,
-  notExtended,
-  type Primitives,
-  type VerifiedSnapshot,
-} from '../protocol/proofs/verify.ts';
+import { incrementalHashes, notExtended, type Primitives } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { contradiction, type Evidence } from '../verify/evidence/evidence.ts';
-import { headOf, type SnapshotHead } from '../verify/snapshot-head.ts';
-import { initialState, pairOf, step, verifiedAt, type HeadState } from '../verify/tracker.ts';
+import { checkConsistency } from '../trees/history/verify.ts';
+import { continuity, historyLost, pastOf, type RequiredPrefix } from '../verify/head.ts';
+import { openSnapshot, type OpenedSnapshot } from '../verify/snapshot-head.ts';
+import { type TreeHead, type TrustRoot } from '../verify/trust.ts';
+import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } from '../verify/tracker.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
   readonly load: () => Promise<unknown>;
   /** `previous` is the value that this client last loaded or saved. See `checkUnchanged`. */
   readonly save: (head: SignedSnapshotJson, previous?: unknown) => Promise<void>;
+  /** Keeps a head that a recovery has lost as evidence, before `save` replaces it. */
+  readonly setAside?: ((head: SignedSnapshotJson) => Promise<void>) | undefined;
+}
+
+/** Thrown once. The client then follows the recovered log. */
+export class HistoryLostError extends QedError {
+  /** The earlier head: evidence that the log had signed the lost versions. */
+  readonly lost: SignedSnapshotJson;
+  /** The number of surviving events. Rewind cursors to this version. */
+  readonly size: number;
+
+  constructor(head: OpenedSnapshot, cut: TreeHead) {
+    const { code, message, hint } = historyLost(head, cut);
+    super(code, message, { hint });
+    this.lost = formatSignedSnapshot(head.signed);
+    this.size = cut.size;
+  }
 }
 
 class HeadChangedError extends Error {}
@@ -45,14 +61,17 @@ export function checkUnchanged(current: unknown, previous: unknown): void {
 }
 
 export interface HeadOptions {
-  readonly log: Verifier;
+  readonly trust: TrustRoot;
   readonly primitives: Primitives;
   readonly store: HeadStore | undefined;
   readonly onEvidence: ((evidence: Evidence) => void) | undefined;
 }
 
-/** Fetches the incremental proof between two versions. */
-export type FetchIncremental = (start: number, end: number) => Promise<unknown>;
+/** Fetches unverified JSON from the log. */
+export interface HeadSource {
+  readonly incremental: (start: number, end: number) => Promise<unknown>;
+  readonly latest: () => Promise<unknown>;
+}
 
 /** An earlier state that a snapshot is already proven to extend. It can save a request. */
 export type Prefix = Pick<Snapshot, 'version' | 'historyDigest'>;
@@ -62,8 +81,12 @@ export function isSameState(one: Prefix, other: Prefix): boolean {
 }
 
 export interface VerifiedHead {
-  /** The last version of the head, or -1 if there is none yet. */
+  /** The last surviving version of the head, or -1 if there is none yet. */
   readonly version: () => Promise<number>;
+  /** The key that responses are expected to have: `log`, until the head has moved to `next`. */
+  readonly key: () => Promise<Verifier>;
+  /** True until a head of a `past` origin has been compared with the current log. */
+  readonly isPast: () => Promise<boolean>;
   readonly signedSnapshot: () => Promise<SignedSnapshotJson | undefined>;
   /**
    * Verifies a snapshot and its consistency with the head. Throws if it ends before version
@@ -72,20 +95,27 @@ export interface VerifiedHead {
   readonly accept: (
     signed: SignedSnapshot,
     since: number,
-    fetchProof: FetchIncremental,
+    source: HeadSource,
     prefix?: Prefix,
-  ) => Promise<VerifiedSnapshot>;
+  ) => Promise<OpenedSnapshot>;
+}
+
+interface Saved {
+  readonly head: OpenedSnapshot;
+  readonly loss?: HistoryLostError | undefined;
 }
 
 /** Cache size for verified snapshots, which need no further consistency proof. */
 const ACCEPTED_MAX = 1_024;
 
-export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
-  let state = initialState<SnapshotHead>(ACCEPTED_MAX);
+export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
+  let state = initialState<OpenedSnapshot>(ACCEPTED_MAX);
   /** The last value of the store that the head is known to cover. */
   let stored: unknown;
+  /** Whether the log is proven to extend the newest `past` root. */
+  let hasPastRoot = trust.past.length === 0;
   /** Coalesced appends share one snapshot object. */
-  const checked = new WeakMap<SignedSnapshot, VerifiedSnapshot>();
+  const checked = new WeakMap<SignedSnapshot, OpenedSnapshot>();
   let opened: Promise<void> | undefined;
   /** Serialises the actions, because each must see the head left by the previous one. */
   const mutex = new Mutex();
@@ -101,36 +131,60 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
   async function load(): Promise<void> {
     const saved = await store?.load();
     if (saved === undefined) return;
-    const signed = parseSignedSnapshot(saved);
-    checkSignature(signed);
-    [state, stored] = [initialState(ACCEPTED_MAX, headOf(log, signed)), saved];
+    [state, stored] = [initialState(ACCEPTED_MAX, openStored(saved)), saved];
+  }
+
+  function openStored(json: unknown): OpenedSnapshot {
+    return openSnapshot(trust, parseSignedSnapshot(json), 'stored', primitives);
+  }
+
+  function openLive(signed: SignedSnapshot): OpenedSnapshot {
+    const head = checked.get(signed) ?? openSnapshot(trust, signed, 'live', primitives);
+    checked.set(signed, head);
+    return head;
   }
 
   /** Saves a head. Returns it, or a consistent later one that another client has saved. */
-  async function save(signed: SignedSnapshot, fetchProof: FetchIncremental): Promise<SignedSnapshot> {
-    if (!store) return signed;
+  async function save(head: OpenedSnapshot, source: HeadSource): Promise<Saved> {
+    if (!store) return { head };
+    let loss: HistoryLostError | undefined;
     for (let previous = stored; ;) {
-      const value = formatSignedSnapshot(signed);
+      const value = formatSignedSnapshot(head.signed);
       try {
         await store.save(value, previous);
         stored = value;
-        return signed;
+        return { head, loss };
       } catch (error) {
         if (!(error instanceof HeadChangedError)) throw error;
       }
       previous = await store.load();
       if (previous === undefined) continue;
-      const other = parseSignedSnapshot(previous);
-      checkSignature(other);
-      await advance(initialState(1, headOf(log, other)), signed, fetchProof);
-      if (other.snapshot.version >= signed.snapshot.version) signed = other;
+      const other = openStored(previous);
+      if (other.origin === head.origin)
+        head = (await advance(initialState(1, other), head, source)).verified!;
+      else loss = (await link(other, head, source)) ?? loss;
     }
   }
 
-  function checkSignature(signed: SignedSnapshot): VerifiedSnapshot {
-    const verified = checked.get(signed) ?? checkSignedSnapshot(signed, { log }, primitives);
-    checked.set(signed, verified);
-    return verified;
+  /** Proves what the trust file requires before `live` can replace `before`. */
+  async function link(
+    before: OpenedSnapshot | undefined,
+    live: OpenedSnapshot,
+    source: HeadSource,
+  ): Promise<HistoryLostError | undefined> {
+    const { prefixes, lostAfter } = continuity(trust, before, live);
+    // The tracker compares heads of one origin, which also yields evidence.
+    const tracked = before?.origin === live.origin ? before : undefined;
+    for (const prefix of prefixes)
+      if (!isSameTree(prefix, tracked)) await provePrefix(prefix, live, source, primitives);
+    if (!before || !lostAfter) return undefined;
+    const loss = new HistoryLostError(before, lostAfter);
+    await store?.setAside?.(loss.lost);
+    return loss;
+  }
+
+  function needsLink({ origin }: OpenedSnapshot): boolean {
+    return !hasPastRoot || origin !== (state.verified?.origin ?? origin);
   }
 
   /**
@@ -138,12 +192,11 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
    * receives every failure, so no head stays pending and no clock is needed.
    */
   async function advance(
-    before: HeadState<SnapshotHead>,
-    signed: SignedSnapshot,
-    fetchProof: FetchIncremental,
+    before: HeadState<OpenedSnapshot>,
+    head: OpenedSnapshot,
+    source: HeadSource,
     proven?: Prefix,
-  ): Promise<HeadState<SnapshotHead>> {
-    const head = headOf(log, signed);
+  ): Promise<HeadState<OpenedSnapshot>> {
     const prefix = proven && { size: proven.version + 1, root: proven.historyDigest };
     const offered = step(before, { kind: 'head', head, prefix, at: 0 }, primitives.hash);
     if (offered.outcome === 'consistent') return offered.state;
@@ -153,7 +206,7 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
     let incremental: unknown = null;
     try {
       if (offered.outcome === 'forked') throw twoHistories(end);
-      incremental = await fetchProof(start, end);
+      incremental = await source.incremental(start, end);
       const proof = {
         older,
         newer,
@@ -165,40 +218,75 @@ export function createVerifiedHead({ log, primitives, store, onEvidence }: HeadO
       return next.state;
     } catch (error) {
       if (error instanceof QedError && error.kind === 'verification')
-        onEvidence?.(contradiction(log, [known.signed, signed], incremental, primitives.hash));
+        onEvidence?.(contradiction(head.key, [known.signed, head.signed], incremental, primitives.hash));
       throw error;
     }
   }
 
   async function checkAndAdvance(
-    signed: SignedSnapshot,
+    head: OpenedSnapshot,
     since: number,
-    fetchProof: FetchIncremental,
+    source: HeadSource,
     prefix?: Prefix,
   ): Promise<void> {
-    const { version } = signed.snapshot;
-    if (version < since) throw rolledBack(`version ${version} as its latest`, since);
-    const next = await advance(state, signed, fetchProof, prefix);
-    const saved = next.verified === state.verified ? signed : await save(signed, fetchProof);
-    state = saved === signed ? next : await advance(next, saved, fetchProof, signed.snapshot);
+    const loss = needsLink(head) ? await link(state.verified, head, source) : undefined;
+    if (head.size <= since) throw rolledBack(`version ${head.size - 1} as its latest`, since);
+    const before =
+      state.verified?.origin === head.origin ? state : initialState<OpenedSnapshot>(ACCEPTED_MAX);
+    const next = await advance(before, head, source, prefix);
+    const saved: Saved = next.verified === state.verified ? { head } : await save(head, source);
+    state = saved.head === head ? next : await advance(next, saved.head, source, head.signed.snapshot);
+    hasPastRoot = true;
+    const reported = loss ?? saved.loss;
+    if (reported) throw reported;
   }
 
   return {
     async version() {
       await open();
-      return (state.verified?.size ?? 0) - 1;
+      const { verified } = state;
+      return verified ? Math.min(verified.size, pastOf(trust, verified)?.size ?? Infinity) - 1 : -1;
+    },
+    async key() {
+      await open();
+      return trust.next && state.verified?.origin === trust.next.name ? trust.next : trust.log;
+    },
+    async isPast() {
+      await open();
+      return state.verified !== undefined && pastOf(trust, state.verified) !== undefined;
     },
     async signedSnapshot() {
       await open();
       return state.verified && formatSignedSnapshot(state.verified.signed);
     },
-    async accept(signed, since, fetchProof, prefix) {
+    async accept(signed, since, source, prefix) {
       await open();
-      const verified = checkSignature(signed);
-      await mutex.run(() => checkAndAdvance(signed, since, fetchProof, prefix));
-      return verified;
+      const head = openLive(signed);
+      await mutex.run(async () => {
+        // A historical snapshot can end before the trees that the log must extend.
+        if (since < 0 && needsLink(head))
+          await checkAndAdvance(openLive(parseSignedSnapshot(await source.latest())), 0, source);
+        await checkAndAdvance(head, since, source, prefix);
+      });
+      return head;
     },
   };
+}
+
+async function provePrefix(
+  { size, root, code }: RequiredPrefix,
+  live: OpenedSnapshot,
+  source: HeadSource,
+  { hash }: Primitives,
+): Promise<void> {
+  const [start, end] = [size - 1, live.size - 1];
+  const hashes = start < end ? incrementalHashes(await source.incremental(start, end), start, end) : [];
+  if (start <= end && checkConsistency(hash, size, root, live.size, live.root, hashes)) return;
+  if (code === 'trust-outdated')
+    throw new QedError(code, `the standby origin ${live.origin} does not extend version ${start}`, {
+      hint: 'A recovery may have lost events. Get the new trust file from the operator.',
+    });
+  throw start > end ? rolledBack(`version ${end} as its latest`, start) : notExtended(start, end);
 }
 
 function twoHistories(version: number): QedError {

@@ -46,7 +46,7 @@ export async function createViewerToken(
   options: ViewerTokenOptions = {},
 ): Promise<ViewerToken> {
   const { label, ttlSeconds, consoleUrl = endpoint } = options;
-  if (!session.trust) throw new QedError('vkey-unknown', 'cannot create a viewer token without verification');
+  if (!session.head) throw new QedError('vkey-unknown', 'cannot create a viewer token without verification');
   const tenant = await session.resolveTenant(options.tenant, { refetch: true });
   const request = postJson('/tokens', { tenant: tenant?.name, label, ttlSeconds });
   const { token: jwt, expiresAt } = fieldsOf(await session.caller.callJson(request, deadline(session)));
@@ -63,7 +63,7 @@ export async function createViewerToken(
       hint: 'A restore may have replaced the tenant secret.',
     });
   const token = formatBoundCredential(jwt, tenant);
-  const fields = new URLSearchParams({ vkey: formatVkey(session.trust.log) });
+  const fields = new URLSearchParams({ vkey: formatVkey(await session.head.key()) });
   if (label !== undefined) fields.set('label', label);
   return { token, link: `${consoleUrl.replace(/\/+$/, '')}/#token=${token}&${fields.toString()}`, expiresAt };
 }

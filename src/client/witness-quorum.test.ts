@@ -8,6 +8,7 @@ import { thresholdPolicy } from '../crypto/policy.ts';
 import { createLogSigner } from '../crypto/signer.ts';
 import { createClient } from './client.ts';
 import { QedError } from '../base/errors.ts';
+import { trustKey } from '../verify/trust.ts';
 import { createQuorumTracker, PUBLISHED_MAX, type QuorumSource } from './witness-quorum.ts';
 
 const log = logOf(10);
@@ -16,7 +17,7 @@ const policy = thresholdPolicy(
   [one, two, three].map(({ verifier }) => verifier),
   2,
 );
-const trust = { log: log.trust.log, policy };
+const trust = trustKey(log.trust.log, policy);
 
 type Cosigner = typeof one;
 type By = readonly (readonly [Cosigner, number])[];

@@ -8,11 +8,13 @@
 // smaller size.
 import { SKEW_MS } from '../protocol/limits.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
+import { checkCosignatures, type Primitives } from '../protocol/proofs/verify.ts';
 import { QedError } from '../base/errors.ts';
+import { openSnapshot } from '../verify/snapshot-head.ts';
+import { type TrustRoot } from '../verify/trust.ts';
 
 export interface QuorumTrackerOptions {
-  readonly trust: Trust;
+  readonly trust: TrustRoot;
   readonly primitives: Primitives;
   readonly sleep: (milliseconds: number) => Promise<void>;
   readonly now: () => number;
@@ -73,8 +75,9 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
 
   /** Undefined if the snapshot has no quorum yet. */
   function quorumTimeOf(signed: SignedSnapshot): number | null | undefined {
+    const { note, key } = openSnapshot(trust, signed, 'live', primitives);
     try {
-      return checkSignedSnapshot(signed, trust, primitives).quorumTime;
+      return checkCosignatures(note, { log: key, policy: trust.policy }, primitives.verify).quorumTime;
     } catch (error) {
       if (error instanceof QedError && error.code === 'cosignatures-missing') return undefined;
       throw error;

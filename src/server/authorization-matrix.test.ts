@@ -152,7 +152,13 @@ function expectPost(allowed: readonly string[], url: string, body: object, names
   return expectOnly(
     allowed,
     url + JSON.stringify(body),
-    (headers) => api.app.inject({ method: 'POST', url, body, headers }),
+    (headers) =>
+      api.app.inject({
+        method: 'POST',
+        url,
+        body,
+        headers: { ...headers, 'qed-origin': api.node.identity.origin },
+      }),
     names,
   );
 }

@@ -112,7 +112,11 @@ itHere('does not recover a node that lacks a record from after a restore of etcd
       await untilAdded(server, 'three');
       await fetch(`http://${server.addresses.httpAddr}/erasures`, {
         method: 'POST',
-        headers: { 'api-key': OPERATOR_KEY, 'content-type': 'application/json' },
+        headers: {
+          'api-key': OPERATOR_KEY,
+          'content-type': 'application/json',
+          'qed-origin': server.node.identity.origin,
+        },
         body: JSON.stringify({ ranges: [[1, 1]], reason: 'test' }),
       });
       await until('the records are purged', async () => (await etcdCheck())?.status === 'incomplete', 60_000);

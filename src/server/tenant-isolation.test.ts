@@ -36,7 +36,12 @@ type Probe = readonly [path: string, body?: object | undefined, headers?: Record
 function callerOf({ addresses, node }: Server, key?: string, address = addresses.httpAddr) {
   return async (...[path, body, headers]: Probe) => {
     const response = await fetch(`http://${address}${path}`, {
-      headers: { 'content-type': 'application/json', ...(key && { 'api-key': key }), ...headers },
+      headers: {
+        'content-type': 'application/json',
+        'qed-origin': node.identity.origin,
+        ...(key && { 'api-key': key }),
+        ...headers,
+      },
       ...(body && { method: 'POST', body: JSON.stringify(body) }),
     });
     let text = '';

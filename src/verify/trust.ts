@@ -6,10 +6,12 @@
 //
 // The file travels out of band. Verifiers never write it, and never learn a key from the log.
 import { QedError } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { decodeBase64, decodeDecimal, encodeBase64, equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { parsePolicy, type Policy } from '../crypto/policy.ts';
+import { checkCovers, parsePolicy, type Policy } from '../crypto/policy.ts';
 import { formatVkey, LOG_KEY, parseVkey, type Verifier } from '../crypto/vkey.ts';
+import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
 
 export interface TreeHead {
   readonly size: number;
@@ -27,6 +29,17 @@ export interface TrustRoot {
   readonly past: readonly PastKey[];
   /** Undefined if no witness is listed. */
   readonly policy: Policy | undefined;
+}
+
+/** The text of a trust file, a vkey, the result of `parseTrust`, or one key and its policy. */
+export type TrustInput = string | TrustRoot | Trust;
+
+/** Validates and copies what a caller of the SDK has passed. */
+export function toTrustRoot(input: TrustInput): TrustRoot {
+  if (typeof input === 'string') return parseTrust(input);
+  if (!Array.isArray(fieldOf(input, 'past'))) return trustKey(checkTrust(input).log, input.policy);
+  const { next, past, ...current } = input as TrustRoot;
+  return checked({ ...checkTrust(current), policy: current.policy, next, past: [...past] });
 }
 
 /** Trusts a single key. */
@@ -70,6 +83,7 @@ export function keysOf({ log, next, past }: TrustRoot): readonly Verifier[] {
 
 function checked(trust: TrustRoot): TrustRoot {
   const { next, past, policy } = trust;
+  checkCovers(policy, trust.log);
   const keys = keysOf(trust);
   for (const [at, { name, type, publicKey }] of keys.entries()) {
     if (type !== LOG_KEY) throw new QedError('key-malformed', `${name} is a cosigner key, not a log key`);

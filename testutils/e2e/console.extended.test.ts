@@ -179,7 +179,11 @@ function inBrowser(browserPath: string): void {
       await client.add('a secret');
       const erased = await fetch(`${url}/erasures`, {
         method: 'POST',
-        headers: { 'content-type': 'application/json', 'api-key': API_KEY },
+        headers: {
+          'content-type': 'application/json',
+          'api-key': API_KEY,
+          'qed-origin': client.trust!.log.name,
+        },
         body: JSON.stringify({ ranges: [[0, 0]], reason: 'requested by its subject' }),
       });
       expect(erased.status).toBeLessThan(300);

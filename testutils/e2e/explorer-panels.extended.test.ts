@@ -63,7 +63,7 @@ describeInBrowser((browserPath) => {
       await withPageAt(browserPath, 'about:blank', async (page) => {
         const post = (path: string, data: object) =>
           page.request.post(`${url}${path}`, {
-            headers: { 'api-key': API_KEY },
+            headers: { 'api-key': API_KEY, 'qed-origin': client.trust!.log.name },
             data,
             failOnStatusCode: true,
           });

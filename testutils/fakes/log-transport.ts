@@ -6,6 +6,7 @@ import {
   formatMembership,
   formatSignedSnapshot,
 } from '../../src/protocol/proofs/proof.ts';
+import { checkOriginHeader, ORIGIN_HEADER } from '../../src/protocol/origin-header.ts';
 import { signSnapshot } from '../../src/protocol/proofs/sign-snapshot.ts';
 import { type Trust } from '../../src/protocol/proofs/verify.ts';
 import { type Transport, type TransportResponse } from '../../src/client/transport/transport.ts';
@@ -153,6 +154,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree
       const { pathname: path, searchParams: query } = new URL(url);
       requests.push(`${method} ${path}`);
       try {
+        if (headers[ORIGIN_HEADER] !== undefined) checkOriginHeader(headers[ORIGIN_HEADER], origin);
         if (path === '/checkpoint') {
           const { historyDigest, version } = balloon.snapshotAt(currentVersion()).snapshot;
           const note = signer.signCheckpoint({ size: version + 1, root: historyDigest });

@@ -5,7 +5,7 @@
 // Each function returns what is proven or throws a QedError: of kind `verification`, or
 // `cosignatures-missing` when the input cannot be checked. No input causes any other exception.
 import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
-import { openCheckpoint } from '../../crypto/checkpoint.ts';
+import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { portableHash, type Hash } from '../../crypto/hash.ts';
@@ -142,11 +142,20 @@ export function notExtended(start: number, end: number): QedError {
 
 /** Verifies the checkpoint signature, and the snapshot against the checkpoint. */
 export function checkSignedSnapshot(
-  { snapshot, audit, checkpoint }: SignedSnapshot,
+  signed: SignedSnapshot,
   trust: Trust,
   { hash, verify }: Primitives = PORTABLE,
 ): VerifiedSnapshot {
-  const { size, root } = openCheckpoint(checkpoint, trust.log, verify);
+  checkSnapshot(signed, openCheckpoint(signed.checkpoint, trust.log, verify), hash);
+  return { snapshot: signed.snapshot, ...checkCosignatures(signed.checkpoint, trust, verify) };
+}
+
+/** Verifies that the snapshot is the last entry of a verified checkpoint. */
+export function checkSnapshot(
+  { snapshot, audit }: SignedSnapshot,
+  { size, root }: Checkpoint,
+  hash: Hash,
+): void {
   if (size !== snapshot.version + 1 || !equalBytes(root, snapshot.historyDigest)) {
     throw verificationError(
       'snapshot-mismatch',
@@ -160,7 +169,6 @@ export function checkSignedSnapshot(
       `the last entry of version ${snapshot.version} is not under the signed root`,
     );
   }
-  return { snapshot, ...checkCosignatures(checkpoint, trust, verify) };
 }
 
 /** Checks the cosignatures that the policy requires. Without a policy, none are needed. */

@@ -84,6 +84,7 @@ export class Workload {
       const url = `${urlOf(nodes[attempt++ % nodes.length]!)}/erasures`;
       return tryRequest(this.#cluster, url, {
         body: { ranges: [[version, version]], reason: 'fault suite' },
+        headers: { 'qed-origin': this.#cluster.vkey.split('+', 1)[0]! },
       });
     }).then(
       () => this.erased.add(version),
