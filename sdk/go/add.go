@@ -109,10 +109,7 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 	var added []Added
 	first := int64(-1)
 	err = c.readLatest(ctx, func(since int64, _ bool) error {
-		if version := c.head.version(); version >= 0 {
-			req.verifiedVersion = decimal(version)
-		}
-		value, err := c.caller.call(ctx, req)
+		value, err := c.sendAppend(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -138,6 +135,22 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 		err = wrapUnverified(err, first)
 	}
 	return nil, err
+}
+
+// sendAppend follows the log to its standby key, but only after the head has moved there.
+func (c *Client) sendAppend(ctx context.Context, req request) (any, error) {
+	req.origin = c.head.key().name
+	if version := c.head.version(); version >= 0 {
+		req.verifiedVersion = decimal(version)
+	}
+	response, rejection := c.caller.call(ctx, req)
+	if CodeOf(rejection) != "trust-outdated" {
+		return response, rejection
+	}
+	if _, err := c.Snapshot(ctx); err != nil || c.head.key().name == req.origin {
+		return nil, cmp.Or(err, rejection)
+	}
+	return c.sendAppend(ctx, req)
 }
 
 // apply returns validated copies of the events with their effective labels and tenants.

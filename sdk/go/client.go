@@ -23,15 +23,15 @@ import (
 	"time"
 )
 
-// Config configures a Client. Endpoints and VKey are required.
+// Config configures a Client. It requires Endpoints, and either Trust or VKey.
 type Config struct {
 	// Endpoints are the node URLs, such as http://127.0.0.1:8800. List all nodes for failover.
 	Endpoints []string
-	// VKey is the log's public key, printed by `qed start`. Get it from the operator.
+	// Trust is the content of the log's trust file, which lists its keys and the witness quorum that
+	// every snapshot requires. Get it from the operator.
+	Trust []byte
+	// VKey is the log's public key, printed by `qed start`: the shortest trust file.
 	VKey string
-	// Policy is the content of a C2SP tlog-policy file. Every snapshot then requires its witness
-	// quorum. Only nil means no policy: an empty file is an error.
-	Policy []byte
 	// AllowIncomplete returns a partly verified result without an error. The caller must then read
 	// Added.Incomplete, Found.Incomplete or LoggedEvent.Payload. A failed check is still an error.
 	AllowIncomplete bool
@@ -66,7 +66,7 @@ type Config struct {
 type Client struct {
 	caller       *caller
 	head         *head
-	policy       *policy
+	trust *trust
 	cosigned     cosignedCache
 	clock        clock
 	tenant       Tenant
@@ -82,7 +82,7 @@ type Client struct {
 
 // New checks the configuration. It sends nothing.
 func New(config Config) (*Client, error) {
-	log, policy, err := parseTrust(config.VKey, config.Policy)
+	trust, err := parseTrust(config.VKey, config.Trust)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func New(config Config) (*Client, error) {
 		return nil, fail("bad-request", "no endpoints configured")
 	}
 	client := &Client{
-		policy:       policy,
+		trust: trust,
 		clock:        clock{config.Now, config.PayloadsAsOf},
 		tenant:       Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key)},
 		writer:       config.Writer,
@@ -127,7 +127,7 @@ func New(config Config) (*Client, error) {
 		}
 		client.caller.nodes = append(client.caller.nodes, strings.TrimSuffix(endpoint, "/"))
 	}
-	if client.head, err = openHead(log, config); err != nil {
+	if client.head, err = loadHead(trust, config); err != nil {
 		return nil, err
 	}
 	return client, nil
@@ -141,7 +141,10 @@ const rollbackTries = 5
 // readLatest runs a query whose response must not predate the trusted head. A stale node may just
 // be lagging, so it retries on the next node with a linearizable read.
 func (c *Client) readLatest(ctx context.Context, fetch func(since int64, fresh bool) error) error {
-	since := c.head.version()
+	if err := c.head.reportLoss(ctx); err != nil {
+		return err
+	}
+	since := max(c.head.version(), c.trust.cut().Version)
 	for try := 1; ; try++ {
 		err := fetch(max(since, 0), try > 1)
 		if since >= 0 && CodeOf(err) == "log-empty" {
@@ -409,6 +412,9 @@ func (c *Client) checkFreshness(ctx context.Context) (err error) {
 }
 
 func (c *Client) snapshotAt(ctx context.Context, version int64) (*SignedSnapshot, error) {
+	if err := c.head.reportLoss(ctx); err != nil {
+		return nil, err
+	}
 	signed, err := c.fetchSnapshot(ctx, get("/snapshots/"+decimal(version)), -1)
 	if err == nil && signed.Snapshot.Version < version {
 		return nil, fail("query-mismatch", "the snapshot ends before version %d", version)

@@ -14,7 +14,7 @@ import (
 // head tracks the latest verified snapshot. Every other snapshot must be consistent with it, and
 // the log's latest must not be older.
 type head struct {
-	log *verifierKey
+	trust *trust
 	// file is the optional path where the head is persisted.
 	file   string
 	newest atomic.Pointer[SignedSnapshot]
@@ -24,6 +24,8 @@ type head struct {
 	verified map[int64]SignedSnapshot
 	// saved is the snapshot in the file. It differs from newest after a failed save.
 	saved *SignedSnapshot
+	// extendsCut is set once the head is proven to extend the newest past tree.
+	extendsCut bool
 }
 
 const (
@@ -42,8 +44,8 @@ type savedHead struct {
 	SignedSnapshot *SignedSnapshot `json:"signedSnapshot"`
 }
 
-func openHead(log *verifierKey, config Config) (*head, error) {
-	h := &head{log: log, sem: make(chan struct{}, 1), verified: map[int64]SignedSnapshot{}}
+func loadHead(trust *trust, config Config) (*head, error) {
+	h := &head{trust: trust, sem: make(chan struct{}, 1), verified: map[int64]SignedSnapshot{}}
 	known := config.Head
 	if config.HeadFile != "" {
 		if known != nil {
@@ -63,11 +65,12 @@ func openHead(log *verifierKey, config Config) (*head, error) {
 	if known == nil {
 		return h, nil
 	}
-	if err := checkSnapshot(*known, h.log); err != nil {
-		return nil, withHint(err, "The saved head is corrupt or belongs to another log.")
+	if err := checkSnapshot(*known, trust, useStored); err != nil {
+		return nil, withHint(err, "The saved head is corrupt, or belongs to another log or a newer trust file.")
 	}
-	h.remember(*known)
-	h.saved = h.newest.Load()
+	stored := *known
+	h.saved = &stored
+	h.newest.Store(h.saved)
 	return h, nil
 }
 
@@ -130,14 +133,41 @@ func (h *head) version() int64 {
 	return -1
 }
 
-func (h *head) remember(signed SignedSnapshot) {
-	if len(h.verified) >= verifiedMax {
-		clear(h.verified)
+// key returns the key that the log is expected to use.
+func (h *head) key() *verifierKey {
+	if newest := h.newest.Load(); newest != nil && h.trust.keyOf(newest.Checkpoint) == h.trust.next {
+		return h.trust.next
 	}
-	h.verified[signed.Snapshot.Version] = signed
-	if h.version() < signed.Snapshot.Version {
-		h.newest.Store(&signed)
+	return h.trust.log
+}
+
+// reportLoss sets aside a stored head that is beyond its origin's cut, and returns history-lost once.
+// It precedes every request, so that the failed call has no effect and can be repeated.
+func (h *head) reportLoss(ctx context.Context) error {
+	stored := h.newest.Load()
+	if stored == nil {
+		return nil
 	}
+	past := h.trust.pastOf(h.trust.keyOf(stored.Checkpoint))
+	if past == nil || stored.Snapshot.Version <= past.cut.Version {
+		return nil
+	}
+	if err := h.lock(ctx); err != nil {
+		return err
+	}
+	defer h.unlock()
+	if h.newest.Load() != stored {
+		return nil
+	}
+	if h.file != "" {
+		if err := os.Rename(h.file, h.file+".lost-"+stored.Snapshot.HistoryDigest.String()[:16]); err != nil {
+			return &Error{Code: "store-failed", Message: "cannot set aside the lost head: " + err.Error(), Cause: err}
+		}
+	}
+	h.newest.Store(nil)
+	lost := past.lost(stored.Snapshot.Version)
+	lost.Evidence, _ = json.Marshal(stored)
+	return lost
 }
 
 // accept verifies a snapshot's signature and consistency. It rejects versions below `since`, which
@@ -150,27 +180,53 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 	state := signed.Snapshot
 	known, isKnown := h.verified[state.Version]
 	if !isKnown || known.Checkpoint != signed.Checkpoint || known.Snapshot != state || !slices.Equal(known.Audit, signed.Audit) {
-		if err := checkSnapshot(signed, h.log); err != nil {
+		if err := checkSnapshot(signed, h.trust, useLive); err != nil {
 			return err
 		}
 	}
-	if state.Version < since {
-		return rolledBack("version %d as its latest", since, state.Version)
+	key, expected := h.trust.keyOf(signed.Checkpoint), h.key()
+	if key != expected && expected == h.trust.next {
+		return replaced(key, expected)
 	}
-	newest := h.newest.Load()
-	if newest != nil {
-		if !isKnown {
-			known = *newest
-		}
-		if err := h.checkConsistency(known, signed, prefix, fetch); err != nil {
-			return err
-		}
+	err := h.checkContinuity(signed, since, prefix, fetch)
+	// The file does not say where the standby key took over, so a mismatch may be a declared loss.
+	if key != expected && IsVerificationFailure(err) {
+		return fail("trust-outdated", "%s does not continue the verified history: get the new trust file", key.name)
 	}
-	h.remember(signed)
+	if err != nil {
+		return err
+	}
+	if len(h.verified) >= verifiedMax {
+		clear(h.verified)
+	}
+	h.verified[state.Version] = signed
+	h.extendsCut = h.extendsCut || state.Version >= h.trust.cut().Version
+	if version := h.version(); state.Version > version || state.Version == version && key != h.trust.keyOf(h.newest.Load().Checkpoint) {
+		h.newest.Store(&signed)
+	}
 	if h.file == "" || h.newest.Load() == h.saved {
 		return nil
 	}
 	return h.save()
+}
+
+// checkContinuity compares a snapshot with the newest past tree and with the head.
+func (h *head) checkContinuity(signed SignedSnapshot, since int64, prefix *versionedHash, fetch fetchIncremental) error {
+	if signed.Snapshot.Version < since {
+		return rolledBack("version %d as its latest", since, signed.Snapshot.Version)
+	}
+	if cut := h.trust.cut(); cut.Version >= 0 && !h.extendsCut {
+		if err := h.checkConsistency(SignedSnapshot{Snapshot: cut}, signed, prefix, fetch); err != nil {
+			return err
+		}
+	}
+	if known, isKnown := h.verified[signed.Snapshot.Version]; isKnown {
+		return h.checkConsistency(known, signed, prefix, fetch)
+	}
+	if newest := h.newest.Load(); newest != nil {
+		return h.checkConsistency(*newest, signed, prefix, fetch)
+	}
+	return nil
 }
 
 func rolledBack(received string, since int64, arguments ...any) error {
@@ -212,8 +268,9 @@ func (h *head) checkConsistency(known, received SignedSnapshot, prefix *versione
 
 func (h *head) withEvidence(err error, older, newer SignedSnapshot, hashes []Digest) error {
 	var rejection *Error
-	if errors.As(err, &rejection) {
-		rejection.Evidence = evidenceOf(h.log.String(), older, newer, hashes)
+	// Only two checkpoints of one key prove that this key signed a fork.
+	if key := h.trust.keyOf(older.Checkpoint); key == h.trust.keyOf(newer.Checkpoint) && errors.As(err, &rejection) {
+		rejection.Evidence = evidenceOf(key.String(), older, newer, hashes)
 		rejection.Hint = "Keep the evidence."
 	}
 	return err

@@ -195,28 +195,28 @@ func openNote(note string, keys []*verifierKey) (string, []signature, error) {
 	return text, signatures, nil
 }
 
-// openCheckpoint returns the size and the root that the log has signed.
-func openCheckpoint(note string, log *verifierKey) (size int64, root Digest, err error) {
-	text, signatures, err := openNote(note, []*verifierKey{log})
+// parseCheckpoint does not verify the note.
+func parseCheckpoint(note string) (origin string, tree Snapshot, err error) {
+	text, _, err := parseNote(note)
 	if err != nil {
-		return 0, root, err
+		return "", tree, err
 	}
-	if len(signatures) == 0 {
-		return 0, root, fail("note-unsigned", "the checkpoint is not signed by %s", log.name)
+	if lines := strings.Split(text, "\n"); len(lines) == 4 && isName(lines[0]) {
+		if tree, ok := parseTree(lines[1], lines[2]); ok {
+			return lines[0], tree, nil
+		}
 	}
-	lines := strings.Split(text, "\n")
-	if len(lines) != 4 || !isName(lines[0]) {
-		return 0, root, fail("note-malformed", "the checkpoint must consist of origin, size and root")
+	return "", tree, fail("note-malformed", "the checkpoint must consist of origin, size and root")
+}
+
+// parseTree returns a snapshot without its last entry.
+func parseTree(decimalSize, base64Root string) (Snapshot, bool) {
+	size, isSize := parseDecimal(decimalSize)
+	root, isRoot := decodeBase64(base64Root)
+	if !isSize || !isRoot || len(root) != len(Digest{}) {
+		return Snapshot{}, false
 	}
-	size, isSize := parseDecimal(lines[1])
-	digest, isDigest := decodeBase64(lines[2])
-	if !isSize || !isDigest || len(digest) != len(root) {
-		return 0, root, fail("note-malformed", "the checkpoint has no size or no root")
-	}
-	if lines[0] != log.name {
-		return 0, root, fail("origin-mismatch", "the checkpoint is of %q, not of %s", lines[0], log.name)
-	}
-	return size, Digest(digest), nil
+	return Snapshot{Version: size - 1, HistoryDigest: Digest(root)}, true
 }
 
 // parseDecimal accepts only the canonical encoding of a number below 2^53.

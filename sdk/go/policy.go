@@ -1,7 +1,6 @@
 package qed
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -10,7 +9,6 @@ import (
 // A policy defines whose cosignatures a checkpoint must carry. It is a file in the format of C2SP
 // tlog-policy (docs/reference/spec.md, section 6).
 type policy struct {
-	logs      []*verifierKey
 	witnesses []*verifierKey
 	// quorum is nil if no cosignature is required.
 	quorum *quorum
@@ -42,66 +40,45 @@ func (q *quorum) time(signatures []signature) int64 {
 	return times[len(times)-q.threshold]
 }
 
-// parseTrust parses a log's vkey and an optional policy.
-func parseTrust(vkey string, policyText []byte) (*verifierKey, *policy, error) {
-	log, err := parseVkey(vkey)
-	if err != nil {
-		return nil, nil, err
-	}
-	if log.kind != logKey {
-		return nil, nil, fail("key-malformed", "%s is the vkey of a cosigner, not of a log", log.name)
-	}
-	if policyText == nil {
-		return log, &policy{}, nil
-	}
-	parsed, err := parsePolicy(string(policyText))
-	// The policy may name a later key because this one was stolen.
-	isLog := func(one *verifierKey) bool { return one.String() == log.String() }
-	if err == nil && len(parsed.logs) > 0 && !slices.ContainsFunc(parsed.logs, isLog) {
-		return nil, nil, fail("vkey-unknown", "the policy does not cover the log %s: use the vkey in its log line", log)
-	}
-	return log, parsed, err
-}
-
 const (
 	policyCharsMax  = 262_144
 	policyKeysMax   = 100
 	policyGroupsMax = 100
 )
 
-func parsePolicy(text string) (*policy, error) {
+func parseTrustFile(text string) (*trust, error) {
 	isControl := func(char rune) bool { return char < ' ' && char != '\n' && char != '\t' || char == 0x7f }
 	if !utf8.ValidString(text) || utf8.RuneCountInString(text) > policyCharsMax || strings.ContainsFunc(text, isControl) {
-		return nil, badPolicy("it is too long, or not valid text")
+		return nil, badTrust("it is too long, or not valid text")
 	}
 	// A truncated file could require fewer cosignatures than intended.
 	text, isWhole := strings.CutSuffix(text, "\n")
 	if !isWhole {
-		return nil, badPolicy("missing final newline")
+		return nil, badTrust("missing final newline")
 	}
-	draft := policyParser{names: map[string]*quorum{}, isMember: map[string]bool{}}
+	draft := trustParser{names: map[string]*quorum{}, isMember: map[string]bool{}}
 	for i, line := range strings.Split(text, "\n") {
 		words := strings.FieldsFunc(line, func(char rune) bool { return char == ' ' || char == '\t' })
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 			continue
 		}
 		if why := draft.take(words[0], words[1:]); why != "" {
-			return nil, badPolicy("line %d: %s", i+1, why)
+			return nil, badTrust("line %d: %s", i+1, why)
 		}
 	}
-	if !draft.hasQuorum {
-		return nil, badPolicy("it has no quorum line")
+	if !draft.hasQuorum || draft.log == nil {
+		return nil, badTrust("it needs a log line and a quorum line")
 	}
-	return &draft.policy, nil
+	return draft.checked()
 }
 
-func badPolicy(format string, arguments ...any) error {
-	return fail("option-malformed", "invalid policy: "+format, arguments...)
+func badTrust(format string, arguments ...any) error {
+	return fail("option-malformed", "invalid trust file: "+format, arguments...)
 }
 
-// policyParser holds the definitions parsed so far.
-type policyParser struct {
-	policy
+// trustParser holds the definitions parsed so far.
+type trustParser struct {
+	trust
 	names     map[string]*quorum
 	isMember  map[string]bool
 	groups    int
@@ -109,16 +86,32 @@ type policyParser struct {
 }
 
 // take parses one line and returns an error message, or "".
-func (d *policyParser) take(keyword string, words []string) string {
+func (d *trustParser) take(keyword string, words []string) (why string) {
 	switch keyword {
 	case "log":
-		_, why := takeKey(&d.logs, logKey, words)
+		if d.log != nil {
+			return "it is a second log line"
+		}
+		d.log, why = takeKey(logKey, words)
 		return why
+	case "next":
+		if d.next != nil || len(words) != 1 {
+			return "expected at most one next line, with one vkey"
+		}
+		d.next, why = takeKey(logKey, words)
+		return why
+	case "past":
+		return d.takePast(words)
 	case "witness":
 		if len(words) == 0 || !d.isFree(words[0]) {
 			return "the witness has a missing or duplicate name"
 		}
-		key, why := takeKey(&d.witnesses, cosignerKey, words[1:])
+		key, why := takeKey(cosignerKey, words[1:])
+		isSame := func(other *verifierKey) bool { return other.publicKey.Equal(key.publicKey) }
+		if why == "" && (slices.ContainsFunc(d.witnesses, isSame) || len(d.witnesses) == policyKeysMax) {
+			return "its key is a duplicate, or over the key limit"
+		}
+		d.witnesses = append(d.witnesses, key)
 		d.names[words[0]] = &quorum{witness: key}
 		return why
 	case "group":
@@ -130,12 +123,12 @@ func (d *policyParser) take(keyword string, words []string) string {
 		d.hasQuorum, d.quorum = true, d.names[words[0]]
 		return ""
 	}
-	return "expected log, witness, group or quorum"
+	return "expected log, next, past, witness, group or quorum"
 }
 
-func (d *policyParser) isFree(name string) bool { return name != "none" && d.names[name] == nil }
+func (d *trustParser) isFree(name string) bool { return name != "none" && d.names[name] == nil }
 
-func takeKey(keys *[]*verifierKey, kind byte, words []string) (*verifierKey, string) {
+func takeKey(kind byte, words []string) (*verifierKey, string) {
 	if len(words) != 1 && len(words) != 2 {
 		return nil, "it needs a vkey, and at most a URL after it"
 	}
@@ -143,15 +136,27 @@ func takeKey(keys *[]*verifierKey, kind byte, words []string) (*verifierKey, str
 	if err != nil {
 		return nil, err.Error()
 	}
-	isSame := func(other *verifierKey) bool { return bytes.Equal(other.publicKey, key.publicKey) }
-	if key.kind != kind || slices.ContainsFunc(*keys, isSame) || len(*keys) == policyKeysMax {
-		return nil, "its key is of the wrong type, or a duplicate, or over the key limit"
+	if key.kind != kind {
+		return nil, "its key is of the wrong type"
 	}
-	*keys = append(*keys, key)
 	return key, ""
 }
 
-func (d *policyParser) takeGroup(words []string) string {
+func (d *trustParser) takePast(words []string) string {
+	isRevoked := len(words) == 4 && words[3] == "revoked"
+	if len(words) != 3 && !isRevoked {
+		return `expected a vkey, a size, a root and optionally "revoked"`
+	}
+	cut, ok := parseTree(words[1], words[2])
+	if !ok || len(d.past) > 0 && cut.Version > d.past[len(d.past)-1].cut.Version {
+		return "its size or root is malformed, or its size exceeds that of the previous past line"
+	}
+	key, why := takeKey(logKey, words[:1])
+	d.past = append(d.past, pastKey{key, cut, isRevoked})
+	return why
+}
+
+func (d *trustParser) takeGroup(words []string) string {
 	if len(words) < 3 || !d.isFree(words[0]) {
 		return "it needs a unique name, a threshold and members"
 	}

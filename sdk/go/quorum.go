@@ -102,8 +102,8 @@ func (c *cosignedCache) around(version int64) (earlier, later cosigned) {
 // awaitQuorum waits until the quorum has cosigned this snapshot or an extension of it, and returns
 // the snapshot's time. Cosignatures arrive with published snapshots, shortly after an append.
 func (c *Client) awaitQuorum(ctx context.Context, signed SignedSnapshot) (int64, error) {
-	signedAt, missing := checkPolicy(signed, c.policy)
-	if c.policy.quorum == nil || missing != nil && CodeOf(missing) != "cosignatures-missing" {
+	signedAt, missing := checkPolicy(signed, c.trust.policy)
+	if c.trust.quorum == nil || missing != nil && CodeOf(missing) != "cosignatures-missing" {
 		return signedAt, missing
 	}
 	if missing == nil {
@@ -148,7 +148,7 @@ func (c *Client) fetchCosigned(ctx context.Context, version int64, from *int64) 
 		if signed.Snapshot.Version < version {
 			continue
 		}
-		signedAt, err := checkPolicy(signed, c.policy)
+		signedAt, err := checkPolicy(signed, c.trust.policy)
 		if CodeOf(err) == "cosignatures-missing" {
 			continue
 		}

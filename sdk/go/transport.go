@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -63,6 +64,8 @@ type request struct {
 	key string
 	// verifiedVersion asks an append to prove consistency with the head.
 	verifiedVersion string
+	// origin makes a node of another origin reject an append before logging it.
+	origin string
 	// fresh requests a linearizable read.
 	fresh bool
 }
@@ -181,6 +184,7 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	}
 	if req.key != "" {
 		sent.Header.Set("Idempotency-Key", req.key)
+		sent.Header.Set("Qed-Origin", url.QueryEscape(req.origin))
 		// Otherwise net/http resends the write itself, and reports only the error of its last attempt.
 		sent.GetBody = nil
 	}

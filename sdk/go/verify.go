@@ -10,17 +10,17 @@ import (
 // query, and nothing that comes with a proof.
 
 // checkSnapshot verifies that the log has signed the snapshot, and that its parts belong together.
-func checkSnapshot(signed SignedSnapshot, log *verifierKey) error {
+func checkSnapshot(signed SignedSnapshot, trust *trust, use headUse) error {
 	state := signed.Snapshot
-	size, root, err := openCheckpoint(signed.Checkpoint, log)
+	tree, err := trust.openHead(signed.Checkpoint, use)
 	if err != nil {
 		return err
 	}
-	if size != state.Version+1 || root != state.HistoryDigest {
+	if tree.Version != state.Version || tree.HistoryDigest != state.HistoryDigest {
 		return fail("snapshot-mismatch", "the checkpoint signs another snapshot than that of version %d", state.Version)
 	}
 	last := versionedHash{state.Version, state.hash()}
-	if !isIncluded(last, size, signed.Audit, root) {
+	if !isIncluded(last, state.Version+1, signed.Audit, state.HistoryDigest) {
 		return fail("snapshot-mismatch", "the last entry of version %d is not under the signed root", state.Version)
 	}
 	return nil
@@ -28,7 +28,7 @@ func checkSnapshot(signed SignedSnapshot, log *verifierKey) error {
 
 // checkPolicy verifies the cosignatures and returns the snapshot's time in milliseconds: that of
 // the quorum, or the log's own if the policy requires none.
-func checkPolicy(signed SignedSnapshot, policy *policy) (int64, error) {
+func checkPolicy(signed SignedSnapshot, policy policy) (int64, error) {
 	_, signatures, err := openNote(signed.Checkpoint, policy.witnesses)
 	if err != nil || policy.quorum == nil {
 		return signed.Snapshot.Time, err

@@ -45,7 +45,7 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if err != nil {
 		return nil, err
 	}
-	body, fields, suffix := map[string]any{}, url.Values{"vkey": {c.head.log.String()}}, ""
+	body, fields, suffix := map[string]any{}, url.Values{"vkey": {c.head.key().String()}}, ""
 	if tenant.name != "" {
 		body["tenant"] = tenant.name
 		suffix = fmt.Sprintf("~%s~%x", base64.RawURLEncoding.EncodeToString([]byte(tenant.name)), tenant.key[:])

@@ -1,0 +1,144 @@
+package qed
+
+import (
+	"slices"
+	"strings"
+)
+
+// trust is a parsed trust file: a C2SP policy with `next` and `past` lines. It is immutable.
+type trust struct {
+	policy
+	log *verifierKey
+	// next is the optional standby key.
+	next *verifierKey
+	// past is ordered newest first.
+	past []pastKey
+}
+
+// pastKey is an earlier key and the tree that it left.
+type pastKey struct {
+	key       *verifierKey
+	cut       Snapshot
+	isRevoked bool
+}
+
+// parseTrust takes a trust file or a bare vkey, in either argument.
+func parseTrust(vkey string, file []byte) (*trust, error) {
+	if (vkey == "") == (file == nil) {
+		return nil, fail("bad-request", "set either Trust or VKey")
+	}
+	text := vkey + string(file)
+	if words := strings.Fields(text); len(words) == 1 {
+		log, err := parseVkey(words[0])
+		if err != nil {
+			return nil, err
+		}
+		return trust{log: log}.checked()
+	}
+	return parseTrustFile(text)
+}
+
+func (t *trust) keys() []*verifierKey {
+	keys := []*verifierKey{t.log}
+	if t.next != nil {
+		keys = append(keys, t.next)
+	}
+	for _, past := range t.past {
+		keys = append(keys, past.key)
+	}
+	return keys
+}
+
+func (t trust) checked() (*trust, error) {
+	keys := t.keys()
+	for i, key := range keys {
+		if key.kind != logKey {
+			return nil, fail("key-malformed", "%s is a cosigner key, not a log key", key.name)
+		}
+		repeats := func(other *verifierKey) bool { return other.name == key.name || other.publicKey.Equal(key.publicKey) }
+		if slices.ContainsFunc(keys[:i], repeats) {
+			return nil, badTrust("the origin or key of %s is listed twice", key.name)
+		}
+	}
+	// Witnesses would cosign two histories under two origins.
+	if t.next != nil && t.quorum != nil {
+		return nil, badTrust(`a next line requires "quorum none"`)
+	}
+	return &t, nil
+}
+
+type headUse int
+
+const (
+	// A response of the log needs the `log` or `next` key.
+	useLive headUse = iota
+	// In a saved proof, an unrevoked `past` key also counts, up to its size.
+	useSaved
+	// Any listed key counts, because the caller compares the head with a live one.
+	useStored
+)
+
+// openHead verifies a checkpoint, except for its cosignatures. Nothing else selects a log key.
+func (t *trust) openHead(note string, use headUse) (Snapshot, error) {
+	origin, head, err := parseCheckpoint(note)
+	if err != nil {
+		return head, err
+	}
+	key := t.keyOf(note)
+	if key == nil {
+		err := fail("trust-outdated", "the origin %q is not trusted: expected %s", origin, t.log.name)
+		return head, withHint(err, "If the log has changed its key, get the new trust file from its operator.")
+	}
+	_, signatures, err := openNote(note, []*verifierKey{key})
+	switch past := t.pastOf(key); {
+	case err != nil:
+	case len(signatures) == 0:
+		err = fail("note-unsigned", "the checkpoint is not signed by %s", key.name)
+	case past == nil || use == useStored:
+	case use == useLive:
+		err = replaced(key, t.log)
+	case head.Version > past.cut.Version:
+		err = past.lost(head.Version)
+	case head.Version == past.cut.Version && head.HistoryDigest != past.cut.HistoryDigest:
+		err = fail("consistency-mismatch", "the checkpoint contradicts the past line of %s", key.name)
+	case past.isRevoked:
+		err = withHint(fail("key-revoked", "cannot verify offline: the key of %s is revoked", key.name),
+			"Link the proof to the current log with qed client verify --refresh.")
+	}
+	return head, err
+}
+
+// keyOf returns the listed key of a checkpoint's origin, or nil.
+func (t *trust) keyOf(note string) *verifierKey {
+	for _, key := range t.keys() {
+		if strings.HasPrefix(note, key.name+"\n") {
+			return key
+		}
+	}
+	return nil
+}
+
+func (t *trust) pastOf(key *verifierKey) *pastKey {
+	if at := slices.IndexFunc(t.past, func(past pastKey) bool { return past.key == key }); at >= 0 {
+		return &t.past[at]
+	}
+	return nil
+}
+
+// cut returns the newest past tree. Its version is -1 if there is none.
+func (t *trust) cut() Snapshot {
+	if len(t.past) == 0 {
+		return Snapshot{Version: -1}
+	}
+	return t.past[0].cut
+}
+
+func (p *pastKey) lost(last int64) *Error {
+	err := fail("history-lost", "versions %d to %d of %s were lost in a recovery", p.cut.Version+1, last, p.key.name)
+	err.Hint = "Keep the signed checkpoint as evidence, and append the lost events again."
+	return err
+}
+
+func replaced(old, current *verifierKey) error {
+	return fail("trust-outdated", "the response is from %s, which %s has replaced", old.name, current.name)
+}
