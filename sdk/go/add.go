@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -64,14 +63,14 @@ type Added struct {
 	ExpiresAt      time.Time
 	SignedSnapshot SignedSnapshot
 
-	proof func(context.Context) (json.RawMessage, error)
+	proof func(context.Context) ([]byte, error)
 	// Incomplete is why the receipt is only partly verified, or nil. See Config.AllowIncomplete.
 	Incomplete error
 }
 
 // Proof returns the receipt as a document for [Verifier] or `qed client verify`. It reveals the
-// labels, tenant keys and salts of the whole request. It contacts the log only under a policy.
-func (a *Added) Proof(ctx context.Context) (json.RawMessage, error) { return a.proof(ctx) }
+// labels, tenant keys and salts of the whole request. It contacts the log only for a quorum.
+func (a *Added) Proof(ctx context.Context) ([]byte, error) { return a.proof(ctx) }
 
 // Add appends an event exactly once. If the response is lost, it retries, on another node if
 // possible.
@@ -218,7 +217,7 @@ func (c *Client) sentEvents(ctx context.Context, events []Event) ([]sentEvent, e
 }
 
 func (c *Client) acceptReceipt(ctx context.Context, response appendResponse, query receiptQuery, since int64) ([]Added, error) {
-	added, err := response.check(query)
+	entries, err := response.check(query)
 	if err != nil {
 		return nil, err
 	}
@@ -226,19 +225,14 @@ func (c *Client) acceptReceipt(ctx context.Context, response appendResponse, que
 	if err := c.accept(ctx, signed, since, &shortcuts{prefixOf(receipt.version, receipt.history), response.incremental}); err != nil {
 		return nil, err
 	}
-	proof := func(ctx context.Context) (json.RawMessage, error) {
+	proof := func(ctx context.Context) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.timeout)
 		defer cancel()
-		return c.savedProof(ctx, "receipt", signed.Snapshot, map[string]any{
-			"request":        map[string]any{"idempotencyKey": query.key, "events": query.events},
-			"receipt":        receipt.json,
-			"signedSnapshot": signed,
-		})
+		sent := map[string]any{"from": receipt.version, "events": query.events}
+		listed := map[string]any{"entries": entries, "history": receipt.history}
+		return c.savedProof(ctx, "receipt", sent, signed, savedResponse{Response: listed})
 	}
-	for i := range added {
-		added[i].SignedSnapshot, added[i].proof = signed, proof
-	}
-	return added, nil
+	return addedOf(entries, signed, proof), nil
 }
 
 // wrapUnverified marks an operational error as having occurred after a response, which may be forged.

@@ -14,7 +14,6 @@ package qed
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
@@ -66,7 +65,7 @@ type Config struct {
 type Client struct {
 	caller       *caller
 	head         *head
-	trust *trust
+	trust        *trust
 	cosigned     cosignedCache
 	clock        clock
 	tenant       Tenant
@@ -96,7 +95,7 @@ func New(config Config) (*Client, error) {
 		return nil, fail("bad-request", "no endpoints configured")
 	}
 	client := &Client{
-		trust: trust,
+		trust:        trust,
 		clock:        clock{config.Now, config.PayloadsAsOf},
 		tenant:       Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key)},
 		writer:       config.Writer,
@@ -191,7 +190,7 @@ func (c *Client) checkAgainstHead(ctx context.Context, signed SignedSnapshot, si
 }
 
 // fetchProof fetches and parses a proof and verifies its snapshot, which must equal `pinned` if that
-// is set. It returns the response, with the verified snapshot, for use in saved proofs.
+// is set. It returns the response, without the snapshot, for use in saved proofs.
 func (c *Client) fetchProof(
 	ctx context.Context,
 	query request,
@@ -220,9 +219,7 @@ func (c *Client) fetchProof(
 		// The consistency check yields evidence if the page is from a fork.
 		return cmp.Or(c.checkAgainstHead(ctx, signed, -1, nil), notPinned(pinned.Snapshot))
 	})
-	if err == nil {
-		object["signedSnapshot"] = signed
-	}
+	delete(object, "signedSnapshot")
 	return object, signed, err
 }
 
@@ -240,7 +237,7 @@ type Membership struct {
 	EventDigest    Digest
 	SignedSnapshot SignedSnapshot
 	// Proof is a document for [Verifier] or `qed client verify`. Memberships leaves it out.
-	Proof json.RawMessage
+	Proof []byte
 }
 
 // Membership checks whether an event is in the log. The bytes must be those that were added.
@@ -270,10 +267,8 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	if err != nil {
 		return nil, err
 	}
-	found.Proof, err = c.savedProof(ctx, "membership", signed.Snapshot, map[string]any{
-		"request":    map[string]any{"eventDigest": digest, "version": signed.Snapshot.Version},
-		"membership": response,
-	})
+	saved := map[string]any{"eventDigest": digest, "version": signed.Snapshot.Version}
+	found.Proof, err = c.savedProof(ctx, "membership", saved, signed, savedResponse{Response: response})
 	if err != nil {
 		return nil, err
 	}
@@ -442,7 +437,7 @@ func (c *Client) fetchSnapshot(ctx context.Context, query request, since int64) 
 type Incremental struct {
 	Start, End SignedSnapshot
 	// Proof is a document for [Verifier] or `qed client verify`.
-	Proof json.RawMessage
+	Proof []byte
 }
 
 // Incremental proves consistency between two versions. Only batch boundaries are signed, so the
@@ -461,12 +456,11 @@ func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incrementa
 	if err != nil {
 		return nil, err
 	}
-	proof, err := c.consistencyProof(ctx, first.Snapshot, last.Snapshot)
-	if err != nil {
-		return nil, err
+	if first.Snapshot.Version > last.Snapshot.Version {
+		return nil, fail("query-mismatch", "the snapshot of version %d is after that of version %d", start, end)
 	}
-	fields := map[string]any{"start": first, "end": last, "incremental": proof}
-	saved, err := c.savedProof(ctx, "incremental", last.Snapshot, fields)
+	query := map[string]any{"start": first.Snapshot.Version}
+	saved, err := c.savedProof(ctx, "incremental", query, *last, savedResponse{first, &first.Snapshot})
 	if err != nil {
 		return nil, err
 	}
@@ -474,15 +468,14 @@ func (c *Client) Incremental(ctx context.Context, start, end int64) (*Incrementa
 }
 
 // consistencyProof fetches and verifies the proof between two verified snapshots.
-func (c *Client) consistencyProof(ctx context.Context, start, end Snapshot) (any, error) {
-	fields := map[string]any{"start": start.Version, "end": end.Version}
+func (c *Client) consistencyProof(ctx context.Context, a, b Snapshot) ([]Digest, error) {
+	start, end := ordered(a, b)
 	if start == end {
-		fields["hashes"] = []Digest{}
-		return fields, nil
+		return []Digest{}, nil
 	}
-	response, err := c.caller.call(ctx, post("/proofs/incremental", fields))
+	response, err := c.caller.call(ctx, post("/proofs/incremental", map[string]any{"start": start.Version, "end": end.Version}))
 	if err != nil {
 		return nil, err
 	}
-	return response, verifyIncremental(response, start, end)
+	return verifyIncremental(response, start, end)
 }

@@ -13,7 +13,7 @@ type Error struct {
 	// Hint optionally suggests a next step.
 	Hint string
 	// Evidence is set if the log signed conflicting statements. Save it for `qed client
-	// verify`. With history-lost, it is the head that was set aside.
+	// verify-evidence`. With history-lost, it is the head that was set aside.
 	Evidence json.RawMessage
 	Cause    error
 }
@@ -54,7 +54,7 @@ var verificationCodes = map[string]bool{
 	"hyper-mismatch":       true,
 	"consistency-mismatch": true,
 	"head-rollback":        true,
-	"history-lost": true,
+	"history-lost":         true,
 	"head-stale":           true,
 	"index-mismatch":       true,
 	"header-mismatch":      true,

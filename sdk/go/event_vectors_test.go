@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -61,7 +62,7 @@ type eventCase struct {
 		Count    int64
 	}
 
-	log   *verifierKey
+	trust *trust
 	clock clock
 }
 
@@ -71,7 +72,7 @@ func runCases(t *testing.T, file string, verify func(*testing.T, eventCase) erro
 		Receipts, Lists, Chains []eventCase
 	}
 	readVectors(t, file, &vectors)
-	log, err := parseVkey(vectors.VKey)
+	trust, err := parseTrust(vectors.VKey, nil)
 	must(t, err)
 	cases := append(append(vectors.Receipts, vectors.Lists...), vectors.Chains...)
 	equal(t, len(cases) > 0, true)
@@ -79,17 +80,17 @@ func runCases(t *testing.T, file string, verify func(*testing.T, eventCase) erro
 		t.Run(c.Why, func(t *testing.T) {
 			times := struct{ Now, AsOf int64 }{AsOf: numberMax}
 			must(t, json.Unmarshal(c.Query, &times))
-			c.log, c.clock = log, clock{func() time.Time { return time.UnixMilli(times.Now) }, time.UnixMilli(times.AsOf)}
+			c.trust, c.clock = trust, clock{func() time.Time { return time.UnixMilli(times.Now) }, time.UnixMilli(times.AsOf)}
 			wantCode(t, verify(t, c), c.Code)
 		})
 	}
 }
 
 func (c eventCase) checkSnapshots(signed SignedSnapshot, erasures *erasuresProof) error {
-	if err := checkSnapshot(signed, c.log); err != nil || erasures == nil {
+	if err := checkSnapshot(signed, c.trust, useLive); err != nil || erasures == nil {
 		return err
 	}
-	return checkSnapshot(erasures.signed, c.log)
+	return checkSnapshot(erasures.signed, c.trust, useLive)
 }
 
 func TestHeaderVectors(t *testing.T) {
@@ -158,11 +159,11 @@ func TestReceiptVectors(t *testing.T) {
 		if err = cmp.Or(err, c.checkSnapshots(response.signed, nil)); err != nil {
 			return err
 		}
-		added, err := response.check(query)
+		entries, err := response.check(query)
 		if err != nil {
 			return err
 		}
-		return query.checkComplete(added, c.clock)
+		return query.checkComplete(addedOf(entries, response.signed, nil), c.clock)
 	})
 }
 
@@ -255,9 +256,11 @@ func TestLaterCosignatureDoesNotDateProof(t *testing.T) {
 	e := readExample(t)
 	later, err := json.Marshal(parsed(t, []byte(e.blocks["membership"]))["signedSnapshot"])
 	must(t, err)
-	const start = `{"format":"qed-proof/v2","kind":"snapshot","signedSnapshot":`
-	bare := start + e.blocks["signedSnapshot"]
-	covered := fmt.Sprintf(`%s,"quorum":{"signedSnapshot":%s,"incremental":%s,"earlier":null}`, bare, later, e.blocks["incremental"])
+	hashes, err := json.Marshal(parsed(t, []byte(e.blocks["incremental"]))["hashes"])
+	must(t, err)
+	const start = `{"format":"qed-proof/v3","kind":"snapshot","vkey":null,"request":{},"head":`
+	bare := start + strings.ReplaceAll(e.blocks["signedSnapshot"], "\n", "")
+	covered := bare + "}\n" + fmt.Sprintf(`{"anchor":%s,"consistency":%s`, later, hashes)
 	for _, c := range []struct {
 		proof  string
 		maxAge time.Duration
@@ -270,11 +273,10 @@ func TestLaterCosignatureDoesNotDateProof(t *testing.T) {
 		{start + string(later), 6 * time.Second, "head-stale"},
 	} {
 		_, err := Verifier{
-			VKey:   e.log.String(),
-			Policy: []byte("witness w " + e.witness.String() + "\nquorum w\n"),
+			Trust:  []byte("log " + e.log.String() + "\nwitness w " + e.witness.String() + "\nquorum w\n"),
 			MaxAge: c.maxAge,
 			Now:    func() time.Time { return time.Unix(1_700_000_010, 0) },
-		}.Snapshot([]byte(c.proof + "}"))
+		}.Snapshot([]byte(c.proof + "}\n"))
 		wantCode(t, err, c.code)
 	}
 }

@@ -14,9 +14,8 @@ import (
 // events' own dates, unlike FindOptions.Since and Until.
 type DateRange struct{ Rule, First, Last string }
 
-// Labels returns the clause that the range adds to a query, for a [Verifier] of its saved proof.
-// To query a log, use FindOptions.Dates, which also checks the rule.
-func (r DateRange) Labels() ([]string, error) {
+// labels returns the clause that the range adds to a query.
+func (r DateRange) labels() ([]string, error) {
 	rule, first, last := r.Rule, r.First, r.Last
 	day, firstErr := time.Parse(time.DateOnly, first)
 	end, lastErr := time.Parse(time.DateOnly, last)

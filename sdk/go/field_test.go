@@ -50,7 +50,7 @@ func TestFields(t *testing.T) {
 		equal(t, CodeOf(found.Incomplete), code)
 	}
 	for _, c := range cases.Dates {
-		if labels, err := (DateRange{"d", c.First, c.Last}).Labels(); !slices.Equal(labels, c.Labels) {
+		if labels, err := (DateRange{"d", c.First, c.Last}).labels(); !slices.Equal(labels, c.Labels) {
 			t.Errorf("from %s: %v, %v", c.First, labels, err)
 		}
 	}
@@ -87,7 +87,7 @@ func TestSavedProofRejectsDates(t *testing.T) {
 
 func TestInvalidDates(t *testing.T) {
 	for _, first := range []string{"2023-02-29", "2025-01-01", "1900-01-01"} {
-		if _, err := (DateRange{"d", first, "2024-01-01"}).Labels(); err == nil {
+		if _, err := (DateRange{"d", first, "2024-01-01"}).labels(); err == nil {
 			t.Errorf("%s is accepted", first)
 		}
 	}

@@ -3,7 +3,6 @@ package qed
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 )
@@ -28,7 +27,7 @@ type FindOptions struct {
 	DigestsOnly bool
 	// Tenant overrides the tenant of the client.
 	Tenant Tenant
-	// KeepProof sets Found.Proof. It excludes DigestsOnly.
+	// KeepProof sets Found.Proof. It excludes DigestsOnly and Dates.
 	KeepProof bool
 	// Linearizable includes all appends that were acknowledged to any client before the call.
 	Linearizable bool
@@ -72,7 +71,7 @@ type Found struct {
 	Payloads       map[PayloadStatus]int
 	SignedSnapshot SignedSnapshot
 	// Proof is a document for [Verifier] or `qed client verify`. It requires KeepProof.
-	Proof json.RawMessage
+	Proof []byte
 }
 
 // LabelsMissing counts the Events whose label names the log omitted: see [LoggedEvent.LabelsMissing].
@@ -98,11 +97,11 @@ func (c *Client) Find(ctx context.Context, label string, options FindOptions) (*
 // Query is like Find for events with a label of every clause: {{"a", "b"}, {"c"}} means
 // (a OR b) AND c. Without clauses it selects all client events of the tenant.
 func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOptions) (*Found, error) {
-	if options.KeepProof && options.DigestsOnly {
-		return nil, fail("bad-request", "a saved proof requires payloads")
+	if options.KeepProof && (options.DigestsOnly || len(options.Dates) > 0) {
+		return nil, fail("bad-request", "a saved proof requires payloads, and cannot cover date rules")
 	}
 	for _, dates := range options.Dates {
-		labels, err := dates.Labels()
+		labels, err := dates.labels()
 		if err != nil {
 			return nil, err
 		}
@@ -132,7 +131,7 @@ func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options Fi
 		return nil, err
 	}
 	var pinned *SignedSnapshot
-	var pages []savedPage
+	var pages []savedResponse
 	found, incomplete := run.complete(func(q chainQuery) (*chainPage, error) {
 		var proof chainProof
 		query := q.request()
@@ -148,7 +147,11 @@ func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options Fi
 		}
 		pinned = &signed
 		if options.KeepProof {
-			pages = append(pages, savedPage{Response: response, erasures: proof.erasures})
+			page := savedResponse{Response: response}
+			if proof.erasures != nil {
+				page.further = &proof.erasures.signed.Snapshot
+			}
+			pages = append(pages, page)
 		}
 		return checkChain(proof, q, signed.Snapshot, c.clock)
 	})
@@ -157,7 +160,10 @@ func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options Fi
 	}
 	found.SignedSnapshot = *pinned
 	if options.KeepProof {
-		if found.Proof, err = c.savedQuery(ctx, run, pages, pinned.Snapshot); err != nil {
+		query := run.first.scope()
+		query["labels"] = append([][]string{}, clauses...)
+		query["tenant"], query["limit"] = run.first.tenant, unless(run.limit, numberMax)
+		if found.Proof, err = c.savedProof(ctx, "label", query, *pinned, pages...); err != nil {
 			return nil, err
 		}
 	}

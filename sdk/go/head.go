@@ -36,14 +36,6 @@ const (
 // fetchIncremental fetches the incremental proof between two versions.
 type fetchIncremental func(start, end int64) (any, error)
 
-// The file has the form of a saved proof, so `qed client verify` can check it.
-type savedHead struct {
-	Format         string          `json:"format"`
-	Kind           string          `json:"kind"`
-	Vkey           string          `json:"vkey"`
-	SignedSnapshot *SignedSnapshot `json:"signedSnapshot"`
-}
-
 func loadHead(trust *trust, config Config) (*head, error) {
 	h := &head{trust: trust, sem: make(chan struct{}, 1), verified: map[int64]SignedSnapshot{}}
 	known := config.Head
@@ -60,7 +52,7 @@ func loadHead(trust *trust, config Config) (*head, error) {
 		if err != nil {
 			return nil, err
 		}
-		known = saved.SignedSnapshot
+		known = saved.Head
 	}
 	if known == nil {
 		return h, nil
@@ -95,7 +87,7 @@ func resolvePath(file string) (string, error) {
 	return filepath.Abs(filepath.Join(folder, name))
 }
 
-func readHead(file string) (saved savedHead, err error) {
+func readHead(file string) (saved proofHeader, err error) {
 	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return saved, nil
@@ -103,7 +95,7 @@ func readHead(file string) (saved savedHead, err error) {
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
-	if err == nil && saved.SignedSnapshot == nil {
+	if err == nil && saved.Head == nil {
 		err = errors.New("it holds no signed snapshot")
 	}
 	if err != nil {
@@ -255,15 +247,8 @@ func (h *head) checkConsistency(known, received SignedSnapshot, prefix *versione
 	if err != nil {
 		return err
 	}
-	r := reader{}
-	proof := r.incremental(r.fields(response, incrementalFields...))
-	if r.err == nil {
-		r.err = checkIncremental(proof, start, end)
-	}
-	if r.err == nil {
-		return nil
-	}
-	return h.withEvidence(r.err, older, newer, proof.hashes)
+	hashes, err := verifyIncremental(response, start, end)
+	return h.withEvidence(err, older, newer, hashes)
 }
 
 func (h *head) withEvidence(err error, older, newer SignedSnapshot, hashes []Digest) error {
@@ -314,7 +299,7 @@ func otherStart(start Snapshot, newer SignedSnapshot, hashes []Digest) (*Digest,
 
 // save replaces the file atomically.
 func (h *head) save() error {
-	data, err := json.Marshal(savedHead{proofFormat, "snapshot", h.log.String(), h.newest.Load()})
+	data, err := json.Marshal(h.trust.proofHeader("snapshot", map[string]any{}, *h.newest.Load()))
 	if err != nil {
 		return err
 	}

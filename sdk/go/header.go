@@ -17,6 +17,7 @@ type Kind uint8
 const (
 	KindClient       Kind = 0
 	KindErasure      Kind = 1
+	KindRecovery     Kind = 2
 	KindRetention    Kind = 5
 	KindRules        Kind = 6
 	KindTenantSecret Kind = 7
@@ -28,6 +29,7 @@ const (
 
 var systemChains = map[string]Kind{
 	"qed:erasure":       KindErasure,
+	"qed:recovery":      KindRecovery,
 	"qed:retention":     KindRetention,
 	"qed:rules":         KindRules,
 	"qed:tenant-secret": KindTenantSecret,

@@ -21,7 +21,7 @@ import (
 //
 //	QED_ENDPOINTS  its nodes, comma-separated
 //	QED_VKEY       its vkey
-//	QED_POLICY     the file of a policy whose witnesses are its nodes
+//	QED_POLICY     a trust file whose witnesses are its nodes
 //	QED_FORK       a node of another log with the same key. Both began with a single event
 //	QED_SAVE       a folder for proofs, which are then checked by others
 //	QED_EVENTS     the number of events to add
@@ -81,7 +81,7 @@ func TestManyEvents(t *testing.T) {
 	config := liveConfig(t)
 	config.Timeout = 2 * time.Minute
 	if policy, err := os.ReadFile(os.Getenv("QED_POLICY")); err == nil {
-		config.Policy = policy
+		config.VKey, config.Trust = "", policy
 	}
 	client := connect(t, config)
 	ctx := context.Background()
@@ -332,7 +332,7 @@ func TestPolicy(t *testing.T) {
 	if err != nil {
 		t.Skip("QED_POLICY is not set")
 	}
-	config.Policy = policy
+	config.VKey, config.Trust = "", policy
 	ctx := context.Background()
 	client := connect(t, config)
 	_, err = client.Add(ctx, []byte("cosigned"))
@@ -348,16 +348,16 @@ func TestPolicy(t *testing.T) {
 	save(t, "policy-incremental", grown.Proof)
 	// This witness is that of docs/reference/spec.md, which has never seen the log.
 	outsider := readExample(t).blocks["witness"]
-	config.Policy = []byte("witness outsider " + outsider + "\nquorum outsider\n")
+	config.Trust = []byte("log " + client.trust.log.String() + "\nwitness outsider " + outsider + "\nquorum outsider\n")
 	config.Timeout = time.Second
 	if _, err := connect(t, config).Snapshot(ctx); CodeOf(err) != "cosignatures-missing" {
 		t.Errorf("accepted without cosignatures: %v", err)
 	}
-	config.Policy, err = os.ReadFile(os.DevNull)
+	config.Trust, err = os.ReadFile(os.DevNull)
 	must(t, err)
 	_, err = New(config)
 	wantCode(t, err, "option-malformed")
-	_, err = Verifier{VKey: config.VKey, Policy: config.Policy}.Incremental(grown.Proof)
+	_, err = Verifier{Trust: config.Trust}.Incremental(grown.Proof)
 	wantCode(t, err, "option-malformed")
 }
 

@@ -1,6 +1,8 @@
 package qed
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -8,10 +10,10 @@ import (
 )
 
 // Verifier verifies saved proofs offline. An attacker can edit the key and request in a file, so
-// both come from the caller. The fields are those of [Config]; only VKey is required.
+// both come from the caller. The fields are those of [Config]; Trust or VKey is required.
 type Verifier struct {
-	VKey   string
-	Policy []byte
+	Trust []byte
+	VKey  string
 	// Tenant needs its Key if it has a Name.
 	Tenant       Tenant
 	MaxAge       time.Duration
@@ -22,159 +24,210 @@ type Verifier struct {
 }
 
 const (
-	pagesMax = 100_000
-	batchMax = 10_000
+	lineBytesMax = 64 << 20
+	anchorsMax   = 16
+	batchMax     = 10_000
 )
 
 // savedFile records the first error of parsing or verification in err.
 type savedFile struct {
 	reader
-	object map[string]any
-	log    *verifierKey
-	policy *policy
-	clock  clock
-	maxAge time.Duration
+	trust   *trust
+	clock   clock
+	maxAge  time.Duration
+	unread  []byte
+	request map[string]any
+	// All responses are proven in head. All snapshots in use are prefixes of largest.
+	head, largest SignedSnapshot
 }
 
-func (v Verifier) open(proof []byte, kind string) *savedFile {
-	f := &savedFile{clock: clock{v.Now, v.PayloadsAsOf}, maxAge: v.MaxAge}
-	f.log, f.policy, f.err = parseTrust(v.VKey, v.Policy)
-	value, err := parseJSON(proof)
-	f.record(err)
-	f.object, _ = value.(map[string]any)
-	if f.object["format"] != proofFormat {
+func (v Verifier) open(proof []byte, kind string, requestFields ...string) *savedFile {
+	f := &savedFile{clock: clock{v.Now, v.PayloadsAsOf}, maxAge: v.MaxAge, unread: proof}
+	f.trust, f.err = parseTrust(v.VKey, v.Trust)
+	header := f.line("format", "kind", "vkey", "request", "head")
+	if header["format"] != proofFormat {
 		f.malformed("the format is not " + proofFormat)
 	}
-	if found := f.text(f.object["kind"]); found != kind {
+	if found := f.text(header["kind"]); found != kind {
 		f.record(fail("bad-request", "expected a proof of kind %s, got %.40q", kind, found))
 	}
+	f.request, f.head = f.fields(header["request"], requestFields...), f.signedSnapshot(header["head"])
+	f.largest = f.head
+	f.checkInUse(f.head)
 	return f
 }
 
-func (f *savedFile) record(err error) {
+func (f *savedFile) record(err error) { f.err = cmp.Or(f.err, err) }
+
+// line reads the next line, which must have exactly these fields.
+func (f *savedFile) line(names ...string) map[string]any {
+	text, unread, isWhole := bytes.Cut(f.unread, []byte{'\n'})
+	if f.unread = unread; !isWhole || len(text) > lineBytesMax {
+		f.malformed("a line is missing, truncated or too long")
+		return nil
+	}
+	value, err := parseJSON(text)
+	// Other readers of the file could prefer the member that this parser drops.
+	if kept, _ := json.Marshal(value); err != nil || countTokens(kept) != countTokens(text) {
+		f.malformed("a line is not JSON, or repeats a member")
+	}
+	return f.fields(value, names...)
+}
+
+func countTokens(text []byte) (count int) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	for decoder.UseNumber(); ; count++ {
+		if _, err := decoder.Token(); err != nil {
+			return count
+		}
+	}
+}
+
+func (f *savedFile) nextResponse() any { return f.line("response")["response"] }
+
+// checkInUse tolerates a revoked key, because finish then requires an anchor.
+func (f *savedFile) checkInUse(signed SignedSnapshot) {
 	if f.err == nil {
-		f.err = err
+		f.record(checkSnapshot(signed, f.trust, useStored))
+		if _, err := f.trust.openHead(signed.Checkpoint, useSaved); CodeOf(err) != "key-revoked" {
+			f.record(err)
+		}
 	}
 }
 
-func (f *savedFile) checkSignature(signed SignedSnapshot) {
-	if f.err == nil {
-		f.err = checkSnapshot(signed, f.log)
+// connect verifies a line's consistency proof between a snapshot and the largest one.
+func (f *savedFile) connect(other Snapshot, line map[string]any) {
+	start, end := ordered(f.largest.Snapshot, other)
+	hashes := listOf(&f.reader, line["consistency"], 64, f.digest)
+	f.record(checkIncremental(incrementalProof{start.Version, end.Version, hashes}, start, end))
+}
+
+// acceptFurther verifies that a snapshot in a response is not on a fork.
+func (f *savedFile) acceptFurther(signed SignedSnapshot) {
+	f.checkInUse(signed)
+	f.connect(signed.Snapshot, f.line("consistency"))
+	if signed.Snapshot.Version > f.largest.Snapshot.Version {
+		f.largest = signed
 	}
 }
 
-// checkQuorum verifies a snapshot under the policy, directly or through the quorum proof in `parent`,
-// and returns its time.
-func (f *savedFile) checkQuorum(signed SignedSnapshot, parent map[string]any) (signedAt int64) {
-	if f.checkSignature(signed); f.err != nil {
-		return undated
+// finish reads the anchors and returns the first error. No result is valid before it succeeds.
+func (f *savedFile) finish() error {
+	candidates := []SignedSnapshot{f.head, f.largest}
+	for count := 0; f.err == nil && len(f.unread) > 0; count++ {
+		if count == anchorsMax {
+			f.malformed("too many anchors")
+		}
+		line := f.line("anchor", "consistency")
+		anchor := f.signedSnapshot(line["anchor"])
+		f.record(checkSnapshot(anchor, f.trust, useStored))
+		f.connect(anchor.Snapshot, line)
+		candidates = append(candidates, anchor)
 	}
-	value, has := parent["quorum"]
-	if !has {
-		signedAt, f.err = checkPolicy(signed, f.policy)
-		return signedAt
+	if f.err != nil {
+		return f.err
 	}
-	state := signed.Snapshot
-	quorum, later := f.response(value, []string{"incremental", "earlier"})
-	if signedAt = f.checkQuorum(later, nil); later.Snapshot != state {
-		signedAt = undated
+	_, uncovered := f.trustedTime(f.largest)
+	signedAt := int64(undated)
+	for _, signed := range candidates {
+		at, err := f.trustedTime(signed)
+		if IsVerificationFailure(err) && CodeOf(err) != "history-lost" {
+			return err
+		}
+		if err == nil && signed.Snapshot.Version >= f.largest.Snapshot.Version {
+			uncovered = nil
+		}
+		if err == nil && signed.Snapshot.Version <= f.head.Snapshot.Version {
+			signedAt = max(signedAt, at)
+		}
 	}
-	if later.Snapshot.Version < state.Version {
-		f.record(fail("cosignatures-missing", "the quorum has not cosigned version %d", state.Version))
-	}
-	f.record(verifyIncremental(quorum["incremental"], state, later.Snapshot))
-	if quorum["earlier"] != nil {
-		linked, earlier := f.response(quorum["earlier"], []string{"incremental"})
-		signedAt = f.checkQuorum(earlier, nil)
-		f.record(verifyIncremental(linked["incremental"], earlier.Snapshot, state))
-	}
-	if f.policy.quorum == nil {
-		return state.Time
-	}
-	return signedAt
+	return cmp.Or(uncovered, f.clock.checkAge(f.head.Snapshot, signedAt, f.maxAge))
 }
 
-// accept verifies the snapshot of the result and returns the first error so far.
-func (f *savedFile) accept(signed SignedSnapshot) error {
-	f.record(f.clock.checkAge(signed.Snapshot, f.checkQuorum(signed, f.object), f.maxAge))
-	return f.err
+// trustedTime requires an unrevoked key and the quorum.
+func (f *savedFile) trustedTime(signed SignedSnapshot) (int64, error) {
+	if _, err := f.trust.openHead(signed.Checkpoint, useSaved); err != nil {
+		return undated, err
+	}
+	return checkPolicy(signed, f.trust.policy)
 }
 
 // Snapshot verifies a saved snapshot, such as a head file.
 func (v Verifier) Snapshot(proof []byte) (*SignedSnapshot, error) {
 	f := v.open(proof, "snapshot")
-	signed := f.signedSnapshot(f.object["signedSnapshot"])
-	if err := f.accept(signed); err != nil {
+	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	return &signed, nil
+	return &f.head, nil
 }
 
 // Incremental verifies that the two snapshots of a saved proof are consistent.
 func (v Verifier) Incremental(proof []byte) (*Incremental, error) {
-	f := v.open(proof, "incremental")
-	start, end := f.signedSnapshot(f.object["start"]), f.signedSnapshot(f.object["end"])
-	f.checkSignature(start)
-	if err := f.accept(end); err != nil {
+	f := v.open(proof, "incremental", "start")
+	version, start := f.number(f.request["start"]), f.signedSnapshot(f.nextResponse())
+	if f.acceptFurther(start); start.Snapshot.Version != version || version > f.head.Snapshot.Version {
+		f.record(fail("query-mismatch", "the proof does not start at version %d", version))
+	}
+	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	if err := verifyIncremental(f.object["incremental"], start.Snapshot, end.Snapshot); err != nil {
-		return nil, err
-	}
-	return &Incremental{start, end, proof}, nil
+	return &Incremental{start, f.head, proof}, nil
 }
 
 // Membership verifies a saved proof of the event's presence or absence. Check Exists.
 func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
-	f := v.open(proof, "membership")
+	f := v.open(proof, "membership", "eventDigest", "version")
 	tenant, err := v.Tenant.withKey()
 	f.record(err)
-	object, signed := f.response(f.object["membership"], membershipFields)
-	parsed := f.membership(object)
-	if err := f.accept(signed); err != nil {
-		return nil, err
-	}
 	digest, err := tenant.lookupDigest(event)
-	if err != nil {
+	f.record(err)
+	found, err := membershipOf(f.membership(f.fields(f.nextResponse(), membershipFields...)), digest, f.head)
+	f.record(err)
+	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	found, err := membershipOf(parsed, digest, signed)
-	if err == nil && found.Exists && tenant.name != "" {
+	if found.Exists && tenant.name != "" {
 		return nil, fail("tenant-unproven", "a membership proof does not prove the tenant: use a receipt or a saved query")
 	}
-	if err == nil {
-		found.Proof = proof
-	}
-	return found, err
+	found.Proof = proof
+	return found, nil
 }
 
 // Receipt verifies that a saved receipt includes the event, in its tenant and with at least its
 // labels. Like Client.Add, it returns both a result and an error for receipt-time.
 func (v Verifier) Receipt(proof []byte, event Event) (*Added, error) {
-	f := v.open(proof, "receipt")
+	f := v.open(proof, "receipt", "from", "events")
 	tenant, err := event.Tenant.or(v.Tenant).withKey()
 	f.record(err)
-	sent := f.fields(f.object["request"], "idempotencyKey", "events")
-	query := receiptQuery{key: f.id(sent["idempotencyKey"]), events: listOf(&f.reader, sent["events"], batchMax, f.sentEvent)}
-	receipt, signed := f.receipt(f.object["receipt"]), f.signedSnapshot(f.object["signedSnapshot"])
-	if err := f.accept(signed); err != nil {
-		return nil, err
+	sent := listOf(&f.reader, f.request["events"], batchMax, f.sentEvent)
+	response := f.fields(f.nextResponse(), "entries", "history")
+	listed := entriesProof{
+		entries: listOf(&f.reader, response["entries"], batchMax, f.logEntry),
+		history: listOf(&f.reader, response["history"], listHistoryMax, f.digest),
 	}
-	added, err := checkReceipt(receipt, query, signed.Snapshot)
-	if err != nil {
+	f.record(checkList(listed, f.number(f.request["from"]), len(sent), f.head.Snapshot))
+	if !slices.EqualFunc(sent, listed.entries, sentEvent.isLoggedAs) {
+		f.record(receiptMismatch("an entry has another digest, tenant or labels"))
+	}
+	if err := f.finish(); err != nil {
 		return nil, err
 	}
 	digest := hash(event.Data)
-	for i, one := range query.events {
+	for i, one := range sent {
 		isMissing := func(label string) bool { return !slices.Contains(one.Labels, label) }
 		if one.PayloadDigest == digest && one.Tenant == tenant && !slices.ContainsFunc(event.Labels, isMissing) {
-			added[i].SignedSnapshot = signed
-			added[i].proof = func(context.Context) (json.RawMessage, error) { return proof, nil }
-			added[i].Incomplete = query.checkComplete(added, f.clock)
-			return &added[i], requireComplete(added[i].Incomplete, v.AllowIncomplete)
+			added := addedOf(listed.entries[i:i+1], f.head, func(context.Context) ([]byte, error) { return proof, nil })
+			added[0].Incomplete = receiptQuery{events: sent[i:]}.checkComplete(added, f.clock)
+			return &added[0], requireComplete(added[0].Incomplete, v.AllowIncomplete)
 		}
 	}
 	return nil, fail("query-mismatch", "the receipt is for another event, tenant or label")
+}
+
+func (s sentEvent) isLoggedAs(e *logEntry) bool {
+	matches := func(label string, one link) bool { return s.Tenant.labelDigest(label) == one.label }
+	return e.header != nil && e.Kind == KindClient && e.EventDigest == s.Tenant.blind(s.PayloadDigest) &&
+		e.header.tenant == s.Tenant.id && slices.EqualFunc(s.Labels, e.header.links[1:1+e.header.given], matches)
 }
 
 func (r *reader) sentEvent(value any) sentEvent {
@@ -192,69 +245,32 @@ func (v Verifier) Find(proof []byte, label string, options FindOptions) (*Found,
 }
 
 // Query runs Client.Query on the pages of a saved proof. The clauses and options must be those with
-// which the proof was saved. The proof covers labels only, so Dates must be given as further clauses.
+// which the proof was saved. The proof covers labels only, not the rules that derive them.
 func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (*Found, error) {
 	if len(options.Dates) > 0 {
-		return nil, fail("bad-request", "a saved proof cannot verify date rules: add DateRange.Labels to the clauses")
+		return nil, fail("bad-request", "a saved proof cannot verify date rules: query the log")
 	}
 	run, err := newQueryRun(clauses, options, func(tenant Tenant) (keyedTenant, error) { return tenant.or(v.Tenant).withKey() })
 	if err != nil {
 		return nil, err
 	}
-	f := v.open(proof, "label")
-	if query, _ := f.object["request"].(map[string]any); query["byField"] == true {
-		return nil, fail("bad-request", "cannot verify a saved query by field: use qed client verify")
-	}
-	pages := listOf(&f.reader, f.object["pages"], pagesMax, func(page any) map[string]any {
-		return f.fields(page, "response", "extension")
-	})
-	if f.err != nil {
-		return nil, f.err
-	}
-	var pinned SignedSnapshot
-	var largest Snapshot
-	found, err := run.complete(func(q chainQuery) (*chainPage, error) {
-		if len(pages) == 0 {
-			return nil, fail("query-mismatch", "the pages do not cover the query")
+	f := v.open(proof, "label", "labels", "tenant", "from", "to", "since", "until", "order", "limit")
+	found, incomplete := run.complete(func(q chainQuery) (*chainPage, error) {
+		chain := f.chain(f.fields(f.nextResponse(), chainFields...))
+		if chain.erasures != nil {
+			f.acceptFurther(chain.erasures.signed)
 		}
-		object, signed := f.response(pages[0]["response"], chainFields)
-		chain := f.chain(object)
-		if q.head == nil {
-			pinned, largest = signed, signed.Snapshot
-			f.record(f.accept(signed))
-		} else if signed.Snapshot != pinned.Snapshot {
-			f.record(notPinned(pinned.Snapshot))
-		}
-		largest = f.checkExtension(chain.erasures, pages[0]["extension"], pinned.Snapshot, largest)
-		if pages = pages[1:]; f.err != nil {
+		if f.err != nil {
 			return nil, f.err
 		}
-		return checkChain(chain, q, pinned.Snapshot, f.clock)
+		return checkChain(chain, q, f.head.Snapshot, f.clock)
 	})
 	if found == nil {
+		return nil, incomplete
+	}
+	if err := f.finish(); err != nil {
 		return nil, err
 	}
-	if len(pages) > 0 {
-		return nil, fail("proof-malformed", "the pages continue after the end of the result")
-	}
-	found.SignedSnapshot, found.Proof, found.Incomplete = pinned, proof, err
-	return found, requireComplete(err, v.AllowIncomplete)
-}
-
-// checkExtension verifies that a page's erasures are not on a fork, and returns the largest snapshot.
-func (f *savedFile) checkExtension(erasures *erasuresProof, value any, pinned, largest Snapshot) Snapshot {
-	if erasures != nil && erasures.signed.Snapshot.Version != pinned.Version {
-		extension := f.fields(value, "incremental", "quorum?")
-		f.checkQuorum(erasures.signed, extension)
-		start, end := ordered(largest, erasures.signed.Snapshot)
-		f.record(verifyIncremental(extension["incremental"], start, end))
-		return end
-	}
-	if erasures != nil {
-		f.checkSignature(erasures.signed)
-	}
-	if value != nil {
-		f.malformed("unexpected extension")
-	}
-	return largest
+	found.SignedSnapshot, found.Proof, found.Incomplete = f.head, proof, incomplete
+	return found, requireComplete(incomplete, v.AllowIncomplete)
 }

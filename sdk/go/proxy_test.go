@@ -102,7 +102,7 @@ func TestReadsPastWitnessOutage(t *testing.T) {
 		"/snapshots/0":              uncosigned(*first),
 		"/snapshots?from=0&limit=8": `{"snapshots":[` + strings.Repeat(later+",", publishedMax-1) + later + "]}",
 	}
-	config.Policy = policy
+	config.VKey, config.Trust = "", policy
 	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
 		if body, has := bodies[request.URL.RequestURI()]; has {
 			return &http.Response{StatusCode: 200, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil

@@ -3,7 +3,6 @@ package qed
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -101,9 +100,9 @@ func TestSavedProofs(t *testing.T) {
 	if err != nil {
 		t.Skip("QED_POLICY is not set")
 	}
-	for prefix, policy := range map[string][]byte{"": nil, "policy-": policy} {
-		config.Policy, config.MaxAge = policy, time.Hour
-		client, v := connect(t, config), Verifier{VKey: config.VKey, Policy: policy, MaxAge: time.Hour}
+	for prefix, policy := range map[string][]byte{"": []byte(config.VKey), "policy-": policy} {
+		config.VKey, config.Trust, config.MaxAge = "", policy, time.Hour
+		client, v := connect(t, config), Verifier{Trust: policy, MaxAge: time.Hour}
 		label := randomKey()
 		event := Event{Data: []byte(label), Labels: []string{label}}
 		added, err := client.Add(ctx, event.Data, WithLabels(label))
@@ -119,7 +118,7 @@ func TestSavedProofs(t *testing.T) {
 			wantCode(t, err, "query-mismatch")
 		}
 		_, err = Verifier{VKey: readExample(t).log.String()}.Receipt(receipt, event)
-		wantCode(t, err, "note-unsigned")
+		wantCode(t, err, "trust-outdated")
 		_, err = v.Membership(receipt, event.Data)
 		wantCode(t, err, "bad-request")
 
@@ -137,7 +136,7 @@ func TestSavedProofs(t *testing.T) {
 
 		found, err := client.Find(ctx, label, FindOptions{KeepProof: true})
 		must(t, err)
-		if policy != nil {
+		if prefix != "" {
 			save(t, "policy-label", found.Proof)
 		}
 		_, err = v.Find(found.Proof, label, FindOptions{})
@@ -254,7 +253,7 @@ func TestErasureBetweenPages(t *testing.T) {
 	const reason = "\"<é>\"\\\n\x01\u2028"
 	config.HTTPClient = rewrite("/proofs/label", func(body []byte) []byte {
 		ranges := [][]int64{{added[0].Version, added[0].Version}}
-		_, err := admin.caller.call(ctx, post("/erasures", map[string]any{"ranges": ranges, "reason": reason, "tenant": "go-late"}))
+		_, err := admin.sendAppend(ctx, post("/erasures", map[string]any{"ranges": ranges, "reason": reason, "tenant": "go-late"}))
 		must(t, err)
 		return body
 	})
@@ -264,20 +263,20 @@ func TestErasureBetweenPages(t *testing.T) {
 	equal(t, found.Events[firstPageMax].Erasure.Reason, reason)
 	save(t, "late-erasure", found.Proof)
 
-	file := parsed(t, found.Proof)
-	pages := file["pages"].([]any)
-	unlinked := map[string]any{"response": pages[1].(map[string]any)["response"], "extension": nil}
+	// The header, two pages, and the consistency proof of the erasure.
+	lines := strings.SplitAfter(string(found.Proof), "\n")[:4]
 	for _, c := range []struct {
-		pages []any
+		lines []string
 		code  string
 	}{
-		{pages, ""},
-		{pages[:1], "query-mismatch"},
-		{[]any{pages[0], unlinked}, "proof-malformed"},
-		{[]any{pages[0], pages[1], pages[1]}, "proof-malformed"},
+		{lines, ""},
+		{lines[:2], "proof-malformed"},
+		{lines[:3], "proof-malformed"},
+		{slices.Concat(lines, lines[2:]), "proof-malformed"},
+		{slices.Concat(lines[:3], []string{"{\"consistency\":[]}\n"}), "consistency-mismatch"},
+		{slices.Concat(lines[:3], []string{`{"consistency":[],`, lines[3][1:]}), "proof-malformed"},
 	} {
-		file["pages"] = c.pages
-		proof, _ := json.Marshal(file)
+		proof := []byte(strings.Join(c.lines, ""))
 		_, err = Verifier{VKey: config.VKey, Tenant: config.Tenant}.Query(proof, nil, FindOptions{})
 		wantCode(t, err, c.code)
 	}

@@ -1,6 +1,8 @@
 package qed
 
 import (
+	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +18,6 @@ type receipt struct {
 	batch   Entry
 	headers []byte
 	history []Digest
-	json    any
 }
 
 type sentEvent struct {
@@ -53,7 +54,6 @@ func (r *reader) receipt(value any) receipt {
 		},
 		headers: r.base64(object["headers"]),
 		history: listOf(r, object["history"], listHistoryMax, r.digest),
-		json:    value,
 	}
 	if object["seed"] != nil {
 		seed := r.id(object["seed"])
@@ -85,7 +85,7 @@ func parseAppend(value any) (appendResponse, error) {
 }
 
 // check verifies everything except the signed snapshot.
-func (a appendResponse) check(query receiptQuery) ([]Added, error) {
+func (a appendResponse) check(query receiptQuery) ([]*logEntry, error) {
 	first := a.receipt.version
 	if !slices.Equal(a.versions, []int64{first, first + int64(len(query.events)) - 1}) {
 		return nil, receiptMismatch("the response names other versions")
@@ -98,14 +98,14 @@ func receiptMismatch(reason string) error {
 }
 
 // checkReceipt verifies that exactly the events of the query are in the snapshot.
-func checkReceipt(receipt receipt, query receiptQuery, state Snapshot) ([]Added, error) {
+func checkReceipt(receipt receipt, query receiptQuery, state Snapshot) ([]*logEntry, error) {
 	if receipt.seed == nil || strings.Contains(receipt.writer, "@") {
 		return nil, receiptMismatch("it is for a gateway")
 	}
 	saltKey := hash([]byte("qed salt key v2\x00"), receipt.seed, query.key[:])
 	d := decoder{data: receipt.headers}
-	added := make([]Added, len(query.events))
-	leaves := make([]versionedHash, len(added))
+	entries := make([]*logEntry, len(query.events))
+	leaves := make([]versionedHash, len(entries))
 	for i, event := range query.events {
 		version, entry := receipt.version+int64(i), receipt.batch
 		h := d.compactHeader(event, version, entry.Time)
@@ -116,14 +116,7 @@ func checkReceipt(receipt receipt, query receiptQuery, state Snapshot) ([]Added,
 		h.writer = receipt.writer
 		entry.EventDigest, entry.HeaderDigest = event.Tenant.blind(event.PayloadDigest), hash(h.encode())
 		leaves[i] = versionedHash{version, entry.hash()}
-		added[i] = Added{
-			Version:     version,
-			EventDigest: entry.EventDigest,
-			Time:        time.UnixMilli(entry.Time),
-			Writer:      h.writer,
-			Stored:      h.stored == 1,
-			ExpiresAt:   expiryOf(h),
-		}
+		entries[i] = &logEntry{Entry: entry, version: version, header: h}
 	}
 	if len(d.data) > 0 || !areIncluded(leaves, state.Version+1, receipt.history, state.HistoryDigest) {
 		return nil, receiptMismatch("the events, as sent, are not under the signed root")
@@ -134,7 +127,33 @@ func checkReceipt(receipt receipt, query receiptQuery, state Snapshot) ([]Added,
 	if query.key == (id{}) {
 		return nil, fail("receipt-keyless", "cannot tie the receipt to this request: its idempotency key is zero")
 	}
-	return added, nil
+	return entries, nil
+}
+
+func addedOf(entries []*logEntry, signed SignedSnapshot, proof func(context.Context) ([]byte, error)) []Added {
+	added := make([]Added, len(entries))
+	for i, entry := range entries {
+		added[i] = Added{
+			Version:        entry.version,
+			EventDigest:    entry.EventDigest,
+			Time:           time.UnixMilli(entry.Time),
+			Writer:         entry.header.writer,
+			Stored:         entry.header.stored == 1,
+			ExpiresAt:      expiryOf(entry.header),
+			SignedSnapshot: signed,
+			proof:          proof,
+		}
+	}
+	return added
+}
+
+// MarshalJSON writes an entry of a saved receipt.
+func (e *logEntry) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		Entry
+		Version int64  `json:"version"`
+		Header  []byte `json:"header"`
+	}{e.Entry, e.version, e.header.encode()})
 }
 
 // compactHeader reads one header of a receipt, without its salt and writer.

@@ -1,44 +1,74 @@
 package qed
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 )
 
 // Writes saved proofs (docs/reference/spec.md, section 9).
 
-const proofFormat = "qed-proof/v2"
+const proofFormat = "qed-proof/v3"
 
-// savedProof completes a proof about an accepted snapshot.
-func (c *Client) savedProof(ctx context.Context, kind string, state Snapshot, fields map[string]any) (json.RawMessage, error) {
-	if err := c.addQuorum(ctx, fields, state); err != nil {
-		return nil, err
-	}
-	fields["format"], fields["kind"], fields["vkey"] = proofFormat, kind, c.head.log.String()
-	return json.Marshal(fields)
+// proofHeader is the first line of a saved proof, and the only line of a head file.
+type proofHeader struct {
+	Format  string          `json:"format"`
+	Kind    string          `json:"kind"`
+	VKey    string          `json:"vkey"`
+	Request map[string]any  `json:"request"`
+	Head    *SignedSnapshot `json:"head"`
 }
 
-// addQuorum adds the cosigned snapshots that let a proof verify offline under the same policy.
-func (c *Client) addQuorum(ctx context.Context, fields map[string]any, state Snapshot) error {
-	if c.policy.quorum == nil {
-		return nil
-	}
-	earlier, later := c.cosigned.around(state.Version)
-	quorum, err := c.linked(ctx, later.SignedSnapshot, state)
-	if err != nil {
-		return err
-	}
-	fields["quorum"], quorum["earlier"] = quorum, nil
-	if c.maxAge != 0 && earlier.time != undated && earlier.Snapshot != later.Snapshot {
-		quorum["earlier"], err = c.linked(ctx, earlier.SignedSnapshot, state)
-	}
-	return err
+func (t *trust) proofHeader(kind string, request map[string]any, head SignedSnapshot) proofHeader {
+	return proofHeader{proofFormat, kind, t.keyOf(head.Checkpoint).String(), request, &head}
 }
 
-func (c *Client) linked(ctx context.Context, signed SignedSnapshot, state Snapshot) (map[string]any, error) {
-	start, end := ordered(state, signed.Snapshot)
-	proof, err := c.consistencyProof(ctx, start, end)
-	return map[string]any{"signedSnapshot": signed, "incremental": proof}, err
+type savedResponse struct {
+	Response any `json:"response"`
+	// further is a snapshot in the response, which the file must connect with the others.
+	further *Snapshot
+}
+
+// savedProof writes the verified responses to a request.
+func (c *Client) savedProof(ctx context.Context, kind string, request map[string]any, head SignedSnapshot, responses ...savedResponse) ([]byte, error) {
+	lines, largest := []any{c.trust.proofHeader(kind, request, head)}, head.Snapshot
+	for _, response := range responses {
+		if lines = append(lines, response); response.further == nil {
+			continue
+		}
+		hashes, err := c.consistencyProof(ctx, largest, *response.further)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, map[string]any{"consistency": hashes})
+		_, largest = ordered(largest, *response.further)
+	}
+	for _, anchor := range c.anchors(head.Snapshot, largest) {
+		hashes, err := c.consistencyProof(ctx, largest, anchor.Snapshot)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, map[string]any{"anchor": anchor, "consistency": hashes})
+	}
+	var file bytes.Buffer
+	for _, line := range lines {
+		if err := json.NewEncoder(&file).Encode(line); err != nil {
+			return nil, err
+		}
+	}
+	return file.Bytes(), nil
+}
+
+// anchors returns the cosigned snapshots that let a proof verify offline under the same quorum.
+func (c *Client) anchors(head, largest Snapshot) (anchors []SignedSnapshot) {
+	_, later := c.cosigned.around(largest.Version)
+	if later.time != undated {
+		anchors = append(anchors, later.SignedSnapshot)
+	}
+	if earlier, _ := c.cosigned.around(head.Version); earlier.time != undated && earlier.Snapshot != later.Snapshot {
+		anchors = append(anchors, earlier.SignedSnapshot)
+	}
+	return anchors
 }
 
 func ordered(a, b Snapshot) (start, end Snapshot) {
@@ -46,32 +76,4 @@ func ordered(a, b Snapshot) (start, end Snapshot) {
 		return b, a
 	}
 	return a, b
-}
-
-type savedPage struct {
-	Response  any            `json:"response"`
-	Extension map[string]any `json:"extension"`
-	erasures  *erasuresProof
-}
-
-func (c *Client) savedQuery(ctx context.Context, run *queryRun, pages []savedPage, pinned Snapshot) (json.RawMessage, error) {
-	largest := pinned
-	for i, page := range pages {
-		if page.erasures == nil || page.erasures.signed.Snapshot == pinned {
-			continue
-		}
-		start, end := ordered(largest, page.erasures.signed.Snapshot)
-		proof, err := c.consistencyProof(ctx, start, end)
-		if err != nil {
-			return nil, err
-		}
-		largest, pages[i].Extension = end, map[string]any{"incremental": proof}
-		if err := c.addQuorum(ctx, pages[i].Extension, page.erasures.signed.Snapshot); err != nil {
-			return nil, err
-		}
-	}
-	query := run.first.scope()
-	query["labels"] = append([][]string{}, run.clauses...)
-	query["tenant"], query["limit"] = run.first.tenant, unless(run.limit, numberMax)
-	return c.savedProof(ctx, "label", pinned, map[string]any{"request": query, "pages": pages})
 }

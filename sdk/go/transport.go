@@ -184,9 +184,11 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	}
 	if req.key != "" {
 		sent.Header.Set("Idempotency-Key", req.key)
-		sent.Header.Set("Qed-Origin", url.QueryEscape(req.origin))
 		// Otherwise net/http resends the write itself, and reports only the error of its last attempt.
 		sent.GetBody = nil
+	}
+	if req.origin != "" {
+		sent.Header.Set("Qed-Origin", url.QueryEscape(req.origin))
 	}
 	if req.verifiedVersion != "" {
 		sent.Header.Set("Qed-Verified-Version", req.verifiedVersion)

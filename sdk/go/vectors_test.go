@@ -174,10 +174,10 @@ func (e example) verify(response string, event string) error {
 	if r.err != nil {
 		return r.err
 	}
-	if err := checkSnapshot(signed, e.log); err != nil {
+	if err := checkSnapshot(signed, &trust{log: e.log}, useLive); err != nil {
 		return err
 	}
-	satisfied := &policy{witnesses: []*verifierKey{e.witness}, quorum: &quorum{witness: e.witness}}
+	satisfied := policy{witnesses: []*verifierKey{e.witness}, quorum: &quorum{witness: e.witness}}
 	if _, err := checkPolicy(signed, satisfied); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func TestExample(t *testing.T) {
 	if err := json.Unmarshal([]byte(e.blocks["signedSnapshot"]), &start); err != nil {
 		t.Fatal(err)
 	}
-	if err := checkSnapshot(start, e.log); err != nil {
+	if err := checkSnapshot(start, &trust{log: e.log}, useLive); err != nil {
 		t.Error(err)
 	}
 	written, _ := json.Marshal(start)
@@ -243,11 +243,11 @@ func TestPolicies(t *testing.T) {
 	log, witness := keys[0], keys[1]
 	good := []string{
 		"quorum none\n",
-		"# who\nlog " + log + " https://example.org\nwitness w " + witness + "\nquorum w\n",
+		"# who\nwitness w " + witness + "\nquorum w\n",
 		"witness w\t" + witness + "\ngroup g any w\ngroup h all g\nquorum h\n",
 	}
 	for _, text := range good {
-		if _, err := parsePolicy(text); err != nil {
+		if _, err := parseTrustFile("log " + log + " https://example.org\n" + text); err != nil {
 			t.Errorf("%q is rejected: %v", text, err)
 		}
 	}
@@ -271,18 +271,13 @@ func TestPolicies(t *testing.T) {
 		"what is this\nquorum none\n",
 	}
 	for _, text := range bad {
-		if _, err := parsePolicy(text); CodeOf(err) != "option-malformed" {
+		if _, err := parseTrustFile("log " + log + " https://example.org\n" + text); CodeOf(err) != "option-malformed" {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
 
-func TestPolicyMustCoverTheLog(t *testing.T) {
-	const vkey = "example.org/1+69c592e2+AdYvAWoe/R5P33k+tCzYRHHhup8M8E0Sh7XMcfYWKHy4"
-	const other = "example.org/1+c4871062+AcrWusP/F2Wy0+I1kRlECGs6A2XL85WkfJ1X3Lv8lt7t"
-	policy := []byte("log " + vkey + "\nquorum none\n")
-	_, _, err := parseTrust(vkey, policy)
-	must(t, err)
-	_, _, err = parseTrust(other, policy)
-	wantCode(t, err, "vkey-unknown")
+func TestTrustHasOneSource(t *testing.T) {
+	_, err := parseTrust(someVKey, []byte{})
+	wantCode(t, err, "bad-request")
 }

@@ -77,13 +77,10 @@ func checkIncremental(proof incrementalProof, start, end Snapshot) error {
 }
 
 // verifyIncremental parses and verifies the proof between two verified snapshots.
-func verifyIncremental(value any, start, end Snapshot) error {
+func verifyIncremental(value any, start, end Snapshot) ([]Digest, error) {
 	r := reader{}
 	proof := r.incremental(r.fields(value, incrementalFields...))
-	if r.err != nil {
-		return r.err
-	}
-	return checkIncremental(proof, start, end)
+	return proof.hashes, cmp.Or(r.err, checkIncremental(proof, start, end))
 }
 
 // lookUp verifies a pruned tree and returns the versions of the queried keys that it contains.

@@ -22,9 +22,9 @@ import (
 type object = map[string]any
 
 type call struct {
-	Op, Endpoint, VKey, Policy string
-	MaxAgeMs, Now              int64
-	Head                       *qed.SignedSnapshot
+	Op, Endpoint, Trust string
+	MaxAgeMs, Now       int64
+	Head                *qed.SignedSnapshot
 
 	Payload, Order     string
 	Payloads           []string
@@ -131,14 +131,9 @@ func verifiedEvents(events []qed.LoggedEvent) []object {
 }
 
 func (c call) run(ctx context.Context) (any, []qed.LoggedEvent, error) {
-	var policy []byte
-	if c.Policy != "" {
-		policy = []byte(c.Policy)
-	}
 	client, err := qed.New(qed.Config{
 		Endpoints:   []string{c.Endpoint},
-		VKey:        c.VKey,
-		Policy:      policy,
+		Trust:       []byte(c.Trust),
 		Head:        c.Head,
 		DigestsOnly: !c.SendPayloads,
 		MaxAge:      time.Duration(c.MaxAgeMs) * time.Millisecond,
