@@ -105,6 +105,9 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 	req := c.addRequest(events, chosen.key)
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	if err := c.link(ctx); err != nil {
+		return nil, err
+	}
 	var added []Added
 	first := int64(-1)
 	err = c.readLatest(ctx, func(since int64, _ bool) error {
@@ -146,7 +149,7 @@ func (c *Client) sendAppend(ctx context.Context, req request) (any, error) {
 	if CodeOf(rejection) != "trust-outdated" {
 		return response, rejection
 	}
-	if _, err := c.Snapshot(ctx); err != nil || c.head.key().name == req.origin {
+	if err := c.advanceHead(ctx); err != nil || c.head.key().name == req.origin {
 		return nil, cmp.Or(err, rejection)
 	}
 	return c.sendAppend(ctx, req)

@@ -140,9 +140,6 @@ const rollbackTries = 5
 // readLatest runs a query whose response must not predate the trusted head. A stale node may just
 // be lagging, so it retries on the next node with a linearizable read.
 func (c *Client) readLatest(ctx context.Context, fetch func(since int64, fresh bool) error) error {
-	if err := c.head.reportLoss(ctx); err != nil {
-		return err
-	}
 	since := max(c.head.version(), c.trust.cut().Version)
 	for try := 1; ; try++ {
 		err := fetch(max(since, 0), try > 1)
@@ -155,6 +152,23 @@ func (c *Client) readLatest(ctx context.Context, fetch func(since int64, fresh b
 		}
 		c.caller.nextNode()
 	}
+}
+
+// link applies the trust file's past lines before a request that cannot: a historical snapshot may
+// precede the cut, and an append must not be logged if it then fails with history-lost.
+func (c *Client) link(ctx context.Context) error {
+	if c.head.isLinked.Load() {
+		return nil
+	}
+	return c.advanceHead(ctx)
+}
+
+// advanceHead ignores the maximum age, which must not prevent an append to an idle log.
+func (c *Client) advanceHead(ctx context.Context) error {
+	if _, err := c.Snapshot(ctx); CodeOf(err) != "head-stale" {
+		return err
+	}
+	return nil
 }
 
 // accept verifies a snapshot's signature, consistency, witness quorum and, unless `since` is -1, its
@@ -407,7 +421,7 @@ func (c *Client) checkFreshness(ctx context.Context) (err error) {
 }
 
 func (c *Client) snapshotAt(ctx context.Context, version int64) (*SignedSnapshot, error) {
-	if err := c.head.reportLoss(ctx); err != nil {
+	if err := c.link(ctx); err != nil {
 		return nil, err
 	}
 	signed, err := c.fetchSnapshot(ctx, get("/snapshots/"+decimal(version)), -1)

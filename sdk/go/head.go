@@ -18,14 +18,12 @@ type head struct {
 	// file is the optional path where the head is persisted.
 	file   string
 	newest atomic.Pointer[SignedSnapshot]
-	// sem guards head updates and the fields below.
+	// isLinked is set once the head is proven to extend the newest past tree.
+	isLinked atomic.Bool
+	// sem guards head updates and the cache.
 	sem chan struct{}
 	// verified caches snapshots that need no further proof.
 	verified map[int64]SignedSnapshot
-	// saved is the snapshot in the file. It differs from newest after a failed save.
-	saved *SignedSnapshot
-	// extendsCut is set once the head is proven to extend the newest past tree.
-	extendsCut bool
 }
 
 const (
@@ -38,6 +36,7 @@ type fetchIncremental func(start, end int64) (any, error)
 
 func loadHead(trust *trust, config Config) (*head, error) {
 	h := &head{trust: trust, sem: make(chan struct{}, 1), verified: map[int64]SignedSnapshot{}}
+	h.isLinked.Store(len(trust.past) == 0)
 	known := config.Head
 	if config.HeadFile != "" {
 		if known != nil {
@@ -61,8 +60,7 @@ func loadHead(trust *trust, config Config) (*head, error) {
 		return nil, withHint(err, "The saved head is corrupt, or belongs to another log or a newer trust file.")
 	}
 	stored := *known
-	h.saved = &stored
-	h.newest.Store(h.saved)
+	h.newest.Store(&stored)
 	return h, nil
 }
 
@@ -117,9 +115,9 @@ func (h *head) lock(ctx context.Context) error {
 
 func (h *head) unlock() { <-h.sem }
 
-// version returns the head version, or -1.
+// version returns the head version, or -1 if there is no head or it was lost.
 func (h *head) version() int64 {
-	if newest := h.newest.Load(); newest != nil {
+	if newest := h.newest.Load(); newest != nil && h.trust.lost(newest.Checkpoint, newest.Snapshot) == nil {
 		return newest.Snapshot.Version
 	}
 	return -1
@@ -131,35 +129,6 @@ func (h *head) key() *verifierKey {
 		return h.trust.next
 	}
 	return h.trust.log
-}
-
-// reportLoss sets aside a stored head that is beyond its origin's cut, and returns history-lost once.
-// It precedes every request, so that the failed call has no effect and can be repeated.
-func (h *head) reportLoss(ctx context.Context) error {
-	stored := h.newest.Load()
-	if stored == nil {
-		return nil
-	}
-	past := h.trust.pastOf(h.trust.keyOf(stored.Checkpoint))
-	if past == nil || stored.Snapshot.Version <= past.cut.Version {
-		return nil
-	}
-	if err := h.lock(ctx); err != nil {
-		return err
-	}
-	defer h.unlock()
-	if h.newest.Load() != stored {
-		return nil
-	}
-	if h.file != "" {
-		if err := os.Rename(h.file, h.file+".lost-"+stored.Snapshot.HistoryDigest.String()[:16]); err != nil {
-			return &Error{Code: "store-failed", Message: "cannot set aside the lost head: " + err.Error(), Cause: err}
-		}
-	}
-	h.newest.Store(nil)
-	lost := past.lost(stored.Snapshot.Version)
-	lost.Evidence, _ = json.Marshal(stored)
-	return lost
 }
 
 // accept verifies a snapshot's signature and consistency. It rejects versions below `since`, which
@@ -185,6 +154,9 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 	if key != expected && IsVerificationFailure(err) {
 		return fail("trust-outdated", "%s does not continue the verified history: get the new trust file", key.name)
 	}
+	if err == nil && (state.Version > h.version() || state.Version == h.version() && key != h.trust.keyOf(h.newest.Load().Checkpoint)) {
+		err = h.advance(signed)
+	}
 	if err != nil {
 		return err
 	}
@@ -192,14 +164,23 @@ func (h *head) accept(ctx context.Context, signed SignedSnapshot, since int64, p
 		clear(h.verified)
 	}
 	h.verified[state.Version] = signed
-	h.extendsCut = h.extendsCut || state.Version >= h.trust.cut().Version
-	if version := h.version(); state.Version > version || state.Version == version && key != h.trust.keyOf(h.newest.Load().Checkpoint) {
-		h.newest.Store(&signed)
+	h.isLinked.Store(true)
+	return nil
+}
+
+// advance replaces the head. If that was lost, it keeps a copy and returns history-lost.
+func (h *head) advance(signed SignedSnapshot) (lost error) {
+	if old := h.newest.Load(); old != nil && h.version() < 0 {
+		if err := h.save(*old, ".lost-"+old.Snapshot.HistoryDigest.String()[:16]); err != nil {
+			return err
+		}
+		lost = h.trust.lost(old.Checkpoint, old.Snapshot)
 	}
-	if h.file == "" || h.newest.Load() == h.saved {
-		return nil
+	if err := h.save(signed, ""); err != nil {
+		return err
 	}
-	return h.save()
+	h.newest.Store(&signed)
+	return lost
 }
 
 // checkContinuity compares a snapshot with the newest past tree and with the head.
@@ -207,7 +188,7 @@ func (h *head) checkContinuity(signed SignedSnapshot, since int64, prefix *versi
 	if signed.Snapshot.Version < since {
 		return rolledBack("version %d as its latest", since, signed.Snapshot.Version)
 	}
-	if cut := h.trust.cut(); cut.Version >= 0 && !h.extendsCut {
+	if cut := h.trust.cut(); cut.Version >= 0 && !h.isLinked.Load() {
 		if err := h.checkConsistency(SignedSnapshot{Snapshot: cut}, signed, prefix, fetch); err != nil {
 			return err
 		}
@@ -215,8 +196,8 @@ func (h *head) checkContinuity(signed SignedSnapshot, since int64, prefix *versi
 	if known, isKnown := h.verified[signed.Snapshot.Version]; isKnown {
 		return h.checkConsistency(known, signed, prefix, fetch)
 	}
-	if newest := h.newest.Load(); newest != nil {
-		return h.checkConsistency(*newest, signed, prefix, fetch)
+	if h.version() >= 0 {
+		return h.checkConsistency(*h.newest.Load(), signed, prefix, fetch)
 	}
 	return nil
 }
@@ -298,8 +279,11 @@ func otherStart(start Snapshot, newer SignedSnapshot, hashes []Digest) (*Digest,
 }
 
 // save replaces the file atomically.
-func (h *head) save() error {
-	data, err := json.Marshal(h.trust.proofHeader("snapshot", map[string]any{}, *h.newest.Load()))
+func (h *head) save(signed SignedSnapshot, suffix string) error {
+	if h.file == "" {
+		return nil
+	}
+	data, err := json.Marshal(h.trust.proofHeader("snapshot", map[string]any{}, signed))
 	if err != nil {
 		return err
 	}
@@ -309,7 +293,7 @@ func (h *head) save() error {
 		_, err = draft.Write(append(data, '\n'))
 		err = errors.Join(err, draft.Sync(), draft.Close())
 		if err == nil {
-			err = os.Rename(draft.Name(), h.file)
+			err = os.Rename(draft.Name(), h.file+suffix)
 		}
 		if err != nil {
 			os.Remove(draft.Name())
@@ -318,7 +302,6 @@ func (h *head) save() error {
 	if err != nil {
 		return &Error{Code: "store-failed", Message: "cannot save the head: " + err.Error(), Cause: err}
 	}
-	h.saved = h.newest.Load()
 	return nil
 }
 

@@ -92,13 +92,13 @@ func (d *trustParser) take(keyword string, words []string) (why string) {
 		if d.log != nil {
 			return "it is a second log line"
 		}
-		d.log, why = takeKey(logKey, words)
+		d.log, why = takeKey(&d.keys, words)
 		return why
 	case "next":
 		if d.next != nil || len(words) != 1 {
 			return "expected at most one next line, with one vkey"
 		}
-		d.next, why = takeKey(logKey, words)
+		d.next, why = takeKey(&d.keys, words)
 		return why
 	case "past":
 		return d.takePast(words)
@@ -106,12 +106,10 @@ func (d *trustParser) take(keyword string, words []string) (why string) {
 		if len(words) == 0 || !d.isFree(words[0]) {
 			return "the witness has a missing or duplicate name"
 		}
-		key, why := takeKey(cosignerKey, words[1:])
-		isSame := func(other *verifierKey) bool { return other.publicKey.Equal(key.publicKey) }
-		if why == "" && (slices.ContainsFunc(d.witnesses, isSame) || len(d.witnesses) == policyKeysMax) {
-			return "its key is a duplicate, or over the key limit"
+		key, why := takeKey(&d.witnesses, words[1:])
+		if why == "" && key.kind != cosignerKey {
+			return "its key is not a cosigner key"
 		}
-		d.witnesses = append(d.witnesses, key)
 		d.names[words[0]] = &quorum{witness: key}
 		return why
 	case "group":
@@ -128,7 +126,7 @@ func (d *trustParser) take(keyword string, words []string) (why string) {
 
 func (d *trustParser) isFree(name string) bool { return name != "none" && d.names[name] == nil }
 
-func takeKey(kind byte, words []string) (*verifierKey, string) {
+func takeKey(keys *[]*verifierKey, words []string) (*verifierKey, string) {
 	if len(words) != 1 && len(words) != 2 {
 		return nil, "it needs a vkey, and at most a URL after it"
 	}
@@ -136,9 +134,11 @@ func takeKey(kind byte, words []string) (*verifierKey, string) {
 	if err != nil {
 		return nil, err.Error()
 	}
-	if key.kind != kind {
-		return nil, "its key is of the wrong type"
+	isSame := func(other *verifierKey) bool { return other.publicKey.Equal(key.publicKey) }
+	if slices.ContainsFunc(*keys, isSame) || key.kind == cosignerKey && len(*keys) == policyKeysMax {
+		return nil, "its key is a duplicate, or over the key limit"
 	}
+	*keys = append(*keys, key)
 	return key, ""
 }
 
@@ -151,7 +151,7 @@ func (d *trustParser) takePast(words []string) string {
 	if !ok || len(d.past) > 0 && cut.Version > d.past[len(d.past)-1].cut.Version {
 		return "its size or root is malformed, or its size exceeds that of the previous past line"
 	}
-	key, why := takeKey(logKey, words[:1])
+	key, why := takeKey(&d.keys, words[:1])
 	d.past = append(d.past, pastKey{key, cut, isRevoked})
 	return why
 }

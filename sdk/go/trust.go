@@ -8,7 +8,9 @@ import (
 // trust is a parsed trust file: a C2SP policy with `next` and `past` lines. It is immutable.
 type trust struct {
 	policy
-	log *verifierKey
+	// keys has the log, next and past keys.
+	keys []*verifierKey
+	log  *verifierKey
 	// next is the optional standby key.
 	next *verifierKey
 	// past is ordered newest first.
@@ -29,35 +31,21 @@ func parseTrust(vkey string, file []byte) (*trust, error) {
 	}
 	text := vkey + string(file)
 	if words := strings.Fields(text); len(words) == 1 {
-		log, err := parseVkey(words[0])
-		if err != nil {
+		if _, err := parseVkey(words[0]); err != nil {
 			return nil, err
 		}
-		return trust{log: log}.checked()
+		text = "log " + words[0] + "\nquorum none\n"
 	}
 	return parseTrustFile(text)
 }
 
-func (t *trust) keys() []*verifierKey {
-	keys := []*verifierKey{t.log}
-	if t.next != nil {
-		keys = append(keys, t.next)
-	}
-	for _, past := range t.past {
-		keys = append(keys, past.key)
-	}
-	return keys
-}
-
 func (t trust) checked() (*trust, error) {
-	keys := t.keys()
-	for i, key := range keys {
+	for i, key := range t.keys {
 		if key.kind != logKey {
 			return nil, fail("key-malformed", "%s is a cosigner key, not a log key", key.name)
 		}
-		repeats := func(other *verifierKey) bool { return other.name == key.name || other.publicKey.Equal(key.publicKey) }
-		if slices.ContainsFunc(keys[:i], repeats) {
-			return nil, badTrust("the origin or key of %s is listed twice", key.name)
+		if slices.ContainsFunc(t.keys[:i], func(other *verifierKey) bool { return other.name == key.name }) {
+			return nil, badTrust("the origin %s is listed twice", key.name)
 		}
 	}
 	// Witnesses would cosign two histories under two origins.
@@ -98,7 +86,7 @@ func (t *trust) openHead(note string, use headUse) (Snapshot, error) {
 	case use == useLive:
 		err = replaced(key, t.log)
 	case head.Version > past.cut.Version:
-		err = past.lost(head.Version)
+		err = t.lost(note, head)
 	case head.Version == past.cut.Version && head.HistoryDigest != past.cut.HistoryDigest:
 		err = fail("consistency-mismatch", "the checkpoint contradicts the past line of %s", key.name)
 	case past.isRevoked:
@@ -110,7 +98,7 @@ func (t *trust) openHead(note string, use headUse) (Snapshot, error) {
 
 // keyOf returns the listed key of a checkpoint's origin, or nil.
 func (t *trust) keyOf(note string) *verifierKey {
-	for _, key := range t.keys() {
+	for _, key := range t.keys {
 		if strings.HasPrefix(note, key.name+"\n") {
 			return key
 		}
@@ -133,10 +121,14 @@ func (t *trust) cut() Snapshot {
 	return t.past[0].cut
 }
 
-func (p *pastKey) lost(last int64) *Error {
-	err := fail("history-lost", "versions %d to %d of %s were lost in a recovery", p.cut.Version+1, last, p.key.name)
-	err.Hint = "Keep the signed checkpoint as evidence, and append the lost events again."
-	return err
+// lost returns history-lost if a checkpoint's tree exceeds the past size of its key.
+func (t *trust) lost(note string, tree Snapshot) error {
+	past := t.pastOf(t.keyOf(note))
+	if past == nil || tree.Version <= past.cut.Version {
+		return nil
+	}
+	err := fail("history-lost", "versions %d to %d of %s were lost in a recovery", past.cut.Version+1, tree.Version, past.key.name)
+	return withHint(err, "Keep the signed checkpoint as evidence, and append the lost events again.")
 }
 
 func replaced(old, current *verifierKey) error {

@@ -1,12 +1,82 @@
 package qed
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"example.org/qed/sdk/go/internal/timer"
 )
+
+type trustCase struct {
+	Why, Code, Trust             string
+	VKeys                        []string
+	SignedSnapshot, Stored, Live *SignedSnapshot
+	Incrementals                 []map[string]any
+}
+
+// RoundTrip serves the case as a node.
+func (c trustCase) RoundTrip(request *http.Request) (*http.Response, error) {
+	var query map[string]any
+	var response any = c.Live
+	if json.NewDecoder(request.Body).Decode(&query) == nil {
+		for _, proof := range c.Incrementals {
+			if proof["start"] == query["start"] && proof["end"] == query["end"] {
+				response = proof
+			}
+		}
+	}
+	body, err := json.Marshal(response)
+	return &http.Response{StatusCode: 200, Body: io.NopCloser(bytes.NewReader(body))}, err
+}
+
+func TestTrustVectors(t *testing.T) {
+	timer.After = func(time.Duration) <-chan time.Time { return time.After(0) }
+	defer func() { timer.After = time.After }()
+	var vectors struct{ Parse, Saved, Live []trustCase }
+	readVectors(t, "trust", &vectors)
+	equal(t, min(len(vectors.Parse), len(vectors.Saved), len(vectors.Live)) > 0, true)
+	for _, c := range vectors.Parse {
+		t.Run(c.Why, func(t *testing.T) {
+			trust, err := parseTrust("", []byte(c.Trust))
+			if wantCode(t, err, c.Code); err == nil {
+				equal(t, len(trust.keys), len(c.VKeys))
+				equal(t, trust.log.String(), c.VKeys[len(c.VKeys)-len(trust.past)-1])
+			}
+		})
+	}
+	for _, c := range vectors.Saved {
+		t.Run(c.Why, func(t *testing.T) {
+			line, err := json.Marshal(proofHeader{proofFormat, "snapshot", "", map[string]any{}, c.SignedSnapshot})
+			must(t, err)
+			_, err = Verifier{Trust: []byte(c.Trust)}.Snapshot(append(line, '\n'))
+			wantCode(t, err, c.Code)
+		})
+	}
+	for _, c := range vectors.Live {
+		t.Run(c.Why, func(t *testing.T) {
+			client, err := New(Config{Endpoints: []string{"http://a.example"}, Trust: []byte(c.Trust), Head: c.Stored, HTTPClient: &http.Client{Transport: c}})
+			if err != nil {
+				wantCode(t, err, c.Code)
+				return
+			}
+			_, err = client.Snapshot(context.Background())
+			if wantCode(t, err, c.Code); err != nil && c.Code != "history-lost" {
+				equal(t, client.Head(), c.Stored)
+				return
+			}
+			equal(t, client.Head(), c.Live)
+			_, err = client.Snapshot(context.Background())
+			must(t, err)
+		})
+	}
+}
 
 // recoveredLog is QED_RECOVERED: a log that lost its last events, and a surviving old node.
 type recoveredLog struct {

@@ -174,7 +174,7 @@ func (e example) verify(response string, event string) error {
 	if r.err != nil {
 		return r.err
 	}
-	if err := checkSnapshot(signed, &trust{log: e.log}, useLive); err != nil {
+	if err := checkSnapshot(signed, &trust{keys: []*verifierKey{e.log}}, useLive); err != nil {
 		return err
 	}
 	satisfied := policy{witnesses: []*verifierKey{e.witness}, quorum: &quorum{witness: e.witness}}
@@ -208,7 +208,7 @@ func TestExample(t *testing.T) {
 	if err := json.Unmarshal([]byte(e.blocks["signedSnapshot"]), &start); err != nil {
 		t.Fatal(err)
 	}
-	if err := checkSnapshot(start, &trust{log: e.log}, useLive); err != nil {
+	if err := checkSnapshot(start, &trust{keys: []*verifierKey{e.log}}, useLive); err != nil {
 		t.Error(err)
 	}
 	written, _ := json.Marshal(start)
