@@ -679,6 +679,7 @@ describe('requests', () => {
       'api-key': 'my-key',
       'content-type': 'application/octet-stream',
       'idempotency-key': expect.stringMatching(/^[0-9a-f]{32}$/) as string,
+      'qed-origin': 'example.org%2Flog',
     });
     expect(sent[0]?.url).toBe(`${A}/events/bulk/digests`);
     expect(sent[0]?.body).toBe(encodeHex(digestOf('event')));

@@ -140,12 +140,14 @@ it('limits each tenant on every append route', () =>
 
 it('limits the erasures of bound keys, independently of appends and of the operator', () =>
   withTestCluster(async ({ start }) => {
-    const { httpAddr } = (await start('a', { tenantRateMax: 1 })).addresses;
+    const { addresses, node } = await start('a', { tenantRateMax: 1 });
+    const { httpAddr } = addresses;
     const created = await post(httpAddr, '/keys', { name: 'acme', tenant: 'acme', scopes: ['erase'] });
     const bound = { 'api-key': ((await created.json()) as { key: string }).key };
     await post(httpAddr, '/events/bulk', { events: Array(200).fill({ event: 'a', tenant: 'acme' }) });
+    const erasure = { ranges: [[2, 2]], reason: 'r', tenant: 'acme' };
     const erase = async (headers = {}) =>
-      (await post(httpAddr, '/erasures', { ranges: [[2, 2]], reason: 'r', tenant: 'acme' }, headers)).status;
+      (await post(httpAddr, '/erasures', erasure, { ...headers, 'qed-origin': node.identity.origin })).status;
     expect(await erase(bound)).toBe(201);
     expect(await Promise.all(Array.from({ length: 20 }, () => erase(bound)))).toContain(429);
     expect([await erase(), await erase()]).toEqual([201, 201]);
