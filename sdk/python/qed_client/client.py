@@ -23,9 +23,8 @@ from .errors import (
     require_complete,
 )
 from .fields import find_by_field
-from .head import Head
+from .head import Tracker
 from .headers import Tenant, bytes_of, lookup_digest
-from .notes import parse_log_key, policy_for
 from .payloads import Detail, LoggedEvent, check_list
 from .proofs import (
     LIST,
@@ -54,6 +53,7 @@ from .session import Accepted, Session
 from .times import now_ms, to_ms
 from .transport import NodePool, Request, get, post
 from .trees import digest_of
+from .trust import read_trust
 from .verify import check_membership, check_memberships, check_snapshot
 from .viewer import ViewerToken, read_viewer_token
 
@@ -62,8 +62,8 @@ class Client:
     """A thread-safe client that verifies every response.
 
     - `endpoints`: the URLs of the nodes, such as `http://127.0.0.1:8800`, tried in turn.
-    - `vkey`: the public key of the log, from its operator.
-    - `policy`: the text of a C2SP tlog-policy, whose quorum must cosign every result.
+    - `trust`: the text of the operator's trust file, or a bare vkey. Its quorum must cosign every
+      result. `vkey` is another name for it.
     - `allow_incomplete`: returns a partly verified result instead of raising `IncompleteError`.
       The caller must then read its `incomplete`, or the `status` of a single event.
     - `api_key`: an API key or viewer token. A bound credential also sets `tenant`.
@@ -84,8 +84,8 @@ class Client:
         self,
         endpoints: str | Sequence[str],
         *,
-        vkey: str,
-        policy: str | None = None,
+        trust: str | None = None,
+        vkey: str | None = None,
         allow_incomplete: bool = False,
         api_key: str | None = None,
         tenant: str | Tenant | None = None,
@@ -106,9 +106,8 @@ class Client:
         self._is_label_bound = is_label_bound(api_key)
         self._console_url = endpoints[0]
         self._pool = NodePool(endpoints, api_key, ssl_context, expects_unbound(api_key, tenant))
-        self._head = Head(parse_log_key(vkey), head_file, head)
-        parsed = policy_for(self._head.log, policy)
-        self._session = Session(self._pool, self._head, parsed, max_age, to_ms(payloads_as_of))
+        self._head = Tracker(read_trust(trust, vkey), head_file, head)
+        self._session = Session(self._pool, self._head, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None
         check_switches(send_payloads=send_payloads, allow_incomplete=allow_incomplete)
@@ -149,7 +148,7 @@ class Client:
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
         url = console_url or self._console_url
-        return read_viewer_token(response, resolved, label, self._head.log.vkey, url)
+        return read_viewer_token(response, resolved, label, self._head.live_key.vkey, url)
 
     def _resolve(
         self, tenant: str | Tenant | None, deadline: float, refetch: bool = False
@@ -168,7 +167,7 @@ class Client:
             # For its own requests, this client applies the maximum age to their results.
             session = self._session
             if not refetch:
-                session = Session(self._pool, self._head, session.policy)
+                session = Session(self._pool, self._head)
             query = Query([["qed:tenant-secret"]], limit=1)
             found = session.find(query, deadline)
             if found.count == 0:
@@ -220,8 +219,7 @@ class Client:
             if error.code not in ("tenant-key-missing", "log-empty"):
                 raise
             sent = None  # The first append for a named tenant creates the secret.
-        append = replace(self._append_request(batch, key), verified_version=self._head.version)
-        response = self._pool.call(append, deadline)
+        response = self._session.write(self._append_request(batch, key), deadline)
         incremental = response.pop("incremental", None) if isinstance(response, dict) else None
         try:
             if sent is None:
@@ -282,17 +280,16 @@ class Client:
         incremental: object,
     ) -> list[Added]:
         response, signed = read_append(value)
-        check_snapshot(signed, self._head.log)
+        check_snapshot(signed, self._head.trust)
         receipt = open_append(response, request, signed.snapshot)
         accepted = self._session.accept(
             signed, deadline, since, receipt.prefix, incremental=incremental
         )
         proof = None
         if keep_proof:
-            fields = {"receipt": response["receipt"], "signedSnapshot": accepted.signed.to_json()}
-            proof = self._session.save(
-                "receipt", accepted, deadline, request=request.to_json(), **fields
-            )
+            events = [one.to_json() for one in request.events]
+            saved = {"from": receipt.entries[0].version, "events": events}
+            proof = self._session.save("receipt", saved, accepted, [receipt.to_json()], deadline)
         added = mark_incomplete(receipt.added(accepted.signed, proof), receipt, request, now_ms())
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
@@ -380,9 +377,7 @@ class Client:
         proof, state = read_membership(response), accepted.signed.snapshot
         check_membership(proof, digest, state)
         request = {**query, "version": state.version if version is None else version}
-        saved = self._session.save(
-            "membership", accepted, deadline, request=request, membership=response
-        )
+        saved = self._session.save("membership", request, accepted, [response], deadline)
         found = membership_of(digest, proof.entry, accepted.signed, version)
         self._check_tenant([found], resolved, deadline)
         return replace(found, proof=saved)
@@ -426,7 +421,7 @@ class Client:
     def snapshot(self, version: int | None = None) -> SignedSnapshot:
         """The latest snapshot, or one that covers a version."""
         if version is None:
-            return self._latest(self._deadline())
+            return self._session.latest(self._deadline())
         deadline = self._deadline()
         signed = self._snapshot_at(version, deadline).signed
         self._check_freshness(deadline)
@@ -435,13 +430,7 @@ class Client:
     def _check_freshness(self, deadline: float) -> None:
         """For a request about the past, a recent snapshot must extend the result."""
         if self._session.max_age is not None:
-            self._latest(deadline)
-
-    def _latest(self, deadline: float) -> SignedSnapshot:
-        def parse(response: object) -> tuple[None, SignedSnapshot]:
-            return None, SignedSnapshot.from_json(response)
-
-        return self._session.read_latest(get("/snapshots/latest"), parse, deadline)[1].signed
+            self._session.latest(deadline)
 
     def _snapshot_at(self, version: int, deadline: float) -> Accepted:
         signed = SignedSnapshot.from_json(self._pool.call(get(f"/snapshots/{version}"), deadline))
@@ -455,14 +444,10 @@ class Client:
         if start > end:
             raise QedError("range-reversed", f"version {start} is after version {end}")
         deadline = self._deadline()
-        first, accepted = (
-            self._snapshot_at(start, deadline).signed,
-            self._snapshot_at(end, deadline),
-        )
+        first, last = self._snapshot_at(start, deadline).signed, self._snapshot_at(end, deadline)
+        version = first.snapshot.version
+        is_ordered = version <= last.signed.snapshot.version
+        require(is_ordered, "query-mismatch", "the first snapshot is larger than the second")
         self._check_freshness(deadline)
-        last = accepted.signed
-        proof = self._session.consistency_proof(first.snapshot, last.snapshot, deadline)
-        fields = {"start": first.to_json(), "end": last.to_json(), "incremental": proof}
-        return Incremental(
-            first, last, self._session.save("incremental", accepted, deadline, **fields)
-        )
+        proof = self._session.save("incremental", {"start": version}, last, [first.to_json()], deadline)
+        return Incremental(first, last.signed, proof)

@@ -57,6 +57,8 @@ INCOMPLETE_CODES = frozenset(
         "cosignatures-missing",
         "receipt-time",
         "payload-not-stored",
+        "trust-outdated",
+        "key-revoked",
     }
 )
 VERIFICATION_CODES = INCOMPLETE_CODES | frozenset(
@@ -80,6 +82,7 @@ VERIFICATION_CODES = INCOMPLETE_CODES | frozenset(
         "log-invalid",
         "head-stale",
         "head-rollback",
+        "history-lost",
     }
 )
 

@@ -15,21 +15,21 @@ from typing import Any
 
 from .errors import QedError, VerificationError
 from .notes import Key
-from .proofs import INCREMENTAL, SignedSnapshot, read_digest, read_list, read_object
-from .trees import consistency_roots, start_of_half
-from .verify import check_incremental, check_snapshot
+from .proofs import SignedSnapshot
+from .saved import format_proof
+from .trees import Tree, consistency_roots, start_of_half
+from .trust import Head, Trust, offline_error, outdated
+from .verify import check_consistency, check_snapshot
 
 VERIFIED_MAX = 1_024
-Fetch = Callable[[int, int], object]
-"""Fetches the incremental proof between two versions."""
-Prefix = tuple[int, bytes]
-"""The size and root of a smaller tree that is already proven to be a prefix of a snapshot."""
+Fetch = Callable[[Tree, Tree], list[bytes]]
+"""Fetches the unverified consistency proof between two trees."""
 
 
-class Head:
+class Tracker:
     def __init__(
         self,
-        log: Key,
+        trust: Trust,
         file: str | os.PathLike[str] | None = None,
         known: SignedSnapshot | None = None,
     ) -> None:
@@ -39,66 +39,88 @@ class Head:
         self._file = None if file is None else Path(os.path.realpath(file))
         self.lock = Lock()
         """Guards head updates."""
-        self.log = log
-        known = known or self._load()
-        # Verified states, which need no further proof.
-        self._verified: dict[int, SignedSnapshot] = {}
-        self.newest: SignedSnapshot | None = None
-        if known is not None:
-            check_snapshot(known, self.log)
-            self._remember(known)
-        self._saved: SignedSnapshot | None = self.newest
+        self.trust = trust
+        self.newest = known or self._load()
+        self.key = trust.log
+        """The key that signed the head."""
+        # The trees that the next head must extend.
+        self._required = [cut.tree for cut in trust.past[:1] if cut.tree.size > 0]
+        self._loss: QedError | None = None
+        # Prefixes of the head, which need no further proof.
+        self._verified: dict[int, tuple[SignedSnapshot, Head]] = {}
+        if self.newest is not None:
+            head = check_snapshot(self.newest, trust, "stored")
+            self.key, error = head.key, offline_error(trust, head)
+            if error and error.code == "history-lost":
+                self._loss = error
+            else:
+                self._required.append(head.tree)
 
     @property
     def version(self) -> int:
-        """The head version, or -1."""
-        return -1 if self.newest is None else self.newest.snapshot.version
+        """The latest version that the log is known to have, or -1."""
+        return max((tree.size for tree in self._required), default=0) - 1
 
-    def accept(
-        self, signed: SignedSnapshot, since: int, fetch: Fetch, prefix: Prefix | None
-    ) -> None:
+    @property
+    def live_key(self) -> Key:
+        return self.key if self.key == self.trust.next else self.trust.log
+
+    def accept(self, signed: SignedSnapshot, since: int, fetch: Fetch, prefix: Tree | None) -> None:
         """Verifies a snapshot's signature and consistency.
 
-        Rejects versions below `since`, which is -1 for historical queries.
+        Rejects versions below `since`, which is -1 for historical queries. `prefix` is a tree that
+        the snapshot is already proven to extend.
         """
         version = signed.snapshot.version
         with self.lock:
             known = self._verified.get(version)
-            if known != signed:
-                check_snapshot(signed, self.log)
-            if version < since:
-                raise rolled_back(f"version {version} as its latest", since)
-            if self.newest is not None:
-                self._check_consistency(known or self.newest, signed, fetch, prefix)
-            self._remember(signed)
-            if self._file is not None and self.newest != self._saved:
-                self._save(self._file)
+            head = known[1] if known and known[0] == signed else check_snapshot(signed, self.trust)
+            if self.key == self.trust.next and head.key != self.key:
+                raise outdated(head.key.name, self.key)
+            try:
+                if version < since:
+                    raise rolled_back(f"version {version} as its latest", since)
+                for other in [known[1].tree] if known else self._required:
+                    if other != prefix:
+                        self._check_consistency(other, signed, head.key, fetch)
+            except VerificationError as error:
+                # The file does not say where the standby key took over: this may be a declared loss.
+                is_takeover = head.key == self.trust.next and head.key != self.key
+                if is_takeover and error.code in ("head-rollback", "consistency-mismatch"):
+                    raise outdated(head.key.name, self.trust.log) from error
+                raise
+            if len(self._verified) >= VERIFIED_MAX:
+                self._verified.clear()
+            # At the same version, the newer note may have more cosignatures.
+            if version >= self.version:
+                self._advance(signed, head)
+            self._verified[version] = signed, head
 
-    def _remember(self, signed: SignedSnapshot) -> None:
-        if len(self._verified) >= VERIFIED_MAX:
-            self._verified.clear()
-        self._verified[signed.snapshot.version] = signed
-        # At the same version, the newer note may have more cosignatures.
-        if signed.snapshot.version >= self.version:
-            self.newest = signed
+    def _advance(self, signed: SignedSnapshot, head: Head) -> None:
+        """Replaces the head. Reports a lost one once, after setting it aside."""
+        if self._file and self.newest and self._loss:
+            name = f"{self._file.name}.lost-{self.key.id.hex()}"
+            _save(self._file.with_name(name), self.key, self.newest)
+        if self._file and signed != self.newest:
+            _save(self._file, head.key, signed)
+        self.newest, self.key, self._required = signed, head.key, [head.tree]
+        loss, self._loss = self._loss, None
+        if loss:
+            raise loss
 
-    def _check_consistency(
-        self, known: SignedSnapshot, received: SignedSnapshot, fetch: Fetch, prefix: Prefix | None
-    ) -> None:
-        """One of the two states extends the other."""
-        older, newer = sorted((known, received), key=lambda signed: signed.snapshot.version)
-        start, end = older.snapshot, newer.snapshot
-        response: object = None
+    def _check_consistency(self, other: Tree, signed: SignedSnapshot, key: Key, fetch: Fetch) -> None:
+        """One of the two trees extends the other."""
+        start, end = sorted((other, signed.snapshot.tree))
+        hashes: list[bytes] = []
         try:
-            if start.version != end.version:
-                if prefix != (start.version + 1, start.history_digest):
-                    response = fetch(start.version, end.version)
-                    check_incremental(response, start, end)
-            elif start.history_digest != end.history_digest:
-                message = f"the log signed two histories for version {start.version}"
-                raise VerificationError("consistency-mismatch", message)
+            hashes = fetch(start, end)
+            check_consistency(hashes, start, end)
         except VerificationError as rejection:
-            rejection.evidence = evidence_of(self.log, older, newer, response)
+            # Only two checkpoints of one key are evidence against its holder.
+            known, head = self._verified.get(other.size - 1, (self.newest, Head(self.key, other)))
+            if known and (head.key, known.snapshot.tree) == (key, other):
+                older, newer = sorted((known, signed), key=lambda one: one.snapshot.version)
+                rejection.evidence = evidence_of(key, older, newer, hashes)
             raise
 
     def _load(self) -> SignedSnapshot | None:
@@ -106,29 +128,27 @@ class Head:
             return None
         try:
             saved = json.loads(self._file.read_text())
-            return SignedSnapshot.from_json(saved["signedSnapshot"])
+            return SignedSnapshot.from_json(saved["head"])
         except (OSError, ValueError, KeyError, TypeError, VerificationError) as cause:
             message = f"the head in {self._file} cannot be read: {cause}"
             raise QedError("store-failed", message) from cause
 
-    def _save(self, file: Path) -> None:
-        """Replaces the file atomically. It has the form of a saved snapshot."""
-        assert self.newest is not None
-        document = saved_proof("snapshot", self.log.vkey, signedSnapshot=self.newest.to_json())
+
+def _save(file: Path, key: Key, signed: SignedSnapshot) -> None:
+    """Replaces the file atomically. It has the form of a saved snapshot."""
+    try:
+        draft, name = mkstemp(prefix=f"{file.name}.", dir=file.parent)
         try:
-            draft, name = mkstemp(prefix=f"{file.name}.", dir=file.parent)
-            try:
-                with os.fdopen(draft, "w") as out:
-                    out.write(json.dumps(document) + "\n")
-                    out.flush()
-                    os.fsync(out.fileno())
-                os.replace(name, file)
-            except OSError:
-                os.unlink(name)
-                raise
-        except OSError as cause:
-            raise QedError("store-failed", f"cannot save the head: {cause}") from cause
-        self._saved = self.newest
+            with os.fdopen(draft, "w") as out:
+                out.write(format_proof("snapshot", key, {}, signed))
+                out.flush()
+                os.fsync(out.fileno())
+            os.replace(name, file)
+        except OSError:
+            os.unlink(name)
+            raise
+    except OSError as cause:
+        raise QedError("store-failed", f"cannot save the head: {cause}") from cause
 
 
 def rolled_back(received: str, since: int) -> VerificationError:
@@ -136,13 +156,8 @@ def rolled_back(received: str, since: int) -> VerificationError:
     return VerificationError("head-rollback", message)
 
 
-def saved_proof(kind: str, vkey: str, **fields: object) -> dict[str, Any]:
-    """A document that `qed client verify` verifies offline (docs/reference/spec.md, section 9)."""
-    return {"format": "qed-proof/v2", "kind": kind, "vkey": vkey, **fields}
-
-
 def evidence_of(
-    log: Key, older: SignedSnapshot, newer: SignedSnapshot, response: object
+    log: Key, older: SignedSnapshot, newer: SignedSnapshot, hashes: list[bytes]
 ) -> dict[str, Any]:
     """Builds evidence from two conflicting snapshots (docs/reference/spec.md, section 9)."""
     start, end = older.snapshot, newer.snapshot
@@ -150,10 +165,6 @@ def evidence_of(
     evidence = {"format": "qed-evidence/v2", "vkey": log.vkey, "notes": notes}
     if start.version == end.version:
         return {**evidence, "kind": "split-view"}
-    try:
-        hashes = read_list(read_object(response, *INCREMENTAL)["hashes"], 64, read_digest)
-    except VerificationError:
-        hashes = []
     sizes = start.version + 1, end.version + 1
     # The newer tree's root at the older size, if it provably differs from the signed one.
     root = None

@@ -25,6 +25,7 @@ _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
 class Kind(IntEnum):
     CLIENT = 0
     ERASURE = 1
+    RECOVERY = 2
     RETENTION = 5
     RULES = 6
     TENANT_SECRET = 7
@@ -131,6 +132,7 @@ class Header:
     links: dict[bytes, Link]
     """By label digest: ZERO, then the given labels, then the derived ones."""
     derived_count: int
+    data: bytes
 
 
 class Reader:
@@ -189,7 +191,7 @@ def parse_header(data: bytes, code: str = "log-invalid") -> Header:
             reader.expect(label not in links, "zero or repeated label digest")
             links[label] = _read_link(reader)
     reader.end()
-    return Header(tenant, stored == 1, expires_at, writer, links, derived_count=count)
+    return Header(tenant, stored == 1, expires_at, writer, links, derived_count=count, data=data)
 
 
 def _read_link(reader: Reader) -> Link:

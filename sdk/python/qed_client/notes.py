@@ -1,4 +1,4 @@
-"""Keys, signed notes, checkpoints and policies (docs/reference/spec.md, section 6)."""
+"""Keys, signed notes and checkpoints (docs/reference/spec.md, section 6)."""
 
 from __future__ import annotations
 
@@ -60,13 +60,6 @@ def parse_vkey(text: str) -> Key:
     return Key(name, found, data[0], data[1:])
 
 
-def parse_log_key(text: str) -> Key:
-    key = parse_vkey(text)
-    if key.kind != LOG_KEY:
-        raise QedError("key-malformed", f"{key.name} is a cosigner, not a log")
-    return key
-
-
 def decode_base64(text: str) -> bytes | None:
     """Accepts only the canonical encoding of the bytes."""
     try:
@@ -117,149 +110,13 @@ def parse_note(note: str) -> tuple[str, list[tuple[str, bytes, bytes]]]:
     return text + "\n", signatures
 
 
-def open_checkpoint(note: str, log: Key) -> tuple[int, bytes]:
-    """The size and the root that the log has signed."""
-    text, signers = open_note(note, [log])
-    require(log in signers, "note-unsigned", f"the checkpoint is not signed by {log.name}")
-    lines = text.split("\n")
+def parse_checkpoint(note: str) -> tuple[str, int, bytes]:
+    """The origin, size and root. Verifies nothing."""
+    lines = parse_note(note)[0].split("\n")
     size = decode_decimal(lines[1]) if len(lines) == 4 else None
     root = decode_base64(lines[2]) if len(lines) == 4 else None
     if size is None or root is None or len(root) != 32 or not _NAME.fullmatch(lines[0]):
         raise VerificationError(
             "note-malformed", "the checkpoint must consist of origin, size and root"
         )
-    require(lines[0] == log.name, "origin-mismatch", f"the checkpoint is not of {log.name}")
-    return size, root
-
-
-# --- policies: whose cosignatures a checkpoint must carry
-
-
-@dataclass(frozen=True, slots=True)
-class Group:
-    threshold: int
-    members: tuple[Key | Group, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Policy:
-    witnesses: tuple[Key, ...]
-    quorum: Key | Group | None
-    """None if no cosignature is required."""
-    logs: tuple[Key, ...] = ()
-
-    def quorum_time(self, checkpoint: str, default: int) -> int | None:
-        """In milliseconds. None without a quorum, and `default` if none is required."""
-        _, signers = open_note(checkpoint, self.witnesses)
-        if self.quorum is None:
-            return default
-        seconds = _quorum_time(self.quorum, signers)
-        return None if seconds < 0 else seconds * 1000
-
-
-NO_POLICY = Policy((), None)
-
-
-def _quorum_time(quorum: Key | Group, signers: dict[Key, int]) -> int:
-    if isinstance(quorum, Key):
-        return signers.get(quorum, -1)
-    return sorted(_quorum_time(member, signers) for member in quorum.members)[-quorum.threshold]
-
-
-POLICY_CHARS_MAX = 262_144
-POLICY_ITEMS_MAX = 100
-
-
-def parse_policy(text: str) -> Policy:
-    """Reads a policy file (C2SP tlog-policy)."""
-    if len(text) > POLICY_CHARS_MAX or re.search("[\0-\x08\x0b-\x1f\x7f\ud800-\udfff]", text):
-        raise _malformed("it is too long, or not valid text")
-    # A truncated file could require fewer cosignatures than intended.
-    if not text.endswith("\n"):
-        raise _malformed("missing final newline")
-    draft = _PolicyParser()
-    for number, line in enumerate(text[:-1].split("\n"), 1):
-        words = [word for word in re.split("[ \t]+", line) if word != ""]
-        if words and not words[0].startswith("#"):
-            try:
-                draft.take(words[0], words[1:])
-            except QedError as error:
-                raise _malformed(f"line {number}: {error.message}") from None
-    if not draft.has_quorum:
-        raise _malformed("it has no quorum line")
-    return Policy(tuple(draft.witnesses), draft.quorum, tuple(draft.logs))
-
-
-def policy_for(log: Key, text: str | None) -> Policy:
-    """Rejects a policy for other keys: it may name a later one because this one was stolen."""
-    policy = NO_POLICY if text is None else parse_policy(text)
-    if policy.logs and log not in policy.logs:
-        message = f"the policy does not cover the log {log.vkey}: use the vkey in its log line"
-        raise QedError("vkey-unknown", message)
-    return policy
-
-
-def _malformed(why: str) -> QedError:
-    return QedError("option-malformed", f"invalid policy: {why}")
-
-
-class _PolicyParser:
-    """Holds the definitions parsed so far."""
-
-    def __init__(self) -> None:
-        self.logs: list[Key] = []
-        self.witnesses: list[Key] = []
-        self.names: dict[str, Key | Group] = {}
-        self.members: set[str] = set()
-        self.groups = 0
-        self.has_quorum = False
-        self.quorum: Key | Group | None = None
-
-    def take(self, keyword: str, words: list[str]) -> None:
-        if keyword == "log":
-            self._take_key(self.logs, LOG_KEY, words)
-        elif keyword == "witness":
-            name = self._free_name(words)
-            self.names[name] = self._take_key(self.witnesses, COSIGNER_KEY, words[1:])
-        elif keyword == "group":
-            self._take_group(words)
-        elif keyword == "quorum":
-            is_known = len(words) == 1 and (words[0] == "none" or words[0] in self.names)
-            _need(is_known and not self.has_quorum, "it has to name one quorum, defined before")
-            self.has_quorum, self.quorum = True, self.names.get(words[0])
-        else:
-            _need(False, "expected log, witness, group or quorum")
-
-    def _free_name(self, words: list[str]) -> str:
-        is_free = len(words) > 0 and words[0] != "none" and words[0] not in self.names
-        _need(is_free, "it has a missing or duplicate name")
-        return words[0]
-
-    def _take_key(self, keys: list[Key], kind: int, words: list[str]) -> Key:
-        _need(len(words) in (1, 2), "it needs a vkey, and at most a URL after it")
-        key = parse_vkey(words[0])
-        is_new = all(key.public_key != other.public_key for other in keys)
-        _need(key.kind == kind, "its key is of the wrong type")
-        _need(is_new and len(keys) < POLICY_ITEMS_MAX, "duplicate key or too many keys")
-        keys.append(key)
-        return key
-
-    def _take_group(self, words: list[str]) -> None:
-        name = self._free_name(words)
-        members = words[2:]
-        self.groups += 1
-        _need(self.groups <= POLICY_ITEMS_MAX, "there are too many groups")
-        for member in members:
-            is_new = member in self.names and member not in self.members
-            _need(is_new, f"{member[:80]!r} is not defined before, or is a member already")
-            self.members.add(member)
-        named = {"any": 1, "all": len(members)}
-        count = named.get(words[1]) or decode_decimal(words[1]) if len(words) > 2 else None
-        if count is None or not 1 <= count <= len(members):
-            raise _malformed("the group has an invalid threshold")
-        self.names[name] = Group(count, tuple(self.names[member] for member in members))
-
-
-def _need(valid: bool, why: str) -> None:
-    if not valid:
-        raise QedError("option-malformed", why)
+    return lines[0], size, root

@@ -143,7 +143,7 @@ class Accounting:
             proof = read_erasures(erasures)
             context.accept(proof.signed)
             later = proof.signed.snapshot
-            check_consistency(proof.consistency, state, later)
+            check_consistency(proof.consistency, state.tree, later.tree)
             check_included((one.entry for one in proof.events), proof.history, later)
             self._erasures = {one.entry.version: open_event(one, None) for one in proof.events}
 

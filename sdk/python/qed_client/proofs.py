@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from .errors import QedError, VerificationError
 from .headers import Tenant, is_text
 from .notes import NUMBER_LIMIT, decode_base64, decode_decimal
-from .trees import EMPTY, Empty, Leaf, Node, TreeItem, digest_of, u64
+from .trees import EMPTY, Empty, Leaf, Node, Tree, TreeItem, digest_of, u64
 
 Item = TypeVar("Item")
 _HEX = re.compile("[0-9a-f]*")
@@ -41,12 +41,27 @@ class Entry:
         rest = self.index_digest, self.header_digest, bytes([self.kind])
         return digest_of(b"\0", self.event_digest, self.hyper_digest, u64(self.time), *rest)
 
+    def to_json(self) -> dict[str, Any]:
+        return {
+            "version": self.version,
+            "eventDigest": self.event_digest.hex(),
+            "hyperDigest": self.hyper_digest.hex(),
+            "time": self.time,
+            "indexDigest": self.index_digest.hex(),
+            "headerDigest": self.header_digest.hex(),
+            "kind": self.kind,
+        }
+
 
 @dataclass(frozen=True, slots=True)
 class Snapshot(Entry):
     """The state of the log after a batch: its last entry and the history digest."""
 
     history_digest: bytes
+
+    @property
+    def tree(self) -> Tree:
+        return Tree(self.version + 1, self.history_digest)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,16 +77,7 @@ class SignedSnapshot:
         """Returns a JSON-serializable value; the inverse of `from_json`."""
         state = self.snapshot
         return {
-            "snapshot": {
-                "version": state.version,
-                "eventDigest": state.event_digest.hex(),
-                "historyDigest": state.history_digest.hex(),
-                "hyperDigest": state.hyper_digest.hex(),
-                "time": state.time,
-                "indexDigest": state.index_digest.hex(),
-                "headerDigest": state.header_digest.hex(),
-                "kind": state.kind,
-            },
+            "snapshot": {**state.to_json(), "historyDigest": state.history_digest.hex()},
             "audit": [digest.hex() for digest in self.audit],
             "checkpoint": self.checkpoint,
         }
@@ -123,7 +129,6 @@ MEMBERSHIP = "eventDigest", "exists", "version", "hyper", "entry", "history"
 MEMBERSHIPS = "tree", "events", "history"
 CHAIN = "index", "heads", "read", "bounds", "events", "erasures", "history"
 LIST = "entries", "erasures", "history"
-INCREMENTAL = "start", "end", "hashes"
 
 
 def malformed(what: str) -> VerificationError:
@@ -132,10 +137,18 @@ def malformed(what: str) -> VerificationError:
 
 def parse_json(data: bytes) -> object:
     try:
-        value: object = json.loads(data.decode())
+        value: object = json.loads(data.decode(), object_pairs_hook=_unique_members)
         return value
     except (ValueError, RecursionError):
         raise malformed("it is not JSON") from None
+
+
+def _unique_members(members: list[tuple[str, object]]) -> dict[str, object]:
+    """Another program could read the member that was not verified."""
+    value = dict(members)
+    if len(value) < len(members):
+        raise malformed("an object repeats a member")
+    return value
 
 
 def read_object(value: object, *names: str, optional: Sequence[str] = ()) -> dict[str, Any]:
@@ -183,6 +196,13 @@ def read_list(value: object, length_max: int, read: Callable[[object], Item]) ->
 
 def read_nullable(value: object, read: Callable[[object], Item]) -> Item | None:
     return None if value is None else read(value)
+
+
+def read_incremental(value: object, start: Tree, end: Tree) -> list[bytes]:
+    proof = read_object(value, "start", "end", "hashes")
+    if (read_number(proof["start"]), read_number(proof["end"])) != (start.size - 1, end.size - 1):
+        raise VerificationError("query-mismatch", "the proof is about other versions")
+    return read_list(proof["hashes"], 64, read_digest)
 
 
 def read_membership(proof: dict[str, Any]) -> MembershipProof:

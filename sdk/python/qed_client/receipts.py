@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from base64 import b64encode
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -23,12 +24,14 @@ from .headers import (
     parse_header,
     tenant_id,
 )
+from .payloads import open_event
 from .proofs import (
     Entry,
     SignedSnapshot,
     Snapshot,
     read_base64,
     read_digest,
+    read_event,
     read_list,
     read_number,
     read_object,
@@ -36,8 +39,10 @@ from .proofs import (
     read_text,
 )
 from .times import SKEW_MS, to_datetime
-from .trees import are_included, digest_of, root_before, u64
+from .trees import Tree, are_included, digest_of, root_before, u64
+from .verify import check_included
 
+EVENTS_MAX = 10_000
 MISMATCH = "receipt-mismatch"
 _RECEIPT = "version", "seed", "writer", "time", "hyperDigest", "indexDigest", "headers", "history"
 _SALT_TAG = b"qed header salt v2".ljust(24, b"\0")
@@ -62,7 +67,7 @@ class Added:
     writer: str
     is_stored: bool
     signed_snapshot: SignedSnapshot = field(repr=False)
-    proof: dict[str, Any] | None = field(default=None, repr=False)
+    proof: str | None = field(default=None, repr=False)
     """With `keep_proof`, the saved receipt of the whole request."""
     incomplete: IncompleteError | None = field(default=None, compare=False)
     """Why the receipt is only partly verified. The event is logged: do not resend it."""
@@ -74,6 +79,10 @@ class SentEvent(NamedTuple):
     tenant: Tenant | None
     must_be_stored: bool
 
+    def to_json(self) -> dict[str, Any]:
+        digest, tenant = self.payload_digest.hex(), self.tenant and self.tenant.to_json()
+        return {"payloadDigest": digest, "labels": list(self.labels), "tenant": tenant}
+
 
 class Gateway(NamedTuple):
     secret: bytes
@@ -84,23 +93,13 @@ class Gateway(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class AppendRequest:
     events: Sequence[SentEvent]
-    key: bytes
+    key: bytes | None
+    """None for a saved receipt, which proves the events but not the request."""
     created_at: int | None = None
     """When a random idempotency key was generated."""
     writer: str | None = None
     lifetime_min_ms: int = 0
     gateway: Gateway | None = None
-
-    def to_json(self) -> dict[str, Any]:
-        events = [
-            {
-                "payloadDigest": one.payload_digest.hex(),
-                "labels": list(one.labels),
-                "tenant": one.tenant and one.tenant.to_json(),
-            }
-            for one in self.events
-        ]
-        return {"idempotencyKey": self.key.hex(), "events": events}
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,14 +108,31 @@ class Receipt:
 
     entries: list[Entry]
     headers: list[Header]
-    prefix: tuple[int, bytes]
-    """The size and root of the log before them."""
+    history: list[bytes]
 
-    def added(self, signed: SignedSnapshot, proof: dict[str, Any] | None = None) -> list[Added]:
-        time = to_datetime(self.entries[0].time)
+    @property
+    def prefix(self) -> Tree:
+        """The log before these events."""
+        return Tree(self.entries[0].version, root_before(self.entries[0].version, self.history))
+
+    def to_json(self) -> dict[str, Any]:
+        """The saved form. It has no seed, which would reveal the salts of other events."""
+        entries = [
+            {**entry.to_json(), "header": b64encode(header.data).decode()}
+            for entry, header in zip(self.entries, self.headers)
+        ]
+        return {"entries": entries, "history": [one.hex() for one in self.history]}
+
+    def added(self, signed: SignedSnapshot, proof: str | None = None) -> list[Added]:
         return [
             Added(
-                one.version, time, one.event_digest, header.writer, header.is_stored, signed, proof
+                one.version,
+                to_datetime(one.time),
+                one.event_digest,
+                header.writer,
+                header.is_stored,
+                signed,
+                proof,
             )
             for one, header in zip(self.entries, self.headers)
         ]
@@ -187,14 +203,33 @@ def open_receipt(value: object, request: AppendRequest, state: Snapshot) -> Rece
     is_included = are_included(hashes, state.version + 1, history, state.history_digest)
     require(is_included, MISMATCH, "the receipt does not prove the events of this request")
     _check_expectations(request, headers, time)
-    return Receipt(entries, headers, (first, root_before(first, history)))
+    return Receipt(entries, headers, history)
+
+
+def open_saved_receipt(value: object, first: int, sent: list[SentEvent], state: Snapshot) -> Receipt:
+    item = read_object(value, "entries", "history")
+    events = read_list(item["entries"], EVENTS_MAX, read_event)
+    entries, history = [one.entry for one in events], read_list(item["history"], 128, read_digest)
+    check_included(entries, history, state)
+    headers = [open_event(one, None).header for one in events]
+    require(len(events) == len(sent), MISMATCH, "the receipt has another number of events")
+    for version, (entry, header, event) in enumerate(zip(entries, headers, sent), first):
+        given = list(header.links)[1 : len(header.links) - header.derived_count]
+        is_same = (
+            (entry.version, entry.kind) == (version, Kind.CLIENT)
+            and entry.event_digest == blind(event.payload_digest, event.tenant)
+            and header.tenant_id == tenant_id(event.tenant)
+            and given == [label_digest(label, event.tenant) for label in event.labels]
+        )
+        require(is_same, MISMATCH, f"version {version} is another event")
+    return Receipt(entries, headers, history)
 
 
 def _salt_key(seed: object, request: AppendRequest) -> tuple[bytes, int]:
     gateway = request.gateway
     require((seed is None) == (gateway is not None), MISMATCH, "missing or unexpected seed")
     if gateway is None:
-        return digest_of(b"qed salt key v2\0", read_digest(seed, 16), request.key), 0
+        return digest_of(b"qed salt key v2\0", read_digest(seed, 16), request.key or ZERO), 0
     return digest_of(b"qed gateway salt v2\0", gateway.secret, u64(gateway.range)), gateway.offset
 
 
@@ -233,7 +268,7 @@ def check_receipt(receipt: Receipt, request: AppendRequest, now: int) -> None:
     """Steps 5 to 7, which can only make the result incomplete."""
     has_key = request.key != ZERO or request.gateway is not None
     require(has_key, "receipt-keyless", "without an idempotency key, the receipt may be a replay")
-    is_timely = (request.created_at or 0) - SKEW_MS <= receipt.entries[0].time <= now + SKEW_MS
+    is_timely = (request.created_at or 0) - SKEW_MS <= receipt.entries[-1].time <= now + SKEW_MS
     require(is_timely, "receipt-time", "the log's clock differs by more than 5 minutes")
     for event, header in zip(request.events, receipt.headers):
         is_stored = header.is_stored or not event.must_be_stored

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
 
 from .errors import IncompleteError, QedError, require
 from .payloads import LoggedEvent, PayloadStatus
@@ -24,7 +23,7 @@ class Membership:
     time: datetime | None
     event_digest: bytes
     signed_snapshot: SignedSnapshot = field(repr=False)
-    proof: dict[str, Any] | None = field(default=None, repr=False)
+    proof: str | None = field(default=None, repr=False)
     """A saved proof. `memberships` has none."""
 
 
@@ -50,7 +49,7 @@ class Incremental:
 
     start: SignedSnapshot
     end: SignedSnapshot
-    proof: dict[str, Any] = field(repr=False)
+    proof: str = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +74,7 @@ class Found:
     count: int | None
     """The proven number of all matches. None if the limit ended the scan of a combined query."""
     signed_snapshot: SignedSnapshot = field(repr=False)
-    proof: dict[str, Any] | None = field(default=None, repr=False)
+    proof: str | None = field(default=None, repr=False)
     """With `keep_proof`, a saved proof."""
     coverage: Coverage = Coverage()
 

@@ -1,27 +1,30 @@
-"""Verifies saved proofs offline (docs/reference/spec.md, section 9)."""
+"""The format of saved proofs, and their offline verification (docs/reference/spec.md, section 9)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import json
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from datetime import datetime
-from functools import partial
 from typing import Any
 
 from .chains import Interval, Order
-from .errors import QedError, check_switches, require, require_complete
+from .errors import IncompleteError, QedError, check_switches, require, require_complete
 from .headers import Tenant, bytes_of, lookup_digest
-from .notes import parse_log_key, policy_for
+from .notes import Key
 from .payloads import Context
 from .proofs import (
     CHAIN,
     MEMBERSHIP,
     SignedSnapshot,
-    Snapshot,
     malformed,
+    parse_json,
     read_digest,
+    read_list,
     read_membership,
+    read_number,
     read_object,
-    read_response,
 )
 from .query import Labels, Query, clauses_of, has_tenant, run_query
 from .receipts import (
@@ -30,18 +33,90 @@ from .receipts import (
     Event,
     SentEvent,
     batch_of,
-    idempotency_key,
     mark_incomplete,
-    open_receipt,
+    open_saved_receipt,
 )
 from .results import Found, Incremental, Membership, membership_of
 from .times import now_ms, to_ms
 from .trees import digest_of
-from .verify import check_age, check_incremental, check_membership, check_snapshot
+from .trust import Trust, offline_error, read_trust
+from .verify import check_age, check_consistency, check_membership, check_snapshot
+
+FORMAT = "qed-proof/v3"
+LINE_BYTES_MAX = 64 * 2**20
+ANCHORS_MAX = 16
+
+
+def format_proof(kind: str, key: Key, request: object, head: SignedSnapshot, *rest: object) -> str:
+    first = {"format": FORMAT, "kind": kind, "vkey": key.vkey, "request": request}
+    lines = first | {"head": head.to_json()}, *rest
+    return "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
+
+
+class _ProofReader:
+    """Supplies the responses of a file. They are not verified until `finish` has returned."""
+
+    def __init__(self, proof: str | bytes, kind: str, trust: Trust) -> None:
+        self._lines, self._trust = deque(bytes_of(proof).split(b"\n")), trust
+        if self._lines.pop():
+            raise malformed("missing final newline")
+        first = self._line("format", "kind", "vkey", "request", "head")
+        if first["format"] != FORMAT:
+            raise malformed(f"the format is not {FORMAT}")
+        require(first["kind"] == kind, "query-mismatch", f"the proof is not of kind {kind}")
+        self.request: object = first["request"]
+        self.head = self._largest = SignedSnapshot.from_json(first["head"])
+        self._errors: dict[SignedSnapshot, QedError | None] = {}
+        self._open(self.head, "key-revoked")
+
+    def _line(self, *names: str) -> dict[str, Any]:
+        if not self._lines or len(self._lines[0]) > LINE_BYTES_MAX:
+            raise malformed("a line is missing or too long")
+        return read_object(parse_json(self._lines.popleft()), *names)
+
+    def _open(self, signed: SignedSnapshot, *tolerated: str) -> None:
+        error = offline_error(self._trust, check_snapshot(signed, self._trust, "stored"))
+        if error and error.code not in tolerated:
+            raise error
+        self._errors[signed] = error
+
+    def _connect(self, signed: SignedSnapshot, line: dict[str, Any]) -> None:
+        trees = sorted((signed.snapshot.tree, self._largest.snapshot.tree))
+        check_consistency(read_list(line["consistency"], 64, read_digest), *trees)
+
+    def response(self) -> object:
+        return self._line("response")["response"]
+
+    def accept(self, further: SignedSnapshot) -> None:
+        self._open(further, "key-revoked")
+        self._connect(further, self._line("consistency"))
+        if further.snapshot.version > self._largest.snapshot.version:
+            self._largest = further
+
+    def finish(self) -> int | None:
+        """Verifies the anchors and the quorum. Returns the time that dates the head, if any."""
+        if len(self._lines) > ANCHORS_MAX:
+            raise malformed("it has surplus lines")
+        candidates = {self.head, self._largest}
+        while self._lines:
+            line = self._line("anchor", "consistency")
+            anchor = SignedSnapshot.from_json(line["anchor"])
+            self._open(anchor, "key-revoked", "history-lost")
+            self._connect(anchor, line)
+            candidates.add(anchor)
+        cosigned = []
+        for one in candidates:
+            time = self._trust.quorum_time(one.checkpoint, one.snapshot.time)
+            if time is not None and not self._errors[one]:
+                cosigned.append((one.snapshot.version, time))
+        if all(version < self._largest.snapshot.version for version, _ in cosigned):
+            missing = IncompleteError("cosignatures-missing", "too few witnesses have cosigned")
+            raise self._errors[self._largest] or missing
+        return max((time for at, time in cosigned if at <= self.head.snapshot.version), default=None)
 
 
 class Verifier:
-    """Verifies parsed JSON documents without network access. The options are those of `Client`.
+    """Verifies saved proofs without network access. The options are those of `Client`.
 
     An attacker can edit the request and the keys in a file, so the caller supplies its own.
     """
@@ -49,8 +124,8 @@ class Verifier:
     def __init__(
         self,
         *,
-        vkey: str,
-        policy: str | None = None,
+        trust: str | None = None,
+        vkey: str | None = None,
         allow_incomplete: bool = False,
         tenant: Tenant | None = None,
         max_age: float | None = None,
@@ -58,40 +133,45 @@ class Verifier:
     ) -> None:
         check_switches(allow_incomplete=allow_incomplete)
         self._allow_incomplete = allow_incomplete
-        self._log = parse_log_key(vkey)
-        self._policy = policy_for(self._log, policy)
+        self._trust = read_trust(trust, vkey)
         self._tenant = _with_key(tenant)
         self._max_age, self._as_of = max_age, to_ms(payloads_as_of)
 
-    def snapshot(self, document: object) -> SignedSnapshot:
-        saved = _read_saved(document, "snapshot", "signedSnapshot")
-        return self._accept(SignedSnapshot.from_json(saved["signedSnapshot"]), saved)
+    @contextmanager
+    def _read(self, proof: str | bytes, kind: str) -> Iterator[_ProofReader]:
+        file = _ProofReader(proof, kind, self._trust)
+        yield file
+        check_age(file.head.snapshot, file.finish(), self._max_age, now_ms())
+
+    def snapshot(self, proof: str | bytes) -> SignedSnapshot:
+        with self._read(proof, "snapshot") as file:
+            read_object(file.request)
+        return file.head
 
     def membership(
-        self, document: object, payload: bytes | str, *, version: int | None = None
+        self, proof: str | bytes, payload: bytes | str, *, version: int | None = None
     ) -> Membership:
-        saved = _read_saved(document, "membership", "request", "membership")
-        response, signed = read_response(saved["membership"], MEMBERSHIP)
-        proof, digest = read_membership(response), lookup_digest(payload, self._tenant)
-        check_membership(proof, digest, self._accept(signed, saved).snapshot)
-        found = membership_of(digest, proof.entry, signed, version)
+        digest = lookup_digest(payload, self._tenant)
+        with self._read(proof, "membership") as file:
+            request = read_object(file.request, "eventDigest", "version")
+            _check_request(request["eventDigest"] == digest.hex())
+            response = read_membership(read_object(file.response(), *MEMBERSHIP))
+            check_membership(response, digest, file.head.snapshot)
+        found = membership_of(digest, response.entry, file.head, version)
         message = "a membership proof does not prove the tenant: use a receipt or a saved query"
         require(not found.exists or self._tenant is None, "tenant-unproven", message)
         return found
 
-    def incremental(self, document: object) -> Incremental:
-        saved = _read_saved(document, "incremental", "start", "end", "incremental")
-        start, end = (SignedSnapshot.from_json(saved[name]) for name in ("start", "end"))
-        check_snapshot(start, self._log)
-        check_incremental(saved["incremental"], start.snapshot, self._accept(end, saved).snapshot)
-        return Incremental(start, end, saved)
+    def incremental(self, proof: str | bytes) -> Incremental:
+        with self._read(proof, "incremental") as file:
+            version = read_number(read_object(file.request, "start")["start"])
+            start = SignedSnapshot.from_json(file.response())
+            _check_request(start.snapshot.version == version <= file.head.snapshot.version)
+            file.accept(start)
+        return Incremental(start, file.head, bytes_of(proof).decode())
 
-    def receipt(
-        self, document: object, events: Iterable[Event | bytes | str], *, key: str | None = None
-    ) -> list[Added]:
-        """Verifies an append of exactly these events. Without `key`, any such append passes."""
-        saved = _read_saved(document, "receipt", "request", "receipt", "signedSnapshot")
-        fields = read_object(saved["request"], "idempotencyKey", "events")
+    def receipt(self, proof: str | bytes, events: Iterable[Event | bytes | str]) -> list[Added]:
+        """Verifies that exactly these events were logged at consecutive versions."""
         sent = [
             SentEvent(
                 digest_of(bytes_of(one.payload)),
@@ -101,16 +181,17 @@ class Verifier:
             )
             for one in batch_of(events)
         ]
-        saved_key = read_digest(fields["idempotencyKey"], 16)
-        request = AppendRequest(sent, saved_key if key is None else idempotency_key(key))
-        signed = self._accept(SignedSnapshot.from_json(saved["signedSnapshot"]), saved)
-        receipt = open_receipt(saved["receipt"], request, signed.snapshot)
-        added = mark_incomplete(receipt.added(signed), receipt, request, now_ms())
+        with self._read(proof, "receipt") as file:
+            request = read_object(file.request, "from", "events")
+            first = read_number(request["from"])
+            receipt = open_saved_receipt(file.response(), first, sent, file.head.snapshot)
+            _check_request(request["events"] == [one.to_json() for one in sent])
+        added = mark_incomplete(receipt.added(file.head), receipt, AppendRequest(sent, None), now_ms())
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
     def find(
         self,
-        document: object,
+        proof: str | bytes,
         labels: Labels = (),
         *,
         first: int | None = None,
@@ -120,78 +201,22 @@ class Verifier:
         order: Order = "desc",
         limit: int | None = None,
     ) -> Found:
-        """Runs a query again on the saved pages. The arguments are those of `Client.find`."""
+        """Runs `Client.find` again on the saved pages, without checking label rules."""
         clauses, interval = clauses_of(labels), Interval(first, last, to_ms(since), to_ms(until))
         query = Query(
             clauses, self._tenant if has_tenant(clauses) else None, interval, order, limit
         )
-        saved = _read_saved(document, "label", "request", "pages")
-        if isinstance(saved["request"], dict) and saved["request"].get("byField") is True:
-            message = "cannot verify a saved query by field"
-            raise QedError("bad-request", message, "Use qed client verify.")
-        require(
-            saved["request"] == query.to_json(), "query-mismatch", "the proof is for another query"
-        )
-        if not isinstance(saved["pages"], list):
-            raise malformed("pages is not a list")
-        pages = saved["pages"][::-1]
-        # The pinned snapshot, then the largest one so far.
-        states: list[Snapshot] = []
-
-        def extend(extension: object, signed: SignedSnapshot) -> None:
-            check_snapshot(signed, self._log)
-            if signed.snapshot.version > states[0].version:
-                fields = read_object(extension, "incremental", optional=["quorum"])
-                smaller, states[1] = sorted(
-                    (states[1], signed.snapshot), key=lambda one: one.version
-                )
-                check_incremental(fields["incremental"], smaller, states[1])
-                self._check_quorum(signed, fields)
-
-        def source(_: object) -> tuple[dict[str, Any], SignedSnapshot, Context]:
-            require(len(pages) > 0, "query-mismatch", "the proof lacks a page")
-            item = read_object(pages.pop(), "response", "extension")
-            page, signed = read_response(item["response"], CHAIN)
-            if not states:
-                states.extend([self._accept(signed, saved).snapshot] * 2)
-            return page, signed, Context(now_ms(), partial(extend, item["extension"]), self._as_of)
-
-        found = run_query(query, source)
-        require(not pages, "query-mismatch", "the proof has a surplus page")
+        with self._read(proof, "label") as file:
+            _check_request(file.request == query.to_json())
+            context = Context(now_ms(), file.accept, self._as_of)
+            found = run_query(
+                query, lambda _: (read_object(file.response(), *CHAIN), file.head, context)
+            )
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
-    def _accept(self, signed: SignedSnapshot, saved: dict[str, Any]) -> SignedSnapshot:
-        check_snapshot(signed, self._log)
-        check_age(signed.snapshot, self._check_quorum(signed, saved), self._max_age, now_ms())
-        return signed
 
-    def _check_quorum(self, signed: SignedSnapshot, fields: dict[str, Any]) -> int | None:
-        """Returns the time that dates the snapshot, if any."""
-        state, checkpoints = signed.snapshot, [signed]
-        if "quorum" in fields:
-            quorum, later = read_response(fields["quorum"], ("incremental", "earlier"))
-            check_snapshot(later, self._log)
-            check_incremental(quorum["incremental"], state, later.snapshot)
-            checkpoints = [later]
-            if quorum["earlier"] is not None:
-                link, earlier = read_response(quorum["earlier"], ("incremental",))
-                check_snapshot(earlier, self._log)
-                check_incremental(link["incremental"], earlier.snapshot, state)
-                checkpoints.append(earlier)
-        times = [state.time] if self._policy.quorum is None else []
-        for one in checkpoints:
-            time = self._policy.quorum_time(one.checkpoint, state.time)
-            require(time is not None, "cosignatures-missing", "too few witnesses have cosigned")
-            if time is not None and one.snapshot.version <= state.version:
-                times.append(time)
-        return max(times, default=None)
-
-
-def _read_saved(document: object, kind: str, *names: str) -> dict[str, Any]:
-    if not isinstance(document, dict) or document.get("format") != "qed-proof/v2":
-        raise malformed("the format is not qed-proof/v2")
-    require(document.get("kind") == kind, "query-mismatch", f"the proof is not of kind {kind}")
-    return read_object(document, *names, optional=list(document.keys() - names))
+def _check_request(is_same: bool) -> None:
+    require(is_same, "query-mismatch", "the proof is for another request")
 
 
 def _with_key(tenant: str | Tenant | None) -> Tenant | None:

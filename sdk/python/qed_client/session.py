@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 from .errors import QedError, require
-from .head import Head, Prefix, rolled_back, saved_proof
-from .notes import Policy
+from .head import Tracker, rolled_back
 from .payloads import Context
-from .proofs import CHAIN, SignedSnapshot, Snapshot, read_list, read_object, read_response
+from .proofs import CHAIN, SignedSnapshot, read_incremental, read_list, read_object, read_response
 from .query import Query, run_query
 from .results import Found
+from .saved import format_proof
 from .times import now_ms
 from .transport import NodePool, Request, get, post
-from .verify import check_age, check_incremental
+from .trees import Tree
+from .verify import check_age, check_consistency
 
 Result = TypeVar("Result")
 STALE_TRIES = 5
 POLL_WAIT = 0.05
 QUORUM_MARGIN = 0.25
 PUBLISHED_MAX = 8
+STALE_CODES = "head-rollback", "head-stale", "trust-outdated"
 
 
 class Cosigned(NamedTuple):
@@ -45,14 +47,9 @@ class Accepted(NamedTuple):
 
 class Session:
     def __init__(
-        self,
-        pool: NodePool,
-        head: Head,
-        policy: Policy,
-        max_age: float | None = None,
-        as_of: int | None = None,
+        self, pool: NodePool, head: Tracker, max_age: float | None = None, as_of: int | None = None
     ) -> None:
-        self.pool, self.head, self.policy = pool, head, policy
+        self.pool, self.head = pool, head
         self.max_age, self._as_of = max_age, as_of
         self._cosigned: Cosigned | None = None
 
@@ -64,6 +61,30 @@ class Session:
     ) -> tuple[dict[str, Any], Accepted]:
         """Fetches a response with these fields in the latest snapshot."""
         return self.read_latest(request, partial(read_response, names=names), deadline)
+
+    def latest(self, deadline: float) -> SignedSnapshot:
+        def parse(response: object) -> tuple[None, SignedSnapshot]:
+            return None, SignedSnapshot.from_json(response)
+
+        return self.read_latest(get("/snapshots/latest"), parse, deadline)[1].signed
+
+    def write(self, request: Request, deadline: float) -> object:
+        """Verifies a change of origin before anything is logged under the new one."""
+        head = self.head
+
+        def send() -> object:
+            pinned = replace(request, origin=head.key.name, verified_version=head.version)
+            return self.pool.call(pinned, deadline)
+
+        if head.key == head.live_key:
+            try:
+                return send()
+            except QedError as error:
+                if error.code != "trust-outdated" or head.trust.next is None:
+                    raise
+        # The maximum age applies only to queries.
+        Session(self.pool, head).latest(deadline)
+        return send()
 
     def read_latest(
         self,
@@ -93,7 +114,7 @@ class Session:
                 rejection = rolled_back("an empty log", since) if is_empty else error
                 wait = POLL_WAIT * 2**tries
                 is_last = tries == STALE_TRIES - 1 or time.monotonic() + wait >= deadline
-                if rejection.code not in ("head-rollback", "head-stale") or is_last:
+                if rejection.code not in STALE_CODES or is_last:
                     raise rejection from None
             self.pool.next_node()
             time.sleep(wait)
@@ -104,7 +125,7 @@ class Session:
         signed: SignedSnapshot,
         deadline: float,
         since: int = -1,
-        prefix: Prefix | None = None,
+        prefix: Tree | None = None,
         refresh: bool = False,
         incremental: object = None,
     ) -> Accepted:
@@ -112,7 +133,7 @@ class Session:
 
         `incremental` is an unverified proof, used only if it has the versions that are needed.
         """
-        self._extend_head(signed, deadline, since, prefix, incremental)
+        self.head.accept(signed, since, partial(self._fetch_hashes, deadline, incremental), prefix)
         version = signed.snapshot.version
         later = self._quorum_of(signed) or (None if refresh else self._cosigned)
         if later is None or later.version < version:
@@ -123,27 +144,16 @@ class Session:
                 self._cosigned = later
         return Accepted(signed, later if later.version == version else None, later)
 
-    def _extend_head(
-        self,
-        signed: SignedSnapshot,
-        deadline: float,
-        since: int = -1,
-        prefix: Prefix | None = None,
-        incremental: object = None,
-    ) -> None:
-        def proof_of(start: int, end: int) -> object:
-            known = incremental if isinstance(incremental, dict) else {}
-            if (known.get("start"), known.get("end")) == (start, end):
-                return known
-            return self.get_incremental(start, end, deadline)
-
-        self.head.accept(signed, since, proof_of, prefix)
-
-    def get_incremental(self, start: int, end: int, deadline: float) -> object:
-        return self.pool.call(post("/proofs/incremental", {"start": start, "end": end}), deadline)
+    def _fetch_hashes(self, deadline: float, proof: object, start: Tree, end: Tree) -> list[bytes]:
+        if start.size == end.size:
+            return []
+        query = {"start": start.size - 1, "end": end.size - 1}
+        if not isinstance(proof, dict) or not query.items() <= proof.items():
+            proof = self.pool.call(post("/proofs/incremental", query), deadline)
+        return read_incremental(proof, start, end)
 
     def _quorum_of(self, signed: SignedSnapshot) -> Cosigned | None:
-        dated = self.policy.quorum_time(signed.checkpoint, signed.snapshot.time)
+        dated = self.head.trust.quorum_time(signed.checkpoint, signed.snapshot.time)
         return None if dated is None else Cosigned(signed, dated)
 
     def _await_quorum(self, version: int, deadline: float) -> Cosigned:
@@ -157,7 +167,7 @@ class Session:
             published = read_list(listed, PUBLISHED_MAX, SignedSnapshot.from_json)
             for signed in published:
                 if signed.snapshot.version >= version and (found := self._quorum_of(signed)):
-                    self._extend_head(signed, deadline)
+                    self.head.accept(signed, -1, partial(self._fetch_hashes, deadline, None), None)
                     return found
             if len(published) == PUBLISHED_MAX:
                 first = published[-1].snapshot.version
@@ -195,55 +205,37 @@ class Session:
 
         found = run_query(query, source)
         if keep_proof:
-            saved = self._saved_pages(pages, found.signed_snapshot.snapshot, deadline)
-            proof = self.save("label", pinned[0], deadline, request=query.to_json(), pages=saved)
+            proof = self.save("label", query.to_json(), pinned[0], pages, deadline)
             found = replace(found, proof=proof)
         return found
 
-    def _saved_pages(
-        self, pages: list[dict[str, Any]], state: Snapshot, deadline: float
-    ) -> list[object]:
-        saved: list[object] = []
-        largest = state
-        for page in pages:
-            extension = None
-            if erasures := page["erasures"]:
-                accepted = self.accept(
-                    SignedSnapshot.from_json(erasures["signedSnapshot"]), deadline
-                )
-                later = accepted.signed.snapshot
-                if later.version > state.version:
-                    smaller, largest = sorted((largest, later), key=lambda one: one.version)
-                    proof = self.consistency_proof(smaller, largest, deadline)
-                    extension = {"incremental": proof, **self._quorum_field(accepted, deadline)}
-            saved.append({"response": page, "extension": extension})
-        return saved
-
-    def consistency_proof(self, start: Snapshot, end: Snapshot, deadline: float) -> object:
-        """Fetches and verifies the proof between two verified snapshots."""
-        if start == end:
-            return {"start": start.version, "end": end.version, "hashes": []}
-        proof = self.get_incremental(start.version, end.version, deadline)
-        check_incremental(proof, start, end)
-        return proof
-
     def save(
-        self, kind: str, accepted: Accepted, deadline: float, **fields: object
-    ) -> dict[str, Any]:
-        """Builds a proof that verifies offline under the session's policy."""
-        quorum = self._quorum_field(accepted, deadline)
-        return saved_proof(kind, self.head.log.vkey, **fields, **quorum)
+        self,
+        kind: str,
+        request: dict[str, Any],
+        accepted: Accepted,
+        responses: Iterable[dict[str, Any]],
+        deadline: float,
+    ) -> str:
+        """Builds a proof that verifies offline under the same trust file."""
+        lines: list[object] = []
+        largest = accepted
 
-    def _quorum_field(self, accepted: Accepted, deadline: float) -> dict[str, object]:
-        if self.policy.quorum is None:
-            return {}
-        signed, earlier, later = accepted
+        def link(other: SignedSnapshot) -> dict[str, object]:
+            start, end = sorted((other.snapshot.tree, largest.signed.snapshot.tree))
+            hashes = self._fetch_hashes(deadline, None, start, end)
+            check_consistency(hashes, start, end)
+            return {"consistency": [one.hex() for one in hashes]}
 
-        def linked(cosigned: Cosigned) -> dict[str, object]:
-            other = cosigned.signed
-            start, end = sorted((other.snapshot, signed.snapshot), key=lambda one: one.version)
-            proof = self.consistency_proof(start, end, deadline)
-            return {"signedSnapshot": other.to_json(), "incremental": proof}
-
-        dated = linked(earlier) if earlier and earlier != later else None
-        return {"quorum": {**linked(later), "earlier": dated}}
+        for response in responses:
+            lines.append({"response": {k: v for k, v in response.items() if k != "signedSnapshot"}})
+            erasures = response.get("erasures")
+            if erasures or kind == "incremental":
+                further = SignedSnapshot.from_json(erasures["signedSnapshot"] if erasures else response)
+                lines.append(link(further))
+                if further.snapshot.version > largest.signed.snapshot.version:
+                    largest = self.accept(further, deadline)
+        anchors = dict.fromkeys(one.signed for one in (largest.later, accepted.earlier) if one)
+        if self.head.trust.quorum:
+            lines += ({"anchor": one.to_json(), **link(one)} for one in anchors)
+        return format_proof(kind, self.head.live_key, request, accepted.signed, *lines)

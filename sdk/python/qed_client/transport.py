@@ -14,9 +14,9 @@ from io import BufferedReader, RawIOBase
 from socket import socket
 from ssl import SSLContext, SSLEOFError
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
-from .errors import VERIFICATION_CODES, QedError
+from .errors import VERIFICATION_CODES, IncompleteError, QedError
 from .proofs import parse_json
 
 RESPONSE_BYTES_MAX = 4 * 2**20
@@ -42,6 +42,8 @@ class Request:
     """Requests a linearizable read."""
     verified_version: int = -1
     """Asks an append to prove consistency with the head."""
+    origin: str | None = None
+    """A node of another origin rejects the append before logging it."""
 
 
 def get(path: str) -> Request:
@@ -272,6 +274,8 @@ class NodePool:
             headers["idempotency-key"] = request.key.encode().decode("latin-1")
         if request.verified_version >= 0:
             headers["qed-verified-version"] = str(request.verified_version)
+        if request.origin is not None:
+            headers["qed-origin"] = quote(request.origin, safe="")
         if self._api_key is not None:
             headers["api-key"] = self._api_key
         if self._expects_unbound:
@@ -317,7 +321,8 @@ def _parse_response(endpoint: str, status: int, headers: Mapping[str, str], body
         waits = seconds.isascii() and seconds.isdigit() and error.code != "no-leader"
         after = min(float(seconds[:9]), RETRY_AFTER_MAX) if waits else 0
         raise _Failure(error, again=True, maybe_done=maybe_done, after=after)
-    raise _Failure(error, again=False, maybe_done=status >= 500, bad_request=status < 500)
+    is_bad = status < 500 and error.code != "trust-outdated"
+    raise _Failure(error, again=False, maybe_done=status >= 500, bad_request=is_bad)
 
 
 def _server_error(endpoint: str, status: int, response: object) -> QedError:
@@ -330,6 +335,8 @@ def _server_error(endpoint: str, status: int, response: object) -> QedError:
         return "".join(char if char.isprintable() else " " for char in value[:1000])
 
     code, message = text("code"), text("message")
+    if status == 409 and code == "trust-outdated":
+        return IncompleteError(code, f"{endpoint}: {message}", text("hint"))
     if not code or message is None or code in VERIFICATION_CODES or code == "bug":
         return QedError("server-failed", f"{endpoint} responded {status}: {code} {message}")
     return QedError(code, message, text("hint"))

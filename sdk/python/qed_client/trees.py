@@ -177,6 +177,11 @@ def root_before(first: int, proof: Sequence[bytes]) -> bytes:
     return root
 
 
+class Tree(NamedTuple):
+    size: int
+    root: bytes
+
+
 def consistency_roots(
     old_size: int, old_root: bytes, new_size: int, proof: Sequence[bytes]
 ) -> tuple[bytes, bytes] | None:

@@ -10,9 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from .errors import VerificationError, require
-from .notes import Key, open_checkpoint
 from .proofs import (
-    INCREMENTAL,
     PAGE_MAX,
     Entry,
     MembershipProof,
@@ -22,13 +20,12 @@ from .proofs import (
     read_digest,
     read_event,
     read_list,
-    read_number,
-    read_object,
     read_tree,
 )
 from .times import SKEW_MS
 from .trees import (
     Leaf,
+    Tree,
     are_included,
     consistency_roots,
     is_absent,
@@ -36,16 +33,16 @@ from .trees import (
     is_present,
     read_pruned,
 )
+from .trust import Head, Trust, Use, open_head
 
 
-def check_snapshot(signed: SignedSnapshot, log: Key) -> None:
+def check_snapshot(signed: SignedSnapshot, trust: Trust, use: Use = "live") -> Head:
     """The log has signed the snapshot, and its parts belong together."""
-    state = signed.snapshot
-    size, root = open_checkpoint(signed.checkpoint, log)
-    is_same = (size, root) == (state.version + 1, state.history_digest)
-    require(is_same, "snapshot-mismatch", "the checkpoint signs another snapshot")
-    valid = is_included(state.hash, state.version, size, signed.audit, root)
+    state, head = signed.snapshot, open_head(trust, signed.checkpoint, use)
+    require(head.tree == state.tree, "snapshot-mismatch", "the checkpoint signs another snapshot")
+    valid = is_included(state.hash, state.version, head.tree.size, signed.audit, head.tree.root)
     require(valid, "snapshot-mismatch", "the last entry is not under the signed root")
+    return head
 
 
 def check_membership(proof: MembershipProof, queried: bytes, state: Snapshot) -> None:
@@ -66,19 +63,9 @@ def check_membership(proof: MembershipProof, queried: bytes, state: Snapshot) ->
     require(valid, "history-mismatch", "the entry is not under the signed root")
 
 
-def check_incremental(response: object, start: Snapshot, end: Snapshot) -> None:
-    proof = read_object(response, *INCREMENTAL)
-    versions = read_number(proof["start"]), read_number(proof["end"])
-    hashes = read_list(proof["hashes"], 64, read_digest)
-    is_queried = versions == (start.version, end.version)
-    require(is_queried, "query-mismatch", "the proof is about other versions")
-    check_consistency(hashes, start, end)
-
-
-def check_consistency(hashes: Sequence[bytes], start: Snapshot, end: Snapshot) -> None:
-    roots = consistency_roots(start.version + 1, start.history_digest, end.version + 1, hashes)
-    valid = roots == (start.history_digest, end.history_digest)
-    message = f"version {end.version} is not consistent with version {start.version}"
+def check_consistency(hashes: Sequence[bytes], start: Tree, end: Tree) -> None:
+    valid = consistency_roots(*start, end.size, hashes) == (start.root, end.root)
+    message = f"version {end.size - 1} is not consistent with version {start.size - 1}"
     require(valid, "consistency-mismatch", message)
 
 

@@ -31,7 +31,7 @@ def send(
 
 def run(call: Json) -> tuple[object, list[LoggedEvent]]:
     max_age = call["maxAgeMs"] and call["maxAgeMs"] / 1000
-    trust = {"vkey": call["vkey"], "policy": call["policy"], "max_age": max_age}
+    trust = {"trust": call["trust"], "max_age": max_age}
     head = call["head"] and SignedSnapshot.from_json(call["head"])
     sends = call.get("sendPayloads", True)
     client = Client(call["endpoint"], head=head, send_payloads=sends, timeout=0.3, **trust)
@@ -49,7 +49,7 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
             found = client.find(**query)
             return {"count": found.count}, found.events
         case "save":
-            return client.find(**query, keep_proof=True).proof, []
+            return {"proof": client.find(**query, keep_proof=True).proof}, []
         case "verify":
             found = Verifier(**trust).find(call["proof"], **query)
             return {"count": found.count}, found.events

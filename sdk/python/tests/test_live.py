@@ -2,7 +2,7 @@
 
 QED_ENDPOINTS  its nodes, comma-separated
 QED_VKEY       its vkey
-QED_POLICY     the file of a policy whose witnesses are its nodes
+QED_POLICY     a trust file whose witnesses are its nodes
 QED_FORK       a node of another log with the same key. Both began with a single event
 QED_SAVE       a folder for proofs, which are then checked by others
 QED_EVENTS     the number of events to add
@@ -54,7 +54,7 @@ Send = Callable[..., Response]
 
 def connect(change: Callable[[Send], Send] | None = None, **options: Any) -> Client:
     """Creates a client. `change` wraps its send function."""
-    client = Client(options.pop("endpoints", ENDPOINTS), vkey=VKEY, api_key=API_KEY, **options)
+    client = Client(**{"endpoints": ENDPOINTS, "trust": VKEY, "api_key": API_KEY, **options})
     if change is not None:
         for node in client._pool.nodes:
             setattr(node, "send", change(node.send))  # noqa: B010
@@ -91,9 +91,9 @@ def clock_ahead(seconds: int) -> Any:
     return patch("time.time_ns", return_value=time.time_ns() + seconds * 10**9)
 
 
-def save(name: str, document: object) -> None:
+def save(name: str, text: str | None) -> None:
     if folder := os.environ.get("QED_SAVE"):
-        (Path(folder) / f"python-{name}.json").write_text(json.dumps(document))
+        (Path(folder) / f"python-{name}.json").write_text(text or "")
 
 
 def new_name() -> str:
@@ -109,7 +109,7 @@ class LiveTest(unittest.TestCase):
         return caught.exception
 
     def test_many_events(self) -> None:
-        client = connect(timeout=120, policy=Path(POLICY).read_text() if POLICY else None)
+        client = connect(timeout=120, trust=Path(POLICY).read_text() if POLICY else VKEY)
         count = int(os.environ.get("QED_EVENTS", 300))
         run = new_name()
         events = [f"{run} event {number}" for number in range(count)]
@@ -183,17 +183,19 @@ class LiveTest(unittest.TestCase):
         save("receipt", added.proof)
         save("label", label)
         events = [Event(run, [run])]
-        self.assertEqual(verifier.receipt(added.proof, events, key=run)[0].version, added.version)
+        self.assertEqual(verifier.receipt(added.proof, events)[0].version, added.version)
         self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, [run]))
-        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, events, key="x"))
+        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, events * 2))
+        other = [Event("other", [run])]
+        self.assert_code("receipt-mismatch", lambda: verifier.receipt(added.proof, other))
         self.assertTrue(verifier.membership(member, run).exists)
         self.assertFalse(verifier.membership(member, run, version=added.version - 1).exists)
         self.assert_code("query-mismatch", lambda: verifier.membership(member, "other"))
         self.assertEqual(verifier.incremental(grown.proof), grown)
         self.assert_code("query-mismatch", lambda: verifier.find(label, "other"))
-        self.assert_code("query-mismatch", lambda: verifier.find(label | {"pages": []}, run))
-        surplus = label | {"pages": label["pages"] * 2}
-        self.assert_code("query-mismatch", lambda: verifier.find(surplus, run))
+        head, page = label.splitlines(keepends=True)
+        for text in "", head, label + page, label[:-1], head + '{"response":0,' + page[1:]:
+            self.assert_code("proof-malformed", lambda: verifier.find(text, run))
 
     def test_rejects_arguments_that_would_change_the_request(self) -> None:
         client, pairs = connect(), {"user": "alice"}
@@ -209,11 +211,11 @@ class LiveTest(unittest.TestCase):
             self.assertRaisesRegex(QedError, "bad-request", call)
 
     def test_maximum_age(self) -> None:
-        for policy in [None, *([Path(POLICY).read_text()] if POLICY else [])]:
-            client = connect(policy=policy, max_age=60)
+        for policy in [VKEY, *([Path(POLICY).read_text()] if POLICY else [])]:
+            client = connect(trust=policy, max_age=60)
             client.add("recent")
             proof = client.membership("recent").proof
-            verifier = Verifier(vkey=VKEY, policy=policy, max_age=60)
+            verifier = Verifier(trust=policy, max_age=60)
             self.assertTrue(verifier.membership(proof, "recent").exists)
             client.incremental(0, 0)
             with clock_ahead(120), patch("qed_client.session.STALE_TRIES", 2):
@@ -310,8 +312,10 @@ class LiveTest(unittest.TestCase):
         def lagging(*request: Any, send: Send = node.send) -> Response:
             if request[1] != "/proofs/label":
                 return send(*request)
-            saved = json.loads(Path(os.environ["QED_SAVE"], "no-secret.json").read_bytes())
-            return 200, {}, json.dumps(saved["pages"][0]["response"]).encode()
+            saved = Path(os.environ["QED_SAVE"], "no-secret.json").read_bytes()
+            first, page = map(json.loads, saved.splitlines())
+            response = page["response"] | {"signedSnapshot": first["head"]}
+            return 200, {}, json.dumps(response).encode()
 
         with patch.object(node, "send", lagging):
             self.assertEqual(client.tenant(name).name, name)
@@ -362,7 +366,7 @@ class LiveTest(unittest.TestCase):
         save("late-erasure", proof)
         verifier = Verifier(vkey=vkey, tenant=client.tenant("python-late"))
         self.assertEqual(verifier.find(proof).payloads, {"present": 100, "erased": 1})
-        proof["pages"][-1]["extension"] = None
+        proof = proof[: proof.rindex('{"consistency"')]
         self.assert_code("proof-malformed", lambda: verifier.find(proof))
 
     def test_concurrency(self) -> None:
@@ -452,8 +456,8 @@ class LiveTest(unittest.TestCase):
             assert later.head is not None
             self.assertGreaterEqual(later.head.snapshot.version, added.version)
             self.assert_code("head-rollback", later.snapshot)
-            self.assertEqual(Verifier(vkey=VKEY).snapshot(json.loads(file.read_text())), later.head)
-            save("head", json.loads(file.read_text()))
+            self.assertEqual(Verifier(vkey=VKEY).snapshot(file.read_text()), later.head)
+            save("head", file.read_text())
 
     def test_succeeds_only_after_saving_the_head(self) -> None:
         with TemporaryDirectory() as folder:
@@ -496,11 +500,11 @@ class LiveTest(unittest.TestCase):
             evidence = caught.exception.evidence
             assert evidence is not None
             self.assertEqual(evidence["kind"], kind)
-            save(kind, evidence)
+            save(kind, json.dumps(evidence))
 
     @unittest.skipUnless(POLICY, "QED_POLICY is not set")
     def test_policies(self) -> None:
-        client = connect(policy=Path(POLICY or "").read_text())
+        client = connect(trust=Path(POLICY or "").read_text())
         client.add("cosigned")
         self.assertTrue(client.membership("cosigned").exists)
         save("policy-membership", client.membership("cosigned").proof)
@@ -510,15 +514,15 @@ class LiveTest(unittest.TestCase):
         label = client.find(run, keep_proof=True).proof
         save("policy-receipt", receipt)
         save("policy-label", label)
-        verifier = Verifier(vkey=VKEY, policy=Path(POLICY or "").read_text())
+        verifier = Verifier(trust=Path(POLICY or "").read_text())
         [added] = verifier.receipt(receipt, [Event(run, [run])])
         self.assertEqual(verifier.find(label, run).events[0].version, added.version)
         # This witness is that of docs/reference/spec.md, which has never seen the log.
         page = (ROOT / "docs/reference/spec.md").read_text()
         outsider = re.findall(r"^example\.net\S+\+\S+\+\S+$", page, re.M)[0]
-        policy = f"witness outsider {outsider}\nquorum outsider\n"
-        self.assert_code("cosignatures-missing", connect(policy=policy, timeout=0.5).snapshot)
-        verifier = Verifier(vkey=VKEY, policy=policy)
+        policy = f"log {VKEY}\nwitness outsider {outsider}\nquorum outsider\n"
+        self.assert_code("cosignatures-missing", connect(trust=policy, timeout=0.5).snapshot)
+        verifier = Verifier(trust=policy)
         self.assert_code("cosignatures-missing", lambda: verifier.find(label, run))
 
     def test_rejects_a_dropped_append(self) -> None:

@@ -32,14 +32,7 @@ from qed_client.headers import (
     parse_header,
     tenant_id,
 )
-from qed_client.notes import (
-    COSIGNER_KEY,
-    LOG_KEY,
-    Key,
-    Policy,
-    parse_policy,
-    parse_vkey,
-)
+from qed_client.notes import COSIGNER_KEY, LOG_KEY, parse_vkey
 from qed_client.payloads import Context, check_list
 from qed_client.proofs import (
     CHAIN,
@@ -61,6 +54,7 @@ from qed_client.receipts import (
     read_append,
 )
 from qed_client.trees import are_included, consistency_roots, digest_of, is_included
+from qed_client.trust import Trust, read_trust
 from qed_client.verify import check_membership, check_memberships, check_snapshot
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -82,7 +76,7 @@ def tenant_of(fields: Vectors) -> Tenant | None:
     return Tenant(tenant["name"], unhex(tenant["key"])) if tenant else None
 
 
-def context_of(query: Vectors, log: Key) -> Context:
+def context_of(query: Vectors, log: Trust) -> Context:
     return Context(query["now"], lambda signed: check_snapshot(signed, log), query.get("asOf"))
 
 
@@ -201,14 +195,14 @@ class VectorsTest(unittest.TestCase):
                 gateway and Gateway(unhex(gateway["secret"]), gateway["range"], gateway["offset"]),
             )
             response, signed = read_append(case["response"])
-            check_snapshot(signed, parse_vkey(vectors["vkey"]))
+            check_snapshot(signed, read_trust(vectors["vkey"]))
             check_receipt(open_append(response, request, signed.snapshot), request, query["now"])
 
         self.check(vectors["receipts"], check)
 
     def test_payloads(self) -> None:
         vectors = load("payloads")
-        log = parse_vkey(vectors["vkey"])
+        log = read_trust(vectors["vkey"])
 
         def check(case: Vectors) -> None:
             query = case["query"]
@@ -225,7 +219,7 @@ class VectorsTest(unittest.TestCase):
 
     def test_chains(self) -> None:
         vectors = load("chains")
-        log = parse_vkey(vectors["vkey"])
+        log = read_trust(vectors["vkey"])
         names = {kind: name for name, kind in SYSTEM_CHAINS.items()}
 
         def check(case: Vectors) -> None:
@@ -255,14 +249,6 @@ class VectorsTest(unittest.TestCase):
 
         self.check(vectors["chains"], check)
 
-    def test_a_policy_must_cover_the_log(self) -> None:
-        vkey = "example.org/1+69c592e2+AdYvAWoe/R5P33k+tCzYRHHhup8M8E0Sh7XMcfYWKHy4"
-        other = "example.org/1+c4871062+AcrWusP/F2Wy0+I1kRlECGs6A2XL85WkfJ1X3Lv8lt7t"
-        policy = f"log {vkey}\nquorum none\n"
-        Client("http://a.example", vkey=vkey, policy=policy)
-        with self.assertRaisesRegex(QedError, "does not cover"):
-            Client("http://a.example", vkey=other, policy=policy)
-
 
 class ExampleTest(unittest.TestCase):
     """The example in docs/reference/spec.md: a log, a witness, and what they have signed."""
@@ -278,8 +264,9 @@ class ExampleTest(unittest.TestCase):
 
     def verify(self, response: str, event: bytes) -> None:
         proof, signed = read_response(parse_json(response.encode()), MEMBERSHIP)
-        check_snapshot(signed, self.log)
-        time = Policy((self.witness,), self.witness).quorum_time(signed.checkpoint, 0)
+        check_snapshot(signed, Trust(self.log))
+        trust = Trust(self.log, witnesses=(self.witness,), quorum=self.witness)
+        time = trust.quorum_time(signed.checkpoint, 0)
         require(time is not None, "cosignatures-missing", "no quorum")
         check_membership(read_membership(proof), sha256(event).digest(), signed.snapshot)
 
@@ -298,7 +285,7 @@ class ExampleTest(unittest.TestCase):
 
     def test_signed_snapshots_are_read_as_they_are_written(self) -> None:
         signed = SignedSnapshot.from_json(json.loads(self.responses["signedSnapshot"]))
-        check_snapshot(signed, self.log)
+        check_snapshot(signed, Trust(self.log))
         self.assertEqual(SignedSnapshot.from_json(json.loads(json.dumps(signed.to_json()))), signed)
 
     def test_signatures_without_openssl(self) -> None:
@@ -351,9 +338,9 @@ class ExampleTest(unittest.TestCase):
         log, witness = self.vkeys
         self.assertEqual((self.log.kind, self.witness.kind), (LOG_KEY, COSIGNER_KEY))
         w = f"witness w {witness}\n"
-        parse_policy("quorum none\n")
-        parse_policy(f"# who\nlog {log} https://example.org\n{w}quorum w\n")
-        parse_policy(f"witness w\t{witness}\ngroup g any w\ngroup h all g\nquorum h\n")
+        read_trust(f"log {log}\nquorum none\n")
+        read_trust(f"# who\nlog {log} https://example.org\n{w}quorum w\n")
+        read_trust(f"log {log}\nwitness w\t{witness}\ngroup g any w\ngroup h all g\nquorum h\n")
         bad = [
             "",
             "quorum none",
@@ -375,7 +362,7 @@ class ExampleTest(unittest.TestCase):
         ]
         for text in bad:
             with self.subTest(text=text), self.assertRaises(QedError) as caught:
-                parse_policy(text)
+                read_trust(f"log {log}\n{text}")
             self.assertEqual(caught.exception.code, "option-malformed")
 
 
