@@ -1,6 +1,6 @@
 // Runs calls of the Go and Python SDKs in one long-lived process each, over JSON lines:
 //
-//   to the driver    { op, endpoint, vkey, policy, maxAgeMs, head, now, and the arguments of op }
+//   to the driver    { op, endpoint, trust, maxAgeMs, head, now, and the arguments of op }
 //   from the driver  { http: { method, url, headers, body } }, any number of times
 //   to the driver    { status, headers, body }, or { error } for a connection failure
 //   from the driver  { result, error, crash, events, evidence }
@@ -87,8 +87,7 @@ function clientOptions({ log, profile, network }: Context): object {
   const { url, vkey, firstHead } = log;
   return {
     endpoint: url,
-    vkey,
-    policy: profile === 'fresh' ? POLICY : null,
+    trust: profile === 'fresh' ? `log ${vkey}\n${POLICY}` : vkey,
     maxAgeMs: profile === 'fresh' ? MAX_AGE_MS : null,
     head: profile === 'pinned' ? firstHead() : null,
     now: network.now(),

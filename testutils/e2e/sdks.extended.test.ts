@@ -52,7 +52,7 @@ describe('the Go and Python SDKs', () => {
     ({ vkey, url: endpoint } = log);
     const info = (await (await fetch(`${endpoint}/info`)).json()) as { nodeVkey: string };
     const policy = join(folder, 'policy');
-    writeFileSync(policy, `witness node ${info.nodeVkey}\nquorum node\n`);
+    writeFileSync(policy, `log ${vkey}\nwitness node ${info.nodeVkey}\nquorum node\n`);
     const environment = {
       QED_ENDPOINTS: endpoint,
       QED_VKEY: vkey,

@@ -449,5 +449,7 @@ class Client:
         is_ordered = version <= last.signed.snapshot.version
         require(is_ordered, "query-mismatch", "the first snapshot is larger than the second")
         self._check_freshness(deadline)
-        proof = self._session.save("incremental", {"start": version}, last, [first.to_json()], deadline)
+        proof = self._session.save(
+            "incremental", {"start": version}, last, [first.to_json()], deadline
+        )
         return Incremental(first, last.signed, proof)

@@ -84,7 +84,7 @@ class Tracker:
                     if other != prefix:
                         self._check_consistency(other, signed, head.key, fetch)
             except VerificationError as error:
-                # The file does not say where the standby key took over: this may be a declared loss.
+                # The file has no cut for the standby key, so this may be a declared loss.
                 is_takeover = head.key == self.trust.next and head.key != self.key
                 if is_takeover and error.code in ("head-rollback", "consistency-mismatch"):
                     raise outdated(head.key.name, self.trust.log) from error
@@ -108,7 +108,9 @@ class Tracker:
         if loss:
             raise loss
 
-    def _check_consistency(self, other: Tree, signed: SignedSnapshot, key: Key, fetch: Fetch) -> None:
+    def _check_consistency(
+        self, other: Tree, signed: SignedSnapshot, key: Key, fetch: Fetch
+    ) -> None:
         """One of the two trees extends the other."""
         start, end = sorted((other, signed.snapshot.tree))
         hashes: list[bytes] = []

@@ -206,7 +206,9 @@ def open_receipt(value: object, request: AppendRequest, state: Snapshot) -> Rece
     return Receipt(entries, headers, history)
 
 
-def open_saved_receipt(value: object, first: int, sent: list[SentEvent], state: Snapshot) -> Receipt:
+def open_saved_receipt(
+    value: object, first: int, sent: list[SentEvent], state: Snapshot
+) -> Receipt:
     item = read_object(value, "entries", "history")
     events = read_list(item["entries"], EVENTS_MAX, read_event)
     entries, history = [one.entry for one in events], read_list(item["history"], 128, read_digest)

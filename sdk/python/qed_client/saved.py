@@ -1,4 +1,4 @@
-"""The format of saved proofs, and their offline verification (docs/reference/spec.md, section 9)."""
+"""Formats saved proofs and verifies them offline (docs/reference/spec.md, section 9)."""
 
 from __future__ import annotations
 
@@ -112,7 +112,9 @@ class _ProofReader:
         if all(version < self._largest.snapshot.version for version, _ in cosigned):
             missing = IncompleteError("cosignatures-missing", "too few witnesses have cosigned")
             raise self._errors[self._largest] or missing
-        return max((time for at, time in cosigned if at <= self.head.snapshot.version), default=None)
+        return max(
+            (time for at, time in cosigned if at <= self.head.snapshot.version), default=None
+        )
 
 
 class Verifier:
@@ -186,7 +188,9 @@ class Verifier:
             first = read_number(request["from"])
             receipt = open_saved_receipt(file.response(), first, sent, file.head.snapshot)
             _check_request(request["events"] == [one.to_json() for one in sent])
-        added = mark_incomplete(receipt.added(file.head), receipt, AppendRequest(sent, None), now_ms())
+        added = mark_incomplete(
+            receipt.added(file.head), receipt, AppendRequest(sent, None), now_ms()
+        )
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
     def find(

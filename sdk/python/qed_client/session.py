@@ -231,7 +231,9 @@ class Session:
             lines.append({"response": {k: v for k, v in response.items() if k != "signedSnapshot"}})
             erasures = response.get("erasures")
             if erasures or kind == "incremental":
-                further = SignedSnapshot.from_json(erasures["signedSnapshot"] if erasures else response)
+                further = SignedSnapshot.from_json(
+                    erasures["signedSnapshot"] if erasures else response
+                )
                 lines.append(link(further))
                 if further.snapshot.version > largest.signed.snapshot.version:
                     largest = self.accept(further, deadline)

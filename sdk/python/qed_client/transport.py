@@ -121,7 +121,9 @@ class Node:
             connection.response_class = partial(_Response, until)  # type: ignore[assignment]
             connection.request(method, self._prefix + path, body, dict(headers))
             response = connection.getresponse()
-            limit = BULK_RECEIPT_BYTES_MAX if path.startswith("/events/bulk") else RESPONSE_BYTES_MAX
+            limit = (
+                BULK_RECEIPT_BYTES_MAX if path.startswith("/events/bulk") else RESPONSE_BYTES_MAX
+            )
             content = _read(response, limit)
         except BaseException:
             connection.close()

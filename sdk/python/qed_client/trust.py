@@ -50,6 +50,14 @@ class Trust:
     witnesses: tuple[Key, ...] = ()
     quorum: Key | Group | None = None
 
+    def __post_init__(self) -> None:
+        if any(key.kind != LOG_KEY for key in self.keys):
+            raise QedError("key-malformed", "expected a log key, not a cosigner key")
+        origins, keys = {key.name for key in self.keys}, {key.public_key for key in self.keys}
+        _need(len(origins) == len(keys) == len(self.keys), "an origin or key is listed twice")
+        # Witnesses would cosign two histories under two origins.
+        _need(not (self.next and self.quorum), 'a next line requires "quorum none"')
+
     @property
     def keys(self) -> list[Key]:
         return [key for key in (self.next, self.log, *(cut.key for cut in self.past)) if key]
@@ -118,7 +126,7 @@ def read_trust(trust: str | None, vkey: str | None = None) -> Trust:
     if text is None or None not in (trust, vkey):
         raise QedError("bad-request", "pass either trust or vkey")
     if len(text.split()) <= 1:
-        return Trust(_log_key(text.strip()))
+        return Trust(parse_vkey(text.strip()))
     is_text = not re.search("[\0-\x08\x0b-\x1f\x7f\ud800-\udfff]", text)
     _need(is_text and len(text) <= CHARS_MAX, "it is too long, or not valid text")
     # A truncated file could require fewer cosignatures than intended.
@@ -132,13 +140,6 @@ def read_trust(trust: str | None, vkey: str | None = None) -> Trust:
             except QedError as error:
                 raise QedError("option-malformed", f"line {number}: {error.message}") from None
     return parser.finish()
-
-
-def _log_key(vkey: str) -> Key:
-    key = parse_vkey(vkey)
-    if key.kind != LOG_KEY:
-        raise QedError("key-malformed", f"{key.name} is a cosigner, not a log")
-    return key
 
 
 class _Parser:
@@ -157,9 +158,10 @@ class _Parser:
     def take(self, keyword: str, words: list[str]) -> None:
         match keyword, len(words):
             case "log", 1 | 2 if self.log is None:
-                self.log = _log_key(words[0])
+                self.log = parse_vkey(words[0])
+                _need(self.log.kind == LOG_KEY, "a log line needs a log key")
             case "next", 1 if self.next is None:
-                self.next = _log_key(words[0])
+                self.next = parse_vkey(words[0])
             case "past", 3 | 4:
                 self._take_past(*words)
             case "witness", 2 | 3:
@@ -175,16 +177,11 @@ class _Parser:
     def finish(self) -> Trust:
         if self.log is None or self.quorum is None:
             raise _malformed("it needs a log line and a quorum line")
-        # Witnesses would cosign two histories under two origins.
-        _need(not self.next or self.quorum == "none", 'a next line requires "quorum none"')
         policy = tuple(self.witnesses), self.names.get(self.quorum)
-        trust = Trust(self.log, self.next, tuple(self.past), frozenset(self.revoked), *policy)
-        origins, keys = {key.name for key in trust.keys}, {key.public_key for key in trust.keys}
-        _need(len(origins) == len(keys) == len(trust.keys), "an origin or key is listed twice")
-        return trust
+        return Trust(self.log, self.next, tuple(self.past), frozenset(self.revoked), *policy)
 
     def _take_past(self, vkey: str, decimal: str, base64: str, flag: str = "") -> None:
-        key, size, root = _log_key(vkey), decode_decimal(decimal), decode_base64(base64)
+        key, size, root = parse_vkey(vkey), decode_decimal(decimal), decode_base64(base64)
         if size is None or root is None or len(root) != 32 or flag not in ("", "revoked"):
             raise _malformed('expected a vkey, a size, a base64 root and optionally "revoked"')
         _need(not self.past or size <= self.past[-1].tree.size, "past sizes must not increase")

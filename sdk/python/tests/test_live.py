@@ -21,6 +21,7 @@ import unittest
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir
+from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 from http.client import HTTPConnection
@@ -360,6 +361,7 @@ class LiveTest(unittest.TestCase):
         erase = post(
             "/erasures", {"ranges": [[oldest] * 2], "reason": "test", "tenant": "python-late"}
         )
+        erase = replace(erase, origin=vkey.split("+")[0])
         call, deadline = client._pool.call, time.monotonic() + 30
         editing(client, "/proofs/label", lambda page: page["index"] and call(erase, deadline))
         proof: Any = client.find(keep_proof=True).proof
