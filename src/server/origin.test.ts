@@ -10,11 +10,9 @@ it('rejects another origin on every POST route', () =>
     for (const route of routes) {
       const url = route.replace(/\{\w+\}/g, '1');
       const response = await postAs(api, 'admin', url, { event: 'a' }, { 'qed-origin': 'other' });
-      expect([url, response.statusCode, response.json()]).toMatchObject([
-        url,
-        409,
-        { code: 'trust-outdated' },
-      ]);
+      expect([url, response.statusCode]).toEqual([url, 409]);
+      // OTLP has its own error format.
+      expect(response.body).toContain(url === '/v1/logs' ? 'another origin' : '"trust-outdated"');
     }
     expect((await clientOf(api, { apiKey: 'admin' }).add('first')).version).toBe(0);
   }));
