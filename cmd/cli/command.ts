@@ -75,19 +75,12 @@ export function reportError(
   if (hint !== undefined) context.err(`     ${hint}`);
 }
 
-/** CLI hints for errors that carry none. Only commands that pin keys have --forget. */
+/** CLI hints for errors that carry none. Only commands that store heads have --forget. */
 function hintFor(code: ErrorCode, hasForget: boolean): string | undefined {
-  const sentences: Partial<Record<ErrorCode, readonly [string, string]>> = {
-    'note-unsigned': [
-      'The vkey does not match this log. Contact the log operator.',
-      'If the log was recreated on purpose, clear its pins with --forget.',
-    ],
-    'head-rollback': [
-      'Contact the log operator.',
-      'If the log was recreated on purpose, clear the saved head with --forget.',
-    ],
-  };
-  return hasForget ? sentences[code]?.join(' ') : sentences[code]?.[0];
+  if (code === 'note-unsigned') return 'The vkey does not match this log. Contact the log operator.';
+  if (code !== 'head-rollback') return undefined;
+  const forget = ' If the log was recreated on purpose, clear the saved head with --forget.';
+  return `Contact the log operator.${hasForget ? forget : ''}`;
 }
 
 export function formatJson(json: unknown): string {

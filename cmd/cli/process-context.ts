@@ -30,7 +30,7 @@ export interface ProcessContext {
 }
 
 export function createProcessContext(): ProcessContext {
-  // An empty or relative path would give each working directory its own pins.
+  // An empty or relative path would give each working directory its own heads.
   const configHome = process.env['XDG_CONFIG_HOME'] ?? '';
   return {
     stdin: process.stdin,

@@ -1,10 +1,5 @@
-// Creates a client from flags and selects the trusted log key.
-//
-// The vkey comes from, in order: --vkey, --policy, the pins file, the server. In the last case it
-// is pinned and the user is notified.
-//
-// Loopback endpoints are pinned only with --pins, because local addresses are reused by different
-// logs. Heads are stored by vkey, so they are kept for any endpoint if the user names the log.
+// Creates a client from flags. Only loopback endpoints work without --trust. No head is stored
+// then, because local addresses are reused by different logs.
 import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
@@ -12,17 +7,18 @@ import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { formatVkey, parseVkey } from '../../src/crypto/vkey.ts';
-import { coversLog, type Policy } from '../../src/crypto/policy.ts';
-import { type Trust } from '../../src/protocol/proofs/verify.ts';
+import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { type HeadStore } from '../../src/client/verified-head.ts';
 import { createClient, type Client, type ClientOptions } from '../../src/client/client.ts';
 import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { readCa, readPolicy, readSeconds, readUrls, readVkey, usage } from '../cli/flags.ts';
+import { readCa, readSeconds, readUrls, usage } from '../cli/flags.ts';
+import { readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Cursor } from './feed/cursor.ts';
-import { openPins, rejectOtherKeys, type Pins } from './pinned-keys.ts';
+import { forgetHeads, openHeads } from './heads-file.ts';
 import { withRetryNotice } from './retry-notice.ts';
 import { readMoment } from './range-flags.ts';
 import { decodeHex } from '../../src/crypto/encoding.ts';
@@ -44,17 +40,12 @@ export const trustOptions = {
     default: ['http://127.0.0.1:8800'],
     describe: 'Log nodes, repeated or comma-separated',
   },
-  vkey: { group: CHECKS, type: 'string', describe: "The log's verifier key, or a file that holds it" },
-  pins: {
+  trust: { group: CHECKS, ...trustOption },
+  heads: {
     group: CHECKS,
     type: 'string',
-    describe: 'File of pinned vkeys and heads',
-    defaultDescription: '~/.config/qed/pins.json; none on loopback without --vkey or --policy',
-  },
-  policy: {
-    group: CHECKS,
-    type: 'string',
-    describe: 'C2SP tlog-policy listing the cosignatures that every checkpoint requires',
+    describe: 'File of the latest verified heads; requires --trust',
+    defaultDescription: '~/.config/qed/heads.json',
   },
   json: { type: 'boolean', default: false, describe: 'Print one JSON document' },
 } as const satisfies Record<string, Options>;
@@ -77,7 +68,7 @@ export const connectionOptions = {
     group: CHECKS,
     type: 'boolean',
     default: false,
-    describe: 'First clear the pins for these nodes',
+    describe: 'First clear the stored head of this log',
   },
   'max-age': {
     group: CHECKS,
@@ -156,15 +147,14 @@ export type ConnectionFlags = InferredOptionTypes<typeof connectionOptions> & Sc
 
 export interface Connection {
   readonly client: Client;
-  /** The vkey that verifies responses. Undefined with --no-verify. */
-  readonly vkey: string | undefined;
+  /** Undefined with --no-verify. */
+  readonly trust: TrustRoot | undefined;
   readonly close: () => Promise<void>;
 }
 
 /** Client options that do not depend on the trusted log. */
-export function readConnection(flags: ConnectionFlags, context: ProcessContext) {
+function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
-  const pins = pinsFor(flags, endpoints, context);
   const deadlineMs = readSeconds(flags.timeout, '--timeout');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
   // Scripts that use --json may treat any stderr output as a failure.
@@ -187,7 +177,7 @@ export function readConnection(flags: ConnectionFlags, context: ProcessContext) 
     onEvidence: (evidence: Evidence) => saveEvidence(evidence, context),
     ...context.network,
   };
-  return { options, pins, close };
+  return { options, close };
 }
 
 export async function connect(
@@ -196,29 +186,18 @@ export async function connect(
   extra: Pick<ClientOptions, 'sendEvents'> = {},
   cursor?: Cursor,
 ): Promise<Connection> {
-  if (!flags.verify && (flags.policy !== undefined || flags['max-age'] !== undefined))
-    throw usage('--no-verify cannot be combined with --policy or --max-age');
-  const given = givenVkey(flags);
-  const policy = readPolicy(flags.policy, '--policy');
-  const { options: shared, pins, close } = readConnection(flags, context);
+  const given = givenTrust(flags);
+  if (!flags.verify && hasHeadConditions(given, flags))
+    throw usage('--no-verify cannot be combined with --max-age or a trust file that lists witnesses');
+  if (flags.forget && given) forgetHeads(headsPath(flags, context), given);
+  const { options: shared, close } = readConnection(flags, context);
   const options = { ...shared, ...extra };
-  const { endpoints } = options;
-  if (flags.forget) pins?.forget(endpoints, given ?? logOf(policy));
   try {
-    if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), vkey: undefined, close };
-    const vkey =
-      given ??
-      logOf(policy) ??
-      cursor?.vkey ??
-      pinned(pins, endpoints) ??
-      (await trustOnFirstUse(options, pins, endpoints, context));
-    // Before the check, so that the store notices any key that is added after it.
-    const heads = pins?.headStore(vkey);
-    // Local logs reuse their origins, so on loopback other keys count only with --pins.
-    if (pins && (flags.pins !== undefined || !endpoints.every(isLoopbackUrl)))
-      rejectOtherKeys(vkey, pins.otherKeys(vkey));
+    if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), trust: undefined, close };
+    const trust = given ?? (await loopbackTrust(options, context));
+    const heads = given && headsOf(given, flags, context);
     const headStore = cursor?.headStore(heads) ?? heads;
-    return { client: createClient({ ...options, trust: trustOf(vkey, policy), headStore }), vkey, close };
+    return { client: createClient({ ...options, trust, headStore }), trust, close };
   } catch (error) {
     await close();
     throw error;
@@ -230,13 +209,15 @@ export async function connect(
  * snapshot instead. An empty log has none, so only its reported key can be compared.
  */
 export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessContext): Promise<void> {
-  const needsSnapshot = (flags.policy ?? flags['max-age']) !== undefined;
-  if (!needsSnapshot && (flags.vkey ?? flags.pins) === undefined) return;
-  const { client, vkey, close } = await connect(flags, context);
+  const given = givenTrust(flags);
+  const needsSnapshot = hasHeadConditions(given, flags);
+  if (!needsSnapshot && !given) return;
+  const { client, close } = await connect(flags, context);
   try {
     if (flags.verify) await client.snapshot();
   } catch (error) {
     if (needsSnapshot || !(error instanceof QedError) || error.code !== 'log-empty') throw error;
+    const vkey = given && formatVkey(given.log);
     if ((await client.info()).vkey !== vkey)
       throw new QedError('vkey-unknown', `the node is empty and does not report the key ${vkey}`);
   } finally {
@@ -261,72 +242,54 @@ function saveEvidence(evidence: Evidence, context: ProcessContext): void {
  * Resolves the trusted log offline. `claimedVkey` comes from the file being verified, so it is
  * untrusted and only displayed.
  */
-export function readTrust(
+export function offlineTrust(
   flags: TrustFlags,
   context: ProcessContext,
   claimedVkey: string | undefined,
-): { readonly trust: Trust; readonly pins: Pins } {
-  const endpoints = readEndpoints(flags.endpoint);
-  const policy = readPolicy(flags.policy, '--policy');
-  const pins = pinsFor(flags, endpoints, context);
-  const vkey = givenVkey(flags) ?? logOf(policy) ?? pinned(pins, endpoints);
-  if (pins && vkey !== undefined) return { trust: trustOf(vkey, policy), pins };
+): { readonly trust: TrustRoot; readonly heads: HeadStore } {
+  const trust = givenTrust(flags);
+  if (trust) return { trust, heads: headsOf(trust, flags, context) };
   throw new QedError('vkey-unknown', 'cannot verify: no vkey is known for the log', {
     hint:
       claimedVkey === undefined
-        ? 'Pass it with --vkey.'
-        : `The file names ${claimedVkey}; confirm it with the log operator, then pass it with --vkey.`,
+        ? TRUST_HINT
+        : `The file names ${claimedVkey}; confirm it with the log operator, then pass it with --trust.`,
   });
 }
 
-function trustOf(vkey: string, policy: Policy | undefined): Trust {
-  const log = parseVkey(vkey);
-  if (policy && !coversLog(policy, log)) throw usage(`--policy: the policy does not cover the log ${vkey}`);
-  return { log, policy };
+export function givenTrust({ trust, heads }: TrustFlags): TrustRoot | undefined {
+  if (trust === undefined && heads !== undefined) throw usage('--heads requires --trust');
+  return trust === undefined ? undefined : readTrust(trust);
 }
 
-/** The log of a policy that names only one. */
-function logOf(policy: Policy | undefined): string | undefined {
-  const [only, ...others] = policy?.logs ?? [];
-  return only && others.length === 0 ? formatVkey(only.verifier) : undefined;
+function hasHeadConditions(trust: TrustRoot | undefined, flags: ConnectionFlags): boolean {
+  return (trust?.policy ?? flags['max-age']) !== undefined;
 }
 
-function givenVkey({ vkey }: TrustFlags): string | undefined {
-  return vkey === undefined ? undefined : formatVkey(readVkey(vkey));
+function headsPath({ heads }: TrustFlags, { configHome }: ProcessContext): string {
+  return heads ?? join(configHome, 'qed', 'heads.json');
 }
 
-function pinsFor(flags: TrustFlags, endpoints: readonly string[], context: ProcessContext): Pins | undefined {
-  if (flags.pins !== undefined) return openPins(flags.pins);
-  const isNamed = (flags.vkey ?? flags.policy) !== undefined;
-  if (!isNamed && endpoints.every(isLoopbackUrl)) return undefined;
-  return openPins(join(context.configHome, 'qed', 'pins.json'));
+function headsOf(trust: TrustRoot, flags: TrustFlags, context: ProcessContext): HeadStore {
+  const isLocal = flags.heads === undefined && readEndpoints(flags.endpoint).every(isLoopbackUrl);
+  return openHeads(headsPath(flags, context), trust, isLocal);
 }
 
-function pinned(pins: Pins | undefined, endpoints: readonly string[]): string | undefined {
-  const [vkey, ...others] = pins?.vkeys(endpoints) ?? [];
-  if (others.length === 0) return vkey;
-  throw usage('different logs are pinned for these endpoints', {
-    hint: 'Specify nodes of a single log, pass its --vkey, or clear the pins with --forget.',
-  });
-}
-
-/** Trust on first use: fetches the server's vkey and pins it. */
-export async function trustOnFirstUse(
+/** Trusts the key that a node on this machine reports, for one command. */
+export async function loopbackTrust(
   options: Omit<ClientOptions, 'trust'>,
-  pins: Pins | undefined,
-  endpoints: readonly string[],
   context: ProcessContext,
-): Promise<string> {
+): Promise<TrustRoot> {
+  if (!options.endpoints.every(isLoopbackUrl))
+    throw usage('--trust must be given, unless the node is on loopback', { hint: TRUST_HINT });
   const { vkey } = await createClient({ ...options, trust: 'none', maxAgeMs: undefined }).info();
   try {
-    parseVkey(vkey);
+    const trust = trustKey(parseVkey(vkey));
+    context.err(`No vkey was given: the server's key is trusted for this command only:\n  ${vkey}`);
+    return trust;
   } catch (cause) {
     throw new QedError('vkey-unknown', 'the server returned an invalid vkey', { cause });
   }
-  pins?.pin(endpoints, vkey);
-  const scope = pins === undefined ? 'for this command only' : `and pinned in ${pins.path}`;
-  context.err(`No vkey was given: the server's key is trusted ${scope}:\n  ${vkey}`);
-  return vkey;
 }
 
 export function readEndpoints(given: readonly string[]): readonly string[] {

@@ -15,7 +15,7 @@ export const info: Command<typeof options> = {
     await checkGivenTrust(flags, context);
     // The response is unsigned, so the command works without a vkey.
     const { client, close } = await connect(
-      { ...flags, verify: false, policy: undefined, 'max-age': undefined },
+      { ...flags, verify: false, trust: undefined, heads: undefined, 'max-age': undefined },
       context,
     );
     try {

@@ -9,6 +9,9 @@ import { tenantName } from '../../src/client/session.ts';
 import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { QedError } from '../../src/base/errors.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
+import { cutOf } from './heads-file.ts';
 import { formatJson } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
@@ -21,6 +24,7 @@ import {
   newProgress,
   readProgress,
   removeProgress,
+  rewindProgress,
   type Progress,
 } from './bulk-append/progress-file.ts';
 
@@ -65,7 +69,7 @@ export async function runBulk(
   const sendEvents = flags['send-events'];
   if (before && before.sendEvents !== sendEvents)
     throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
-  const { client, vkey, close } = await connect(flags, context, { sendEvents });
+  const { client, trust, close } = await connect(flags, context, { sendEvents });
   const bar = await openProgressBar(source, context);
   const reader = openEventReader(readInput(source, context, stopping.signal, bar.read));
   // A file can be read again, but lines taken from a pipe exist only in this process.
@@ -73,10 +77,10 @@ export async function runBulk(
   let logged = 0;
   try {
     const tenant = tenantName(client.tenant) ?? null;
-    const progress = before ?? newProgress(context.random(16), { vkey: vkey ?? null, tenant, sendEvents });
+    const vkey = trust ? formatVkey(trust.log) : null;
+    const progress = before ? resumeUnder(trust, before, context) : newProgress(context.random(16), { vkey, tenant, sendEvents });
     if (progress.tenant !== tenant)
       throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
-    if (vkey !== undefined) checkLog(progress, vkey);
     const done = await appendLines({ reader, progressPath: source.progressPath }, progress, {
       client,
       apiKey: flags['api-key'],
@@ -158,9 +162,13 @@ function openProgress(path: string | undefined, isResumed: boolean): Progress | 
   });
 }
 
-function checkLog(progress: Progress, vkey: string): void {
-  if (progress.vkey !== null && progress.vkey !== vkey)
-    throw usage(`the interrupted run was adding to another log, ${progress.vkey}`);
+function resumeUnder(trust: TrustRoot | undefined, before: Progress, context: ProcessContext): Progress {
+  if (!trust || before.vkey === null) return before;
+  const cut = cutOf(trust, before.vkey, 'the interrupted run');
+  const progress = cut ? rewindProgress(before, cut, formatVkey(trust.log)) : before;
+  if (progress.events < before.events)
+    context.err(`qed: a recovery lost events ${progress.events + 1} to ${before.events} of the input; the run resumes before them`);
+  return progress;
 }
 
 function report(

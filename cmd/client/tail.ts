@@ -12,7 +12,7 @@ import { createPoster } from './feed/post.ts';
 import { type Command } from '../cli/command.ts';
 import { readSeconds, readText, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { connect, connectionOptions, payloadOptions, tenantOptions } from './connect.ts';
+import { connect, connectionOptions, payloadOptions, tenantOptions, type Connection } from './connect.ts';
 import { labelOption, readLabels } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { formatVerdict, exitWith } from './print.ts';
@@ -60,10 +60,11 @@ export const tail: Command<typeof options> = {
     if (!Number.isInteger(last) || last < 0 || last > LAST_MAX)
       throw usage(`--last: not a number from 0 to ${LAST_MAX}`);
     const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
-    const { client, close } = await connect(flags, context, {}, cursor);
+    const connection = await connect(flags, context, {}, cursor);
+    const { client, close } = connection;
     try {
       await (cursor || flags.post !== undefined
-        ? feed(client, cursor, flags, context)
+        ? feed(connection, cursor, flags, context)
         : show(client, flags, context));
     } finally {
       await close();
@@ -103,15 +104,15 @@ async function show(client: Client, flags: Flags, context: ProcessContext): Prom
 }
 
 async function feed(
-  client: Client,
+  { client, trust }: Connection,
   cursor: Cursor | undefined,
   flags: Flags,
   context: ProcessContext,
 ): Promise<void> {
   const label = readLabels(flags);
   const deliver = receiverOf(flags, context);
-  const save = cursor?.bind(client, label);
-  let from = cursor?.next ?? readMoment(flags.since, '--since');
+  const { next, save } = cursor?.bind({ trust, tenant: client.tenant, labels: label }) ?? {};
+  let from = next ?? readMoment(flags.since, '--since');
   if (from === undefined && flags.last !== undefined)
     from = await startOf(client, label, await endOf(client, flags.follow), flags.last);
   from ??= 0;

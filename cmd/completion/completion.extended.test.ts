@@ -25,7 +25,7 @@ describe.each(SHELLS)('%s', (shell) => {
     ['qed key c', 'create confirm'],
     ['qed archive --vk', '--vkey'],
     ['qed member list --m', '--mgmt-endpoint'],
-    ['qed gateway --pol', '--policy'],
+    ['qed gateway --tru', '--trust'],
     ['qed gateway status --pol', ''],
     ['qed agent --alertsUrls status mon', 'monitor'],
     ['qed client add --no-v', '--no-verify'],

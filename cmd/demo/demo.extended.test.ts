@@ -10,12 +10,12 @@ const test = itUnless(!readConsole() && 'there is no dist; run npm run build');
 test('serves audited events of several tenants, and deletes them on exit', () =>
   withProcesses(async (processes, directory) => {
     const demo = processes.start(['demo'], { env: { TMPDIR: directory } });
-    const [url = '', link = '', apiKey, command = '', policy = ''] = await demo.waitForOutput(
+    const [url = '', link = '', apiKey, command = '', trustPath = ''] = await demo.waitForOutput(
       /console +(\S+)/,
       /(#token=\S+)/,
       /api key +(\S+)/,
       /qed (client find .*)\n/,
-      /--policy (\S+)/,
+      /--trust (\S+)/,
     );
     const { token, vkey } = parseViewerLink(link)!;
     const clientWith = (key?: string) => createClient({ endpoints: [url], trust: vkey, apiKey: key });
@@ -38,7 +38,7 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     const find = processes.start(command.replaceAll("'", ''), { env: { XDG_CONFIG_HOME: directory } });
     expect([await find.ended, find.output()]).toEqual([0, expect.stringContaining('Verify: OK')]);
 
-    expect(existsSync(policy)).toBe(true);
+    expect(existsSync(trustPath)).toBe(true);
     await demo.kill('SIGTERM');
     expect(demo.exitCode()).toBe(0);
     expect(readdirSync(directory).filter((name) => name.startsWith('qed-demo-'))).toEqual([]);

@@ -40,10 +40,9 @@ const AUDITOR = 'auditor';
 export async function runDemo({ path, http, logger, print, signal }: DemoOptions): Promise<void> {
   const pages = readConsole();
   if (!pages) throw new QedError('not-found', 'the console was not built', { hint: 'Run npm run build.' });
-  const [identityPath, policyPath] = [join(path, 'auditor_key.pem'), join(path, 'auditor.policy')];
+  const [identityPath, trustPath] = [join(path, 'auditor_key.pem'), join(path, 'trust.txt')];
   const { verifier, privateKey } = openAgentIdentity(identityPath, AUDITOR);
   const witnessLine = `witness ${AUDITOR} ${createCosigner(verifier.name, privateKey).vkey}`;
-  writeFileSync(policyPath, `${witnessLine}\nquorum ${AUDITOR}\n`);
 
   const opened: { readonly close: () => Promise<void> }[] = [];
   function keep<Part extends (typeof opened)[number]>(part: Part): Part {
@@ -78,6 +77,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     );
     const url = `http://${addresses.httpAddr!.replace(/^:/, '127.0.0.1:')}`;
     const { vkey } = node.identity.signer;
+    writeFileSync(trustPath, `log ${vkey}\n${witnessLine}\nquorum ${AUDITOR}\n`);
     const statePath = join(path, AUDITOR);
     const agent = keep(
       await openAgent({
@@ -109,7 +109,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     setWitnessUrl!(`http://${String(fieldOf(witness.status()['witness'], 'address'))}/add-checkpoint`);
     const apiKey = await appendHistory(node, clock, signal);
     signal.throwIfAborted();
-    print(await formatBanner(url, vkey, apiKey, policyPath));
+    print(await formatBanner(url, vkey, apiKey, trustPath));
     await appendLive(node, signal);
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -121,7 +121,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
   }
 }
 
-async function formatBanner(url: string, vkey: string, apiKey: string, policyPath: string): Promise<string> {
+async function formatBanner(url: string, vkey: string, apiKey: string, trustPath: string): Promise<string> {
   const [tenant] = DEMO_TENANTS;
   const client = createClient({ endpoints: [url], trust: vkey, apiKey, discover: false });
   const { link } = await client.createViewerToken({ tenant, ttlSeconds: TOKEN_SECONDS_MAX });
@@ -135,7 +135,7 @@ Or sign in as the operator, to see all tenants and the administrative events:
   api key  ${apiKey}
 
 An auditor replays the log and cosigns it. To require its cosignature:
-  qed client find --endpoint ${url} -k ${apiKey} --vkey '${vkey}' --policy ${policyPath} --tenant ${tenant} --label actor:benjamin --label service:iam
+  qed client find --endpoint ${url} -k ${apiKey} --trust ${trustPath} --tenant ${tenant} --label actor:benjamin --label service:iam
 
 Press Ctrl-C to stop and delete the log.`;
 }

@@ -11,7 +11,7 @@ import type { GatewayEvent } from '../../src/gateway/gateway.ts';
 import { addCommand, print, type Command } from '../cli/command.ts';
 import { createLogger, hardenProcess, logOption, waitForShutdown } from '../cli/daemon.ts';
 import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { readPolicy, readText, readUrls, readVkey, usage } from '../cli/flags.ts';
+import { readText, readUrls, usage } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -20,7 +20,7 @@ import { apiRequest, sendAdminRequest } from '../client/admin-request.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { software } from '../version/version.ts';
-import { checkCovers } from '../../src/crypto/policy.ts';
+import { readTrustText, trustOption } from '../cli/trust-flag.ts';
 
 const MEGABYTE = 1024 * 1024;
 const LISTEN = '127.0.0.1:9000';
@@ -61,12 +61,7 @@ const options = {
     default: false,
     describe: 'Once, after a failed receipt: deliver the unproven events again in a new range',
   },
-  vkey: {
-    type: 'string',
-    describe: 'Verifier key or key file of the log',
-    defaultDescription: 'trust on first use',
-  },
-  policy: { type: 'string', describe: 'C2SP tlog-policy with the required witnesses; requires --vkey' },
+  trust: { ...trustOption, describe: `${trustOption.describe}; a file is reloaded when it changes` },
   'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
   ...logOption,
 } as const;
@@ -257,10 +252,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
   if (to.length === 0) throw usage('NODE_URLS is empty');
   const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
   if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
-  const log = flags.vkey === undefined ? undefined : readVkey(flags.vkey);
-  const policy = readPolicy(flags.policy, '--policy');
-  if (policy && !log) throw usage('--policy needs --vkey');
-  if (log) checkCovers(policy, log);
+  const { trust } = flags;
   const { createGateway } = await import('../../src/gateway/gateway.ts');
   const { buildGatewayApi } = await import('../../src/gateway/api.ts');
   let fail = (_error: QedError): void => undefined;
@@ -273,7 +265,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
     tenant: flags.tenant,
     sendEvents: flags['send-events'],
     abandonRange: flags['abandon-range'],
-    trust: log && { log, policy },
+    trust: trust === undefined ? undefined : () => readTrustText(trust),
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
     bytesMax: flags['spool-max'] * MEGABYTE,
     onEvent(event) {
@@ -321,7 +313,7 @@ function describeEvent(event: GatewayEvent): readonly ['info' | 'warn' | 'error'
     case 'alert':
       return ['error', [event.error.message, event.error.hint].filter(Boolean).join('. ')];
     case 'rollback':
-      return ['error', `the log was restored or forked: ${event.error.message}`];
+      return ['error', `the log was rolled back or forked: ${event.error.message}`];
     case 'rewound':
       return ['warn', `the log is missing ${event.count} events from offset ${event.offset}; redelivering`];
     case 'lost':
@@ -336,6 +328,8 @@ function describeEvent(event: GatewayEvent): readonly ['info' | 'warn' | 'error'
       ];
     case 'delivery-failed':
       return ['warn', `events are spooled but cannot be delivered: ${String(event.error)}`];
+    case 'trust-changed':
+      return ['info', `trust has changed: delivering to ${event.origin}`];
     case 'recovered':
       return ['info', 'delivery resumed'];
     case 'failed':

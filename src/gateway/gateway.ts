@@ -7,7 +7,8 @@ import { gatewayLabel } from '../protocol/labels.ts';
 import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { RANGE_MAX } from '../protocol/writer-identity.ts';
-import { checkTrust, type Trust } from '../protocol/proofs/verify.ts';
+import { parseTrust, type TrustRoot } from '../verify/trust.ts';
+import { isLoopbackUrl } from '../base/address.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
 import { bytesOf, type Content } from '../client/session.ts';
@@ -15,7 +16,6 @@ import { type Transport } from '../client/transport/transport.ts';
 import { nodeTransport } from '../client/transport/transport-node.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { keyOf } from '../ingest/http/append-request.ts';
@@ -24,13 +24,14 @@ import { openGuarded } from '../storage/disk.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { storeError } from '../storage/level-errors.ts';
 import { makeDirectory } from '../base/make-directory.ts';
-import { createDelivery, POLL_MS, type DeliveryEvent } from './delivery.ts';
+import { createDelivery, POLL_MS, type Delivery, type DeliveryEvent } from './delivery.ts';
 import { openDiskReserve } from './disk-reserve.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { createLogClient } from './log-client.ts';
-import { openSpool, type Receipt, type Spool, type SpoolState, type SpoolRequest } from './spool.ts';
+import { openSpool, type Receipt, type Spool, type SpoolRequest } from './spool.ts';
 import { rejectLinks } from './reject-links.ts';
 import { storeRejected } from './store-rejected.ts';
+import { createTrustSource } from './trust-source.ts';
 
 export interface GatewayOptions {
   /** URLs of nodes of the log. */
@@ -47,8 +48,11 @@ export interface GatewayOptions {
   readonly sendEvents?: boolean | undefined;
   /** Resumes in a new range if a failed receipt has stopped delivery. */
   readonly abandonRange?: boolean | undefined;
-  /** The log's vkey, or an object with a policy. Default: trust on first use. */
-  readonly trust?: Trust | string | undefined;
+  /**
+   * The text of the trust file, or a vkey. A function is called before each delivery, so that it
+   * can reload the file. Optional only on loopback, where the node's own key is trusted.
+   */
+  readonly trust?: string | (() => string) | undefined;
   /** The spool capacity in bytes. Default: 1 GiB. */
   readonly bytesMax?: number | undefined;
   /** CA certificates for the nodes, in PEM. Default: those that Node trusts. */
@@ -77,6 +81,7 @@ export type GatewayEvent =
   /** Delivery has started failing, or fails for another reason. It will be retried. */
   | { readonly kind: 'delivery-failed'; readonly error: unknown }
   | { readonly kind: 'recovered' }
+  | { readonly kind: 'trust-changed'; readonly origin: string }
   /** The log contradicts a state that it signed. Delivery continues with its new history. */
   | { readonly kind: 'rollback'; readonly error: QedError }
   /** The disk failed. Events are rejected until the gateway is reopened. */
@@ -150,7 +155,6 @@ const PURGE_PAUSE_MS = 5_000;
 
 export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   rejectUnknownOptions('createGateway', options, OPTIONS);
-  if (typeof options.trust === 'object') checkTrust(options.trust);
   // The application may change its working directory.
   const directory = resolvePath(options.spool);
   const { range, bytesMax = BYTES_MAX, onEvent = () => undefined } = options;
@@ -168,6 +172,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     checkTenantName(defaultTenant);
     requireApiKey(options);
   }
+  const readTrust = trustReader(options);
   let failure: QedError | undefined;
   function fail(error: unknown): void {
     if (failure) return;
@@ -195,9 +200,6 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   try {
-    const trust = trustOf(options, spool.state);
-    // Otherwise a later start without a vkey would trust any log on first use.
-    if (trust && spool.state.vkey === undefined) await spool.save({ vkey: formatVkey(trust.log) });
     await chooseRange(spool, range);
   } catch (error) {
     await spool.close();
@@ -207,30 +209,13 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   const send = options.transport ?? connection!.transport;
   const closing = new AbortController();
   const isClosing = (): boolean => closing.signal.aborted;
-  const delivery = createDelivery({
-    spool,
-    hash: nativeHash,
-    random: (length) => randomBytes(length),
-    now: Date.now,
-    log: createLogClient({
-      endpoints: to,
-      apiKey: options.apiKey,
-      transport: (method, url, headers, body, signal) =>
-        send(method, url, headers, body, AbortSignal.any([signal, closing.signal])),
-      // Expires all request deadlines on close.
-      now: () => (isClosing() ? Infinity : Date.now()),
-      sleep,
-      jitter: Math.random,
-      signal: closing.signal,
-      trust: trustOf(options, spool.state),
-      onRollback: (error) => onEvent({ kind: 'rollback', error }),
-      pin: (vkey) => spool.save({ vkey }),
-    }),
-    onEvent,
-    abandonRange: options.abandonRange,
-    allowNotStored: options.sendEvents === false,
-    storeRejected: (event, offset, reason) => storeRejected(directory, event, offset, reason),
-  });
+  const transport: Transport = (method, url, headers, body, signal) =>
+    send(method, url, headers, body, AbortSignal.any([signal, closing.signal]));
+  // Expires all request deadlines on close.
+  const now = (): number => (isClosing() ? Infinity : Date.now());
+  const nodes = { endpoints: to, apiKey: options.apiKey, transport, now, sleep };
+  const currentTrust = createTrustSource(readTrust, spool, nodes);
+  let active: { readonly trust: TrustRoot; readonly delivery: Delivery } | undefined;
   let deliveryFailure: { readonly since: number; readonly error: unknown } | undefined;
   /** The start of the current work, or its latest progress. Undefined while idle. */
   let busySince: number | undefined;
@@ -245,13 +230,41 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   const running = run();
   const maintaining = maintain().catch(fail);
 
+  /** A new delivery has no head, and starts by comparing the log with the spool. */
+  function deliveryUnder(trust: TrustRoot): Delivery {
+    if (active?.trust === trust) return active.delivery;
+    if (active) onEvent({ kind: 'trust-changed', origin: trust.log.name });
+    const delivery = createDelivery({
+      spool,
+      hash: nativeHash,
+      random: (length) => randomBytes(length),
+      now: Date.now,
+      log: createLogClient({
+        ...nodes,
+        jitter: Math.random,
+        signal: closing.signal,
+        trust,
+        onRollback: (error) => onEvent({ kind: 'rollback', error }),
+      }),
+      onEvent,
+      // The consent covers only a dispute from before this start.
+      abandonRange: options.abandonRange === true && !active,
+      allowNotStored: options.sendEvents === false,
+      storeRejected: (event, offset, reason) => storeRejected(directory, event, offset, reason),
+    });
+    active = { trust, delivery };
+    return delivery;
+  }
+
   async function run(): Promise<void> {
     let failures = 0;
+    let lastError: unknown;
     while (!isClosing() && !failure) {
       const since = (busySince ??= Date.now());
       try {
         const before = spool.proven.offset;
-        const isBusy = await delivery.step();
+        const isBusy = await deliveryUnder(await currentTrust(lastError)).step();
+        lastError = undefined;
         // A successful read is not progress: the log may still reject every write.
         if (!isBusy || spool.proven.offset > before) {
           if (deliveryFailure) onEvent({ kind: 'recovered' });
@@ -263,6 +276,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
         if (!isBusy) await waitForWork();
       } catch (error) {
         if (isClosing()) return;
+        lastError = error;
         // A single lost response is not reported, because the next step queries the outcome.
         if (deliveryFailure || failures > 0 || !isLostResponse(error)) {
           const isNew = !deliveryFailure || reasonOf(deliveryFailure.error) !== reasonOf(error);
@@ -405,10 +419,16 @@ function requireApiKey({ apiKey }: GatewayOptions): void {
   });
 }
 
-/** The configured log, or else the one that the spool has pinned. */
-function trustOf(options: GatewayOptions, { vkey }: SpoolState): Trust | undefined {
-  const trust = options.trust ?? vkey;
-  return typeof trust === 'string' ? { log: parseVkey(trust) } : trust;
+/** Invalid trust prevents the start. Later, it only suspends delivery. */
+function trustReader({ trust, to }: GatewayOptions): (() => string) | undefined {
+  if (trust === undefined && to.every(isLoopbackUrl)) return undefined;
+  const read = typeof trust === 'string' ? () => trust : trust;
+  if (typeof read !== 'function')
+    throw new QedError('option-malformed', 'cannot start the gateway without a trust file or vkey', {
+      hint: 'Pass it with --trust, or its text as `trust`. Only nodes on loopback need neither.',
+    });
+  parseTrust(read());
+  return read;
 }
 
 function isLostResponse(error: unknown): boolean {

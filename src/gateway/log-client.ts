@@ -1,28 +1,23 @@
-// The gateway's client for the log. It sends to any node and verifies proofs against the configured
-// vkey, or the one pinned on first use.
+// The gateway's client for the nodes of one origin.
 import { z } from 'zod';
 import { parseAppendResponse } from '../protocol/proofs/receipt-verify.ts';
-import { type Trust } from '../protocol/proofs/verify.ts';
-import { createCaller, type Caller, type CallerOptions } from '../client/transport/request-retry.ts';
+import { type TrustRoot } from '../verify/trust.ts';
+import { createCaller, type CallerOptions } from '../client/transport/request-retry.ts';
 import { isRejection } from '../client/transport/classify-response.ts';
-import { createClient, openSession } from '../client/client.ts';
+import { openSession } from '../client/client.ts';
 import { detectMissingSuffix, readCredential } from '../client/tenants.ts';
 import { get, postJson, type Session } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
 import { acceptReceipt, hasCode, nodeReader } from './log-reader.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
-  /** Undefined until the log has been reached for the first time. */
-  readonly trust: Trust | undefined;
-  /** Persists the vkey trusted on first use. */
-  readonly pin: (vkey: string) => Promise<void>;
-  /** The log contradicts a state that it signed earlier, as it does after a restore. */
+  readonly trust: TrustRoot;
+  /** The log contradicts a state that it signed earlier. */
   readonly onRollback: (error: QedError) => void;
   /** Cancels pending requests. */
   readonly signal: AbortSignal;
@@ -47,57 +42,40 @@ const list = z.looseObject({
   free: z.int().nullable(),
 });
 
-interface Connection {
-  readonly caller: Caller;
-  readonly session: Session;
-}
-
 export function createLogClient(options: LogClientOptions): LogClient {
-  const { now, signal, endpoints, apiKey, transport, sleep } = options;
-  const shared = { endpoints, apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
+  const { now, signal, endpoints, apiKey, trust, sleep } = options;
+  // Also on reads, because the unsigned position of another origin must not change the spool.
+  const transport: CallerOptions['transport'] = (method, url, headers, ...rest) =>
+    options.transport(method, url, { ...headers, ...originHeader(trust.log.name) }, ...rest);
   const credential = readCredential(apiKey, undefined);
-  let { trust } = options;
-  let connection: Connection | undefined;
+  const caller = createCaller({
+    ...options,
+    // The log would move events of the default tenant to the tenant of a key without its suffix.
+    transport: detectMissingSuffix(transport, credential.secret, credential.tenant),
+    apiKey: credential.secret,
+    attemptMs: SEND_MS * TIMEOUT_FACTOR_MAX,
+    readFrom: 'leader',
+    discover: true,
+  });
+  const shared = { endpoints, apiKey, transport, now, sleep, deadlineMs: PROVE_MS };
+  let current: Session | undefined;
   let timeoutFactor = 1;
 
   /** Any error makes the delivery compare the log with the spool again. */
   async function read<Result>(work: (session: Session) => Promise<Result>): Promise<Result> {
-    const { session } = await connect();
+    current ??= openSession({ ...shared, trust, primitives, allowIncomplete: true });
     try {
-      return await work(session);
+      return await work(current);
     } catch (error) {
       if (hasCode(error, 'head-rollback', 'consistency-mismatch')) {
-        // Discards the verified head, because the log may have been restored from its archive.
-        connection = undefined;
+        // Discards the verified head, so that the missing events are delivered again.
+        current = undefined;
         options.onRollback(error);
       }
       // The rejection of a query must not be taken for that of an event.
       if (isRejection(error)) throw new QedError('server-failed', error.message, { cause: error });
       throw error;
     }
-  }
-
-  async function connect(): Promise<Connection> {
-    if (connection) return connection;
-    trust ??= await trustOnFirstUse();
-    const attemptMs = SEND_MS * TIMEOUT_FACTOR_MAX;
-    const caller = createCaller({
-      ...options,
-      // The log would move events of the default tenant to the tenant of a key without its suffix.
-      transport: detectMissingSuffix(transport, credential.secret, credential.tenant),
-      apiKey: credential.secret,
-      attemptMs,
-      readFrom: 'leader',
-      discover: true,
-    });
-    const session = openSession({ ...shared, trust, primitives, allowIncomplete: true });
-    return (connection = { caller, session });
-  }
-
-  async function trustOnFirstUse(): Promise<Trust> {
-    const { vkey } = await createClient({ ...shared, trust: 'none' }).info();
-    await options.pin(vkey);
-    return { log: parseVkey(vkey) };
   }
 
   async function withAdaptiveTimeout<Result>(
@@ -116,7 +94,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
 
   async function getJson<Schema extends z.ZodType>(path: string, schema: Schema): Promise<z.output<Schema>> {
     const request = { ...get(path), linearizable: true, signal };
-    const { caller } = await connect();
     const parsed = schema.safeParse(
       await withAdaptiveTimeout(QUERY_MS, (until) => caller.callJson(request, until)),
     );
@@ -140,7 +117,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
       throw new QedError('range-taken', 'all ranges of the log are taken');
     },
     async claim({ range, secret, offset }, follows) {
-      const { caller } = await connect();
       const request = postJson(`/gateways/${range}/claim`, { secret: encodeHex(secret), offset, follows });
       await withAdaptiveTimeout(SEND_MS, (until) =>
         caller.call({ ...request, isWrite: true, signal }, until),
@@ -157,7 +133,6 @@ export function createLogClient(options: LogClientOptions): LogClient {
             hint: 'Drain the spool with an unbound key first.',
           },
         );
-      const { caller } = await connect();
       const items = events.map(itemOf);
       const headers = {
         'content-type': 'application/json',

@@ -96,8 +96,8 @@ const stateSchema = z.strictObject({
   logStart: z.int(),
   /** The range before this one, and why it was left. */
   follows: z.strictObject({ range: z.int(), why: z.string() }).optional(),
-  /** The log's verifier key, once known. */
-  vkey: z.string().optional(),
+  /** The vkey of the `next` line, once it has taken over. The `log` key is then rejected. */
+  standby: z.string().optional(),
   /** Events before this cursor are proven to be in the log. A restore can move it back. */
   proven: cursorSchema,
   /** Events before this cursor cannot be delivered again. */

@@ -13,7 +13,8 @@ import { REQUEST_LABELS_MAX } from '../../../src/protocol/limits.ts';
 import { QedError, usage } from '../../../src/base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { findChunk, readSize } from './find-chunk.ts';
-import { chunkKey, keyFingerprint, writeProgress, type Progress } from './progress-file.ts';
+import { liveVkey } from '../heads-file.ts';
+import { chunkKey, keyFingerprint, MARKS_MAX, writeProgress, type Progress } from './progress-file.ts';
 
 /** Fits the body limit with one more event of maximum size, even if escaping doubles both. */
 const CHUNK_BYTES_MAX = 768 * 1024;
@@ -112,18 +113,19 @@ export async function appendLines(
         .catch(onFailure));
     const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
     runningHash.update(chunk.digests);
+    const mark = { events: progress.events + pending.events, digest: digestSoFar(runningHash), versionLast };
     saveProgress({
       ...progress,
+      ...mark,
+      marks: [...progress.marks, mark].slice(-MARKS_MAX),
+      vkey: client.trust ? liveVkey(client.trust, signedSnapshot) : progress.vkey,
       pending: null,
       incomplete: progress.incomplete ?? open?.message ?? null,
       head: {
         events: signedSnapshot.snapshot.version + 1,
         digest: encodeHex(signedSnapshot.snapshot.historyDigest),
       },
-      events: progress.events + pending.events,
-      digest: digestSoFar(runningHash),
       versionFirst: progress.versionFirst ?? versionFirst,
-      versionLast,
     });
     const wasIncomplete = done.signedSnapshot !== undefined && done.verdict.status !== 'verified';
     done = {
@@ -135,7 +137,7 @@ export async function appendLines(
   }
 }
 
-/** A log that was restored since the interruption may have lost the events that are skipped. */
+/** A log that was rolled back since the interruption may have lost the events that are skipped. */
 async function earlierResult(client: Client, progress: Progress): Promise<BulkResult> {
   const { head, events, incomplete } = progress;
   if (head === null) return { progress, signedSnapshot: undefined, verdict: UNCHECKED };
@@ -145,7 +147,7 @@ async function earlierResult(client: Client, progress: Progress): Promise<BulkRe
   });
   if (!found || encodeHex(found.snapshot.historyDigest) !== head.digest)
     throw usage(`the log no longer has the history in which it acknowledged the first ${events} events`, {
-      hint: 'It was restored or rolled back. Check which events remain, remove the progress file, and add the others.',
+      hint: 'If it was recovered, pass the new trust file. Otherwise check which events remain, remove the progress file, and add the others.',
     });
   const verdict = verdictOfRun(found.verdict, events, events);
   if (incomplete === null) return { progress, signedSnapshot: found, verdict };

@@ -1,11 +1,4 @@
-// Records add-bulk progress so that a run can resume without duplicates. It is a small JSON file
-// next to the input:
-//
-//   { "format": "qed-add-bulk/v1", "run", "vkey", "tenant", "sendEvents",
-//     "events", "digest",                       the events that are done: number, hash of digests
-//     "pending": null | { "events", "digest" }  a chunk that was sent, but may not have been done
-//     "head": null | { "events", "digest" }     size and root of the log in the last receipt
-//     "sizeBefore", "sentAt", "sentBy", "versionFirst", "versionLast", "incomplete" }
+// Records add-bulk progress so that a run can resume without duplicates.
 //
 // A chunk's idempotency key is derived from `run` and the chunk's offset, so the log deduplicates a
 // chunk that is resent after a lost response or a failed progress write.
@@ -13,53 +6,62 @@
 // This works only if the chunk still holds the same events. `digest` and `pending` prove that, even
 // if the file of events has changed or grown meanwhile.
 import { hash, scryptSync } from 'node:crypto';
-import { fieldsOf } from '../../../src/base/json.ts';
+import { z } from 'zod';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
-import { concat, decodeHex, encodeHex, encodeU64, encodeUtf8, isSize } from '../../../src/crypto/encoding.ts';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
+import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
+import { type TreeHead } from '../../../src/verify/trust.ts';
 
 const FORMAT = 'qed-add-bulk/v1';
 const RUN_BYTES = 16;
+/** How many chunks a run can rewind after a recovery. */
+export const MARKS_MAX = 1_000;
 
-export interface Chunk {
-  readonly events: number;
-  /** Hex. */
-  readonly digest: string;
-}
+const size = z.int().min(0);
+/** A number of events, and the hash of their digests in hex. */
+const chunk = z.object({ events: size, digest: z.string() });
 
-export interface Progress extends Chunk {
-  /** Hex. */
-  readonly run: string;
-  readonly vkey: string | null;
-  readonly tenant: string | null;
-  readonly sendEvents: boolean;
+const schema = chunk.extend({
+  format: z.literal(FORMAT),
+  run: z.hex().length(2 * RUN_BYTES),
+  /** The key that the versions refer to. */
+  vkey: z.string().nullable(),
+  tenant: z.string().nullable(),
+  sendEvents: z.boolean(),
   /** The size and history digest of the log in the last receipt. */
-  readonly head: Chunk | null;
-  readonly pending: Chunk | null;
+  head: chunk.nullable(),
+  /** A chunk that was sent, but not acknowledged. */
+  pending: chunk.nullable(),
+  /** The progress after each of the latest chunks. */
+  marks: z.array(chunk.extend({ versionLast: size })),
   /** The size of the log before the first chunk was sent. Null if it is unknown. */
-  readonly sizeBefore: number | null;
+  sizeBefore: size.nullable(),
   /** When the pending chunk was first sent. */
-  readonly sentAt: number;
-  /** The `keyFingerprint` of its sender. Empty if it was sent with several keys. */
-  readonly sentBy: string;
-  readonly versionFirst: number | null;
-  readonly versionLast: number | null;
+  sentAt: size,
+  /** The `keyFingerprint` of its sender. Empty if the log may not deduplicate it. */
+  sentBy: z.string(),
+  versionFirst: size.nullable(),
+  versionLast: size.nullable(),
   /** The first check of a receipt that did not pass, which a resumed run must still report. */
-  readonly incomplete: string | null;
-}
+  incomplete: z.string().nullable(),
+});
+
+export type Progress = Readonly<z.infer<typeof schema>>;
 
 export function newProgress(
   random: Uint8Array,
   target: Pick<Progress, 'vkey' | 'tenant' | 'sendEvents'>,
 ): Progress {
   return {
+    format: FORMAT,
     run: encodeHex(random.subarray(0, RUN_BYTES)),
     ...target,
     events: 0,
     digest: encodeHex(hash('sha256', new Uint8Array(0), 'buffer')),
     head: null,
     pending: null,
+    marks: [],
     sizeBefore: null,
     sentAt: 0,
     sentBy: '',
@@ -67,6 +69,22 @@ export function newProgress(
     versionLast: null,
     incomplete: null,
   };
+}
+
+/** The progress that is left after a recovery at `cut`, which never splits a chunk. */
+export function rewindProgress(before: Progress, cut: TreeHead, vkey: string): Progress {
+  const { run, tenant, sendEvents, versionFirst, versionLast } = before;
+  const head = before.head && before.head.events > cut.size ? { events: cut.size, digest: encodeHex(cut.root) } : before.head;
+  const sizeBefore = before.sizeBefore && Math.min(before.sizeBefore, cut.size);
+  // The pending chunk may have survived without its idempotency key.
+  const progress = { ...before, vkey, head, sizeBefore, sentBy: '' };
+  if (versionFirst === null || versionLast === null || versionLast < cut.size) return progress;
+  if (versionFirst >= cut.size) return newProgress(Buffer.from(run, 'hex'), { vkey, tenant, sendEvents });
+  const marks = before.marks.filter((mark) => mark.versionLast < cut.size);
+  if (marks.length > 0) return { ...progress, ...marks.at(-1), marks, pending: null };
+  throw usage(`cannot resume: a recovery lost the last ${before.marks.length} or more requests of the run`, {
+    hint: `Check which events precede version ${cut.size}, remove the progress file, and add the others.`,
+  });
 }
 
 /** The idempotency key of the chunk that follows after `events` events of the run. */
@@ -85,45 +103,19 @@ export function hasProgress(path: string): boolean {
 }
 
 export function readProgress(path: string): Progress {
-  let json: unknown;
   try {
-    json = JSON.parse(readFileSync(path, 'utf8'));
+    return schema.parse(JSON.parse(readFileSync(path, 'utf8')));
   } catch (cause) {
-    throw corruptError(path, cause);
+    throw new QedError('store-failed', `the progress in ${path} cannot be read`, {
+      cause,
+      hint: 'Find out which events are in the log with qed client membership before you add them again.',
+    });
   }
-  const fields = fieldsOf(json);
-  const { run, vkey, tenant, sendEvents, sentAt, sentBy } = fields;
-  const { sizeBefore, versionFirst, versionLast, incomplete } = fields;
-  const isValid =
-    fields['format'] === FORMAT &&
-    typeof run === 'string' &&
-    decodeHex(run, RUN_BYTES) !== undefined &&
-    (vkey === null || typeof vkey === 'string') &&
-    (tenant === null || typeof tenant === 'string') &&
-    typeof sendEvents === 'boolean' &&
-    typeof sentBy === 'string' &&
-    (incomplete === null || typeof incomplete === 'string') &&
-    isSize(sentAt) &&
-    (sizeBefore === null || isSize(sizeBefore)) &&
-    (versionFirst === null || isSize(versionFirst)) &&
-    (versionLast === null || isSize(versionLast));
-  if (!isValid) throw corruptError(path);
-  const pending = fields['pending'] === null ? null : readChunk(fields['pending'], path);
-  const head = fields['head'] === null ? null : readChunk(fields['head'], path);
-  const done = { ...readChunk(fields, path), sizeBefore, versionFirst, versionLast, incomplete };
-  return { run, vkey, tenant, sendEvents, head, pending, sentAt, sentBy, ...done };
-}
-
-function readChunk(json: unknown, path: string): Chunk {
-  const fields = fieldsOf(json);
-  const { events, digest } = fields;
-  if (isSize(events) && typeof digest === 'string') return { events, digest };
-  throw corruptError(path);
 }
 
 export function writeProgress(path: string, progress: Progress): void {
   try {
-    writeFileAtomicSync(path, `${JSON.stringify({ format: FORMAT, ...progress })}\n`);
+    writeFileAtomicSync(path, `${JSON.stringify(progress)}\n`);
   } catch (cause) {
     throw new QedError('store-failed', `the progress could not be written to ${path}: ${reasonOf(cause)}`, {
       cause,
@@ -133,11 +125,4 @@ export function writeProgress(path: string, progress: Progress): void {
 
 export function removeProgress(path: string): void {
   rmSync(path, { force: true });
-}
-
-function corruptError(path: string, cause?: unknown): QedError {
-  return new QedError('store-failed', `the progress in ${path} cannot be read`, {
-    ...(cause === undefined ? {} : { cause }),
-    hint: 'Find out which events are in the log with qed client membership before you add them again.',
-  });
 }

@@ -1,16 +1,16 @@
 // The position of a feed. The file also has the log's key and a verified head, so a resumed feed
-// detects a log that was replaced, rolled back or forked.
+// detects a log that was replaced, rolled back or forked, and rewinds after a recovery.
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';
 import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
 import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
 import { fieldOf } from '../../../src/base/json.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
-import { type Client } from '../../../src/client/client.ts';
 import { type RangeBound } from '../../../src/client/list.ts';
 import { type Clauses } from '../../../src/verify/queries/label-run.ts';
 import { type HeadStore } from '../../../src/client/verified-head.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { cutOf, liveVkey } from '../heads-file.ts';
 
 const FORMAT = 'qed-cursor/v1';
 
@@ -23,15 +23,23 @@ const schema = z.strictObject({
   head: z.unknown().optional(),
 });
 
-export interface Cursor {
-  /** The key of the log. Undefined for a new cursor. */
-  readonly vkey: string | undefined;
+interface Feed {
+  readonly trust: TrustRoot | undefined;
+  readonly tenant: string | undefined;
+  readonly labels: Clauses | undefined;
+}
+
+interface Position {
   /** Where delivery resumes. Undefined for a new cursor. */
   readonly next: RangeBound | undefined;
-  /** The client's store. A new cursor starts from the pinned head. */
-  readonly headStore: (pinned: HeadStore | undefined) => HeadStore;
-  /** Rejects a different log, tenant or labels. Returns a function that saves a position. */
-  readonly bind: (client: Client, labels: Clauses | undefined) => (next: RangeBound) => Promise<void>;
+  readonly save: (next: RangeBound) => Promise<void>;
+}
+
+export interface Cursor {
+  /** The client's store. A new cursor starts from the head that commands share. */
+  readonly headStore: (shared: HeadStore | undefined) => HeadStore;
+  /** Rejects a different log, tenant or labels. */
+  readonly bind: (feed: Feed) => Position;
 }
 
 export function openCursor(path: string): Cursor {
@@ -45,26 +53,23 @@ export function openCursor(path: string): Cursor {
       hint: 'Use the flags that created the cursor, or a new file.',
     });
   return {
-    vkey: saved?.vkey,
-    next: saved?.next,
-    headStore: (pinned) => ({
-      load: async () => (head ??= await pinned?.load()),
+    headStore: (shared) => ({
+      load: async () => (head ??= await shared?.load()),
       // Without matching events, no delivery would record the head.
       async save(latest) {
         head = latest;
         await write?.();
       },
     }),
-    bind({ trust, tenant: name }, clauses) {
+    bind({ trust, tenant = null, labels = null }) {
       if (!trust) throw usage('a cursor requires verification');
-      const vkey = formatVkey(trust.log);
-      const [tenant, labels] = [name ?? null, clauses ?? null];
+      const cut = saved && cutOf(trust, saved.vkey, `the cursor ${path}`);
       if (saved) {
-        if (saved.vkey !== vkey) throw mismatch('a different log key', saved.vkey);
         if (saved.tenant !== tenant) throw mismatch('a different tenant', saved.tenant);
         if (canonical(saved.labels) !== canonical(labels)) throw mismatch('different labels', saved.labels);
       }
       const writeAt = async (next: RangeBound): Promise<void> => {
+        const vkey = liveVkey(trust, head);
         const text = JSON.stringify({ format: FORMAT, vkey, tenant, labels, next, head });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
           throw new QedError('store-failed', `cannot write the cursor ${path}: ${reasonOf(cause)}`, {
@@ -72,9 +77,12 @@ export function openCursor(path: string): Cursor {
           });
         });
       };
-      return (next) => {
-        write = () => mutex.run(() => writeAt(next));
-        return write();
+      return {
+        next: cut && typeof saved.next === 'number' ? Math.min(saved.next, cut.size) : saved?.next,
+        save(next) {
+          write = () => mutex.run(() => writeAt(next));
+          return write();
+        },
       };
     },
   };

@@ -1,11 +1,12 @@
 // Connects to the serving node through the standard client library, so every proof is verified in
 // the browser.
-import { type Trust } from '../../protocol/proofs/verify.ts';
+import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
+import { formatVkey } from '../../crypto/vkey.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { type Info } from '../../client/responses.ts';
 import { createClient, type Client } from '../../client/client.ts';
 import { QedError } from '../../base/errors.ts';
-import { chooseKey, createHeadStore, trustOf, type PinnedKey, type BrowserStorage } from './trust.ts';
+import { chooseKey, createHeadStore, type PinnedKey, type BrowserStorage } from './trust.ts';
 
 export interface LogConnection {
   readonly client: Client;
@@ -13,7 +14,7 @@ export interface LogConnection {
   /** Whether the node stores payloads in addition to digests. */
   readonly storesPayloads: boolean;
   readonly pinnedKey: PinnedKey;
-  readonly trust: Trust;
+  readonly trust: TrustRoot;
   /** True if the node reports a key other than the pinned one. */
   readonly isKeyMismatch: boolean;
   /** Fetches a route that the client library does not cover. */
@@ -43,13 +44,13 @@ export async function connect({
   const info = await createClient({ ...shared, trust: 'none' }).info();
   const pinnedKey = chooseKey(storage, info.vkey, now());
   const storesPayloads = info.all['keepsEvents'] === true;
-  const trust = trustOf(pinnedKey);
+  const trust = parseTrust(pinnedKey.text);
   const client = createClient({
     ...shared,
     ...(apiKey === '' ? {} : { apiKey }),
     trust,
     allowIncomplete: true,
-    headStore: createHeadStore(storage, pinnedKey.vkey),
+    headStore: createHeadStore(storage, trust),
     sendEvents: storesPayloads,
     onEvidence,
   });
@@ -59,7 +60,7 @@ export async function connect({
     storesPayloads,
     pinnedKey,
     trust,
-    isKeyMismatch: info.vkey !== pinnedKey.vkey,
+    isKeyMismatch: ![trust.log, trust.next].some((key) => key && formatVkey(key) === info.vkey),
     fetchText: (path) => fetchText(`${base}${path}`, apiKey),
   };
 }

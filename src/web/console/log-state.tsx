@@ -35,16 +35,11 @@ export function LogState({ log, newest }: { readonly log: LogConnection; readonl
       <ul class="checks">
         {value?.slice(0, 5).map(({ name, time: cosigned, isChecked }) => (
           <li key={name} class={isChecked ? 'good' : 'plain'}>
-            Cosigned by {shortName(name, log.info.origin)} <Ago time={cosigned} now={now} />
+            Cosigned by {name} <Ago time={cosigned} now={now} />
             {!isChecked && ', not verified (not in your policy)'}
           </li>
         ))}
       </ul>
     </>
   );
-}
-
-/** Nodes are named after their log: `example.org/log/node0`. */
-function shortName(name: string, origin: string): string {
-  return name.startsWith(`${origin}/`) ? name.slice(origin.length + 1) : name;
 }

@@ -150,12 +150,12 @@ function KeyMismatchWarning({
   readonly onAccept: (pinnedKey: PinnedKey) => void;
 }) {
   if (!isKeyMismatch) return null;
-  // One click must not discard the user's key or policy because of an unsigned response.
+  // One click must not discard the user's trust file because of an unsigned response.
   if (pinnedKey.by === 'person') {
     return (
       <Note tone="warn" title="The log key has changed">
         <p>
-          The node reports a different key from the one you entered. Contact the operator before you change it
+          The node reports a different key from the one you entered. If the log was recovered, get its new trust file from the operator and enter it
           under <a href="#/trust">Trust</a>.
         </p>
       </Note>
@@ -165,9 +165,9 @@ function KeyMismatchWarning({
     <Note tone="warn" title="The log key has changed">
       <p>
         The node reports a different key from the one pinned {formatOnDate(pinnedKey.since, Date.now())}. If
-        you created a new log, accept its key. Otherwise contact the operator before trusting this page.
+        you created a new log, accept its key. Otherwise get the trust file from the operator and enter it under <a href="#/trust">Trust</a>.
       </p>
-      <button type="button" onClick={() => onAccept({ vkey: info.vkey, by: 'node', since: Date.now() })}>
+      <button type="button" onClick={() => onAccept({ text: info.vkey, by: 'node', since: Date.now() })}>
         Accept the new key
       </button>
     </Note>

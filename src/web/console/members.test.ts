@@ -1,5 +1,6 @@
 // Cosignature status and operator advice.
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
+import { trustKey } from '../../verify/trust.ts';
 import { parsePolicy } from '../../crypto/policy.ts';
 import { createCosigner } from '../../crypto/signer.ts';
 import { addSignatures } from '../../crypto/note.ts';
@@ -25,7 +26,7 @@ const cosigned = nodes.reduce(
 );
 
 it('lists cosigners and marks unknown keys as unverified', () => {
-  const trust = { ...log.trust, policy: parsePolicy(`witness a ${nodes[0]!.vkey}\nquorum none\n`) };
+  const trust = trustKey(log.trust.log, parsePolicy(`witness a ${nodes[0]!.vkey}\nquorum none\n`));
   expect(readPublished(cosigned, trust)).toMatchObject({
     size: 1,
     vouching: [

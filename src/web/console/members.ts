@@ -3,9 +3,10 @@
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { fieldsOf } from '../../base/json.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
-import { openCheckpoint, openCosignatures } from '../../crypto/checkpoint.ts';
+import { openCosignatures } from '../../crypto/checkpoint.ts';
 import { decodeJson, readU64 } from '../../crypto/encoding.ts';
-import { type Trust } from '../../protocol/proofs/verify.ts';
+import { openHead } from '../../verify/head.ts';
+import { type TrustRoot } from '../../verify/trust.ts';
 import { isErrorCode } from '../../base/errors.ts';
 
 export interface Member {
@@ -62,9 +63,9 @@ export interface Published {
  * Verifies the latest published checkpoint. Throws on an invalid signature. Only the policy has
  * cosigner keys, because a node can report its own key under any name.
  */
-export function readPublished(note: string, { log, policy }: Trust): Published {
-  const { size, root } = openCheckpoint(note, log);
-  const cosigners = (policy?.witnesses ?? []).map(({ verifier }) => verifier);
+export function readPublished(note: string, trust: TrustRoot): Published {
+  const { size, root } = openHead(trust, note, 'live');
+  const cosigners = (trust.policy?.witnesses ?? []).map(({ verifier }) => verifier);
   const checked = openCosignatures(note, cosigners).map(({ name, time }) => ({
     name,
     time: time * 1000,

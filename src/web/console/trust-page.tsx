@@ -1,6 +1,7 @@
 // Trust settings: the log key and the limits of in-browser verification.
 import { useState } from 'preact/hooks';
 import { type QedError } from '../../base/errors.ts';
+import { formatVkey } from '../../crypto/vkey.ts';
 import { type LogConnection } from './connect.ts';
 import { asQedError } from './hooks.tsx';
 import { fieldOf, ErrorNotice } from './components.tsx';
@@ -16,14 +17,14 @@ export function TrustPage({
   readonly onChoice: (pinnedKey: PinnedKey) => void;
   readonly onForget: () => void;
 }) {
-  const { pinnedKey } = log;
-  const { vkey } = pinnedKey;
+  const { pinnedKey, trust } = log;
+  const vkey = formatVkey(trust.log);
   const [error, setError] = useState<QedError>();
   const now = Date.now();
 
   function take(text: string): void {
     try {
-      onChoice({ ...parseTrustInput(text, vkey), by: 'person', since: Date.now() });
+      onChoice({ text: parseTrustInput(text), by: 'person', since: Date.now() });
       setError(undefined);
     } catch (caught) {
       setError(asQedError(caught));
@@ -43,11 +44,11 @@ export function TrustPage({
           from the operator:
         </p>
         <pre>
-          qed client membership --event "…" --endpoint {location.origin} --vkey "{vkey}"
+          qed client membership --event "…" --endpoint {location.origin} --trust "{vkey}"
         </pre>
         <p>
           A proof that you save here can be checked on any machine, without this node:{' '}
-          <code>qed client verify FILE --vkey …</code>
+          <code>qed client verify FILE --trust …</code>
         </p>
       </section>
       <section>
@@ -57,8 +58,8 @@ export function TrustPage({
           {pinnedKey.by === 'person'
             ? `You entered this key ${formatOnDate(pinnedKey.since, now)}.`
             : `The node reported this key at your first visit, ${formatOnDate(pinnedKey.since, now)}. Compare it with the one that its operator publishes.`}
-          {pinnedKey.policy !== undefined &&
-            ' Every snapshot also requires the witness quorum of your policy.'}
+          {trust.policy !== undefined &&
+            ' Every snapshot also requires the witness quorum of your trust file.'}
         </p>
         <form
           onSubmit={(submitted) => {
@@ -67,7 +68,7 @@ export function TrustPage({
           }}
         >
           <label>
-            A different key, or a witness policy
+            A different key, or a trust file
             <textarea
               name="key"
               rows={3}
@@ -82,7 +83,7 @@ export function TrustPage({
             </button>
             <input
               type="file"
-              aria-label="File with a key or a policy"
+              aria-label="Key or trust file"
               onChange={({ currentTarget: { files } }) => void files?.[0]?.text().then(take)}
             />
           </div>

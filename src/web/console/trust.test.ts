@@ -2,7 +2,8 @@
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
-import { createCosigner } from '../../crypto/signer.ts';
+import { createCosigner, createLogSigner } from '../../crypto/signer.ts';
+import { continueTrust, parseTrust } from '../../verify/trust.ts';
 import {
   chooseKey,
   clearTrust,
@@ -28,14 +29,14 @@ function openMemory(): BrowserStorage & { readonly items: Map<string, string> } 
 
 it('pins the first key even if the node later reports another', () => {
   const storage = openMemory();
-  expect(chooseKey(storage, known, 1)).toEqual({ vkey: known, by: 'node', since: 1 });
-  expect(chooseKey(storage, other, 2)).toEqual({ vkey: known, by: 'node', since: 1 });
+  expect(chooseKey(storage, known, 1)).toEqual({ text: known, by: 'node', since: 1 });
+  expect(chooseKey(storage, other, 2)).toEqual({ text: known, by: 'node', since: 1 });
   clearTrust(storage);
-  expect(chooseKey(storage, other, 3)).toEqual({ vkey: other, by: 'node', since: 3 });
+  expect(chooseKey(storage, other, 3)).toEqual({ text: other, by: 'node', since: 3 });
 });
 
 it('resets corrupt stored state', () => {
-  for (const broken of ['', '{', 'null', '{"vkey":1}', JSON.stringify({ vkey: 'x', since: 1 })]) {
+  for (const broken of ['', '{', 'null', '{"text":1}', JSON.stringify({ text: 'x', since: 1 })]) {
     const storage = openMemory();
     storage.setItem('qed.trust', broken);
     expect(chooseKey(storage, known, 5).since).toBe(5);
@@ -49,32 +50,35 @@ it('works when browser storage is full', () => {
       throw new Error('QuotaExceededError');
     },
   };
-  expect(chooseKey(full, known, 1).vkey).toBe(known);
+  expect(chooseKey(full, known, 1).text).toBe(known);
 });
 
-it('parses a key, or a policy with or without the key of the log', () => {
-  expect(parseTrustInput(` ${other}\n`, known)).toEqual({ vkey: other });
+it('parses a key or a trust file', () => {
+  expect(parseTrustInput(` ${other}`)).toBe(`${other}\n`);
   const policy = `witness node0 ${cosigner}\nquorum node0`;
-  expect(parseTrustInput(policy, known)).toEqual({ vkey: known, policy: `${policy}\n` });
-  expect(parseTrustInput(`log ${other}\n${policy}`, known).vkey).toBe(other);
-  expect(codeOf(() => parseTrustInput('hello', known))).toBe('key-malformed');
-  expect(codeOf(() => parseTrustInput(cosigner, known))).toBe('key-malformed');
-  expect(codeOf(() => parseTrustInput('quorum nobody', known))).toBe('option-malformed');
+  expect(parseTrustInput(`log ${other}\n${policy}`)).toBe(`log ${other}\n${policy}\n`);
+  expect(codeOf(() => parseTrustInput(policy))).toBe('option-malformed');
+  expect(codeOf(() => parseTrustInput('hello'))).toBe('key-malformed');
+  expect(codeOf(() => parseTrustInput(cosigner))).toBe('key-malformed');
+  expect(codeOf(() => parseTrustInput('quorum nobody'))).toBe('option-malformed');
 });
 
 it('does not overwrite the snapshot of another tab', async () => {
   const storage = openMemory();
-  await createHeadStore(storage, known).save(log.signedSnapshot(0));
-  await expect(createHeadStore(storage, known).save(log.signedSnapshot(0))).rejects.toThrow('another client');
+  await createHeadStore(storage, parseTrust(known)).save(log.signedSnapshot(0));
+  await expect(createHeadStore(storage, parseTrust(known)).save(log.signedSnapshot(0))).rejects.toThrow('another client');
 });
 
-it('stores the latest snapshot for the pinned key only', async () => {
+it('stores the latest snapshot for the keys of one log only', async () => {
   const storage = openMemory();
   const head = log.signedSnapshot(0);
-  await createHeadStore(storage, known).save(head);
-  expect(await createHeadStore(storage, known).load()).toEqual(head);
-  expect(await createHeadStore(storage, other).load()).toBeUndefined();
-  pinKey(storage, { vkey: known, by: 'person', since: 1 });
+  await createHeadStore(storage, parseTrust(known)).save(head);
+  expect(await createHeadStore(storage, parseTrust(known)).load()).toEqual(head);
+  expect(await createHeadStore(storage, parseTrust(other)).load()).toBeUndefined();
+  const { verifier } = createLogSigner('example.org/log/2', keyOfSeed(4));
+  const recovered = continueTrust(known, verifier, { size: 1, root: digestOf('a') }, false);
+  expect(await createHeadStore(storage, parseTrust(recovered)).load()).toEqual(head);
+  pinKey(storage, { text: known, by: 'person', since: 1 });
   clearTrust(storage);
   expect(storage.items.size).toBe(0);
 });

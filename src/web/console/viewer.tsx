@@ -1,18 +1,20 @@
 // The page behind a viewer link: the audit trail of one tenant or label. It trusts the link's vkey
-// unless the user has entered a key or policy. It never uses the operator's API key.
+// unless the user has entered a key or trust file. It never uses the operator's API key.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { createClient, type Client } from '../../client/client.ts';
 import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
+import { formatVkey } from '../../crypto/vkey.ts';
+import { parseTrust } from '../../verify/trust.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { Contradiction } from './components.tsx';
 import { parseRoute, useHead } from './hooks.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
-import { createHeadStore, enteredKey, trustOf, type BrowserStorage } from './trust.ts';
+import { createHeadStore, enteredKey, type BrowserStorage } from './trust.ts';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
@@ -85,17 +87,18 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
   const [tokens, setTokens] = useState(0);
   const renewal = useMemo(() => createRenewal(base, link.token), []);
   const entered = useMemo(() => enteredKey(storage), []);
-  const { vkey } = entered ?? link;
   const client = useMemo(() => {
     try {
+      const trust = parseTrust(entered?.text ?? link.vkey);
       return createClient({
         endpoints: [base],
         discover: false,
         apiKey: link.token,
         transport: renewal.transport,
-        trust: trustOf(entered ?? link),
+        trust,
         allowIncomplete: true,
-        headStore: createHeadStore(storage, vkey, `qed.viewer-head ${vkey}`),
+        // The key of a link must not replace the console's head.
+        headStore: createHeadStore(storage, trust, entered ? undefined : `qed.viewer-head ${link.vkey}`),
         onEvidence: setEvidence,
       });
     } catch {
@@ -123,7 +126,7 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
           <Trail
             key={attempt}
             client={client}
-            link={{ ...link, vkey }}
+            link={link}
             keySource={entered ? 'your Trust settings' : 'the link'}
             tokens={tokens}
             hasEvidence={evidence !== undefined}
@@ -147,7 +150,7 @@ interface TrailProps {
   readonly onRestart: () => void;
 }
 
-function Trail({ client, link: { label, vkey }, keySource, tokens, hasEvidence, onRestart }: TrailProps) {
+function Trail({ client, link: { label }, keySource, tokens, hasEvidence, onRestart }: TrailProps) {
   const head = useHead(client);
   const [view, setView] = useState(() => parseView(parseRoute(location.hash).query));
   function navigate(next: View): void {
@@ -174,7 +177,7 @@ function Trail({ client, link: { label, vkey }, keySource, tokens, hasEvidence, 
       }
       basis={
         <p class="long">
-          The log key comes from {keySource}: <code>{vkey}</code>
+          The log key comes from {keySource}: <code>{client.trust && formatVkey(client.trust.log)}</code>
         </p>
       }
       renderDenied={({ code }) =>
