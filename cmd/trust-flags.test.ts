@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../src/client/index-node.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
-import { openPins } from './client/pinned-keys.ts';
 import { skipBackoff } from '../testutils/fakes/skip-backoff.ts';
 import { runCommand, type RunOptions } from '../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';
@@ -16,7 +15,7 @@ import {
 import { flatten } from './cli/command-tree.ts';
 import { describeCommands, modules } from './main.ts';
 
-const TRUST_FLAGS = ['vkey', 'pins', 'policy', 'max-age'];
+const TRUST_FLAGS = ['trust', 'heads', 'max-age'];
 const OTHER_VKEY = createLogSigner('example.org/log', keyOfSeed(2)).vkey;
 
 /** Arguments with which each command succeeds. */
@@ -59,7 +58,7 @@ const SETUP: Readonly<Record<string, string>> = {
 };
 
 /** These do not use the shared connection flags with one log, and have their own tests. */
-const OTHERS = /^(?:gateway|agent|store|audit|archive|notifierstore|client verify-evidence)\b/;
+const OTHERS = /^(?:recover|gateway|agent|store|audit|archive|notifierstore|client verify-evidence)\b/;
 
 async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {
   const args = line.replaceAll('$DIR', log.directory).replaceAll('$VKEY', log.vkey).split(/ +/);
@@ -94,20 +93,20 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
     const setup = SETUP[name];
     if (setup !== undefined) expect(await qed(log, setup)).toMatchObject({ exitCode: 0 });
     writeFileSync(join(directory, 'records'), '{"a":1}\n');
-    writeFileSync(join(directory, 'policy'), `witness w ${witness(3).vkey}\nquorum w\n`);
-    openPins(join(directory, 'pins')).pin([url], OTHER_VKEY);
+    writeFileSync(join(directory, 'policy'), `log ${vkey}\nwitness w ${witness(3).vkey}\nquorum w\n`);
+    writeFileSync(join(directory, 'heads'), JSON.stringify({ format: 'qed-heads/v1', heads: { [OTHER_VKEY]: {} } }));
 
     let count = 0;
     const line = (): string => `${name} ${ARGUMENTS[name]!.replace('$NAME', `key${count++}`)}`.trim();
     const withoutKey = (): string => line().replace(' --vkey $VKEY', '');
     const timeout = flags.includes('timeout') ? ' --timeout 0.5' : '';
     const failures: Readonly<Record<string, () => ReturnType<typeof qed>>> = {
-      vkey: () => qed(log, `${withoutKey()} --vkey ${OTHER_VKEY}`),
-      pins: () => qed(log, `${withoutKey()} --pins $DIR/pins`),
-      policy: () => qed(log, `${line()} --policy $DIR/policy${timeout}`, { network: skipBackoff() }),
+      trust: () => qed(log, `${withoutKey()} --vkey ${OTHER_VKEY}`),
+      heads: () => qed(log, `${withoutKey()} --trust $VKEY --heads $DIR/heads`),
+      policy: () => qed(log, `${withoutKey()} --trust $DIR/policy${timeout}`, { network: skipBackoff() }),
       'max-age': () => qed(log, `${line()} --max-age 60`, { now: () => Date.now() + 3_600_000 }),
     };
-    for (const flag of TRUST_FLAGS.filter((one) => flags.includes(one)))
+    for (const flag of ['policy', ...TRUST_FLAGS.filter((one) => flags.includes(one))])
       expect([flag, await failures[flag]!()]).not.toMatchObject([flag, { exitCode: 0 }]);
     // The failed run with a policy may have made a change that cannot be repeated.
     if (name !== 'key revoke')

@@ -74,18 +74,18 @@ services:
 
   store:
     <<: *agent
-    command: store --path /data --vkey /log.vkey --http-addr :8888
+    command: store --path /data --trust /trust/trust.txt --http-addr :8888
     environment: { QED_API_KEY: '${QED_STORE_KEY}', QED_METRICS_ADDR: ':18888' }
     ports: ['127.0.0.1:8888:8888']
-    volumes: ['store:/data', './keys/log_key.pem.pub:/log.vkey:ro']
+    volumes: ['store:/data', './keys/trust.txt:/trust/trust.txt:ro']
   publisher:
     <<: *agent
     environment: { <<: *agent-environment, QED_METRICS_ADDR: ':18300' }
     command: >-
-      agent publisher --node publisher0 --state /data --bind :8300 --vkey /log.vkey
+      agent publisher --node publisher0 --state /data --bind :8300 --trust /trust/trust.txt
       --join node0:8400,node1:8400,node2:8400 --qedUrls http://node0:8800,http://node1:8800,http://node2:8800
       --endpoints http://store:8888 --alertsUrls http://store:8888
-    volumes: ['publisher:/data', './keys/log_key.pem.pub:/log.vkey:ro']
+    volumes: ['publisher:/data', './keys/trust.txt:/trust/trust.txt:ro']
   auditor:
     <<: *agent
     environment:
@@ -96,18 +96,18 @@ services:
     # Stores a full replica of the trees.
     deploy: { resources: { limits: { cpus: '1', memory: 2g } } }
     command: >-
-      agent auditor --node auditor0 --state /data --bind :8100 --vkey /log.vkey
+      agent auditor --node auditor0 --state /data --bind :8100 --trust /trust/trust.txt
       --join node0:8400,node1:8400,node2:8400 --qedUrls http://node0:8800,http://node1:8800,http://node2:8800
       --pubUrls http://store:8888 --alertsUrls http://store:8888
-    volumes: ['auditor:/data', './keys/log_key.pem.pub:/log.vkey:ro']
+    volumes: ['auditor:/data', './keys/trust.txt:/trust/trust.txt:ro']
   monitor:
     <<: *agent
     environment: { <<: *agent-environment, QED_METRICS_ADDR: ':18200' }
     command: >-
-      agent monitor --node monitor0 --state /data --bind :8200 --vkey /log.vkey
+      agent monitor --node monitor0 --state /data --bind :8200 --trust /trust/trust.txt
       --join node0:8400,node1:8400,node2:8400 --endpoints http://node0:8800,http://node1:8800,http://node2:8800
       --pubUrls http://store:8888 --alertsUrls http://store:8888
-    volumes: ['monitor:/data', './keys/log_key.pem.pub:/log.vkey:ro']
+    volumes: ['monitor:/data', './keys/trust.txt:/trust/trust.txt:ro']
 
   prometheus:
     image: prom/prometheus:v3.5.0

@@ -3,7 +3,7 @@ import { isLoopbackUrl } from '../../src/base/address.ts';
 import type { ArchiverOptions } from '../../src/archive/archiver.ts';
 import type { CopyScope } from '../../src/archive/private-source.ts';
 import type { Files, WritableFiles } from '../../src/storage/archive-files.ts';
-import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
 import { readCa, readUrls, splitList, usage } from '../cli/flags.ts';
 import type { LogSource } from './archive-source.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -91,11 +91,11 @@ export async function localVkey(
   if (endpoints.length === 0 || !endpoints.every(isLoopbackUrl))
     throw usage('--vkey must be given, unless --from is a node on this machine');
   const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
-  const { trustOnFirstUse } = await import('../client/connect.ts');
+  const { loopbackTrust } = await import('../client/connect.ts');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });
   try {
     const options = { endpoints, transport, discover: false, ...context.network };
-    return parseVkey(await trustOnFirstUse(options, undefined, endpoints, context));
+    return (await loopbackTrust(options, context)).log;
   } finally {
     await close();
   }

@@ -181,7 +181,7 @@ it('does not resume against a different log', async () => {
     );
     const ran = await addBulk(log, log.url, RESUMED);
     expect(ran.exitCode).toBe(64);
-    expect(ran.err).toMatch(/another log/);
+    expect(ran.err).toMatch(/different log/);
     for (const corrupt of ['', '{}', '{"format":"qed-add-bulk/v1"}']) {
       writeFileSync(progress, corrupt);
       expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(2);

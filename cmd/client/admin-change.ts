@@ -18,8 +18,13 @@ import { readCredential } from '../../src/client/tenants.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { NONCE_BYTES, type Salted } from '../../src/protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
+import { originHeader } from '../../src/protocol/origin-header.ts';
+import { keysOf } from '../../src/verify/trust.ts';
 import { adminUrls, apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { apiRequest } from './admin-request.ts';
+import { liveKey } from './heads-file.ts';
 import { connect, connectionOptions, trustOptions, type ConnectionFlags } from './connect.ts';
 
 export const changeOptions = { ...trustOptions, verify: connectionOptions.verify, ...apiOptions } as const;
@@ -38,8 +43,10 @@ interface Change<Value, Response> {
   readonly type: SystemEvent<Salted<Value>>;
   /** The tenant whose chain has the event. */
   readonly tenant?: TenantOption | undefined;
-  /** Must append `query` to the path of the request. */
-  readonly send: (query: string, client: Client) => Promise<Response>;
+  /** `submit` adds the nonce and the origin to the request, and sends it once. */
+  readonly send: (submit: (request: ApiRequest) => Promise<unknown>, client: Client) => Promise<Response>;
+  /** The origin that the request refers to. Default: the current one. */
+  readonly origin?: ((client: Client) => Promise<string>) | undefined;
   /** Whether the logged value is what was requested and reported. */
   readonly matches: (logged: Value, response: Response, client: Client) => boolean | Promise<boolean>;
   /** The fields of the response that `matches` compares, besides `version`. */
@@ -71,7 +78,15 @@ export async function submitChange<Value, Response extends { readonly version: n
     : await open(readCredential(flags['api-key'], undefined).secret);
   try {
     const nonce = encodeHex(randomBytes(NONCE_BYTES));
-    const response = await change.send(`?nonce=${nonce}`, client);
+    const current = await currentOrigin(client);
+    const origin = (await change.origin?.(client)) ?? current;
+    const submit = (request: ApiRequest): Promise<unknown> =>
+      apiRequest(flags, context, {
+        ...request,
+        path: `${request.path}?nonce=${nonce}`,
+        headers: { ...request.headers, ...(origin === undefined ? {} : originHeader(origin)) },
+      });
+    const response = await change.send(submit, client);
     const confirm = (reader: Client) => confirmChange(reader, change, response, nonce);
     const checks = !flags.verify
       ? [incomplete('verification is disabled by --no-verify')]
@@ -91,6 +106,18 @@ export async function submitChange<Value, Response extends { readonly version: n
     };
   } finally {
     await close?.();
+  }
+}
+
+/** Verifies the log if it may have been recovered, so that a loss is reported before the change. */
+async function currentOrigin(client: Client): Promise<string | undefined> {
+  const { trust } = client;
+  if (!trust || keysOf(trust).length === 1) return trust?.log.name;
+  try {
+    return liveKey(trust, await client.snapshot()).name;
+  } catch (error) {
+    if (error instanceof QedError && error.code === 'log-empty') return trust.log.name;
+    throw error;
   }
 }
 

@@ -12,7 +12,7 @@
 // In arguments that begin with a brace, ' is a double quote too.
 //
 // $URL, $VKEY, $OTHER_VKEY (of another log) and $DIR stand for what differs between runs.
-// $DIR/ahead.json holds pins of a longer log.
+// $DIR/ahead.json holds heads of a longer log.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { digestOf, logTransport } from '../../testutils/fakes/log-transport.ts';
@@ -55,7 +55,7 @@ async function replay(transcript: string, log: TestServer): Promise<string> {
     names.reduce((filled, [name, value]) => filled.replaceAll(name, value), text);
   const blank = (text: string): string =>
     names.reduce((left, [name, value]) => left.replaceAll(value, name), text.replaceAll(COSIGNATURE, ''));
-  writeFileSync(join(log.directory, 'ahead.json'), pinsAhead(log));
+  writeFileSync(join(log.directory, 'ahead.json'), headsAhead(log));
   const lines: string[] = [];
   for (const line of transcript.split('\n')) {
     if (line.startsWith('#')) lines.push('', line);
@@ -71,11 +71,11 @@ async function replay(transcript: string, log: TestServer): Promise<string> {
  */
 const COSIGNATURE = /— example\.org\/log\/node0 [\w+/=]+(?:\n|\\n)/g;
 
-/** Pins with a newer head than the log has, as after a rollback. */
-function pinsAhead({ vkey }: TestServer): string {
+/** A file with a newer head than the log has, as after a rollback. */
+function headsAhead({ vkey }: TestServer): string {
   const ahead = signedLog([[digestOf('event 0'), digestOf('event 1')]]).signedSnapshot(1);
-  const pins = { format: 'qed-pins/v1', vkeys: {}, heads: { [vkey]: ahead } };
-  return JSON.stringify(pins);
+  const heads = { format: 'qed-heads/v1', heads: { [vkey]: ahead } };
+  return JSON.stringify(heads);
 }
 
 /** Runs a line of the transcript, and returns its output. */

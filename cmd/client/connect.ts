@@ -196,7 +196,8 @@ export async function connect(
     if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), trust: undefined, close };
     const trust = given ?? (await loopbackTrust(options, context));
     const heads = given && headsOf(given, flags, context);
-    const headStore = cursor?.headStore(heads) ?? heads;
+    const store = cursor?.headStore(heads) ?? heads;
+    const headStore = store && { ...store, setAside: (head: unknown) => saveLostHead(head, context) };
     return { client: createClient({ ...options, trust, headStore }), trust, close };
   } catch (error) {
     await close();
@@ -227,14 +228,30 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
 
 /** Saves the signed statements so that the user can prove tampering to third parties. */
 function saveEvidence(evidence: Evidence, context: ProcessContext): void {
-  const directory = join(context.configHome, 'qed');
-  const path = join(directory, `evidence-${evidence.kind}-${context.now()}.json`);
   try {
-    makeDirectorySync(directory);
-    writeFileAtomicSync(path, `${JSON.stringify(evidence, null, 2)}\n`);
+    const path = writeEvidence(`evidence-${evidence.kind}`, evidence, context);
     context.err(`Evidence saved to ${path}\nVerify it with qed client verify-evidence.`);
   } catch (error) {
-    context.err(`Cannot save evidence to ${path}: ${reasonOf(error)}`);
+    context.err(reasonOf(error));
+  }
+}
+
+/** If this fails, the head stays in its store. */
+function saveLostHead(head: unknown, context: ProcessContext): Promise<void> {
+  const path = writeEvidence('lost-head', head, context);
+  context.err(`The lost head is saved in ${path}. This is reported once: repeat the command to continue.`);
+  return Promise.resolve();
+}
+
+function writeEvidence(name: string, json: unknown, context: ProcessContext): string {
+  const directory = join(context.configHome, 'qed');
+  const path = join(directory, `${name}-${context.now()}.json`);
+  try {
+    makeDirectorySync(directory);
+    writeFileAtomicSync(path, `${JSON.stringify(json, null, 2)}\n`);
+    return path;
+  } catch (cause) {
+    throw new QedError('store-failed', `cannot save evidence to ${path}: ${reasonOf(cause)}`, { cause });
   }
 }
 

@@ -1,4 +1,4 @@
-// Clients that share a pins file compare their heads, also if they run at the same time.
+// Clients that share a heads file compare their heads, also if they run at the same time.
 import { readdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
@@ -7,11 +7,14 @@ import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fi
 import { createClient, type Client } from '../../src/client/index-node.ts';
 import { type SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
-import { openPins } from './pinned-keys.ts';
+import { parseTrust } from '../../src/verify/trust.ts';
+import { forgetHeads, openHeads } from './heads-file.ts';
+
+const TRUST = parseTrust(logTransport().vkey);
 
 /** Returns a client that has loaded the stored head. */
 async function open({ url, vkey }: MemoryServer, directory?: string): Promise<Client> {
-  const headStore = directory ? openPins(join(directory, 'pins.json')).headStore(vkey) : undefined;
+  const headStore = directory ? openHeads(join(directory, 'heads.json'), parseTrust(vkey)) : undefined;
   const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, headStore });
   await client.head();
   return client;
@@ -38,8 +41,8 @@ it.each([
     const running = await open(log, log.directory);
     const other = logTransport({ seed: 2 });
     other.log('forged');
-    const pins = openPins(join(log.directory, 'pins.json'));
-    const headStore = pins.headStore(code === 'vkey-unknown' ? other.vkey : log.vkey);
+    const trust = parseTrust(code === 'vkey-unknown' ? other.vkey : log.vkey);
+    const headStore = openHeads(join(log.directory, 'heads.json'), trust);
     await createClient({
       endpoints: [log.url],
       trust: other.vkey,
@@ -52,7 +55,7 @@ it.each([
 
 it('lets clients of an honest log take turns, despite a stale lock', () =>
   withMemoryServer(async (log) => {
-    const lock = join(log.directory, 'pins.json.00000000.new');
+    const lock = join(log.directory, 'heads.json.00000000.new');
     writeFileSync(lock, '');
     utimesSync(lock, 0, 0);
     const clients = await Promise.all([0, 1, 2].map(() => open(log, log.directory)));
@@ -65,8 +68,8 @@ it('lets clients of an honest log take turns, despite a stale lock', () =>
 
 it('does not let a suspended command write after its lock was taken over', () =>
   withTempDir(async (directory) => {
-    const path = join(directory, 'pins.json');
-    const heads = openPins(path).headStore('log');
+    const path = join(directory, 'heads.json');
+    const heads = openHeads(path, TRUST);
     const suspended = {
       toJSON() {
         for (const name of readdirSync(directory)) utimesSync(join(directory, name), 0, 0);
@@ -76,16 +79,15 @@ it('does not let a suspended command write after its lock was taken over', () =>
     };
     expect(() => heads.save(suspended as unknown as SignedSnapshotJson)).toThrow('could not be written');
     expect(await heads.load()).toEqual({ checkpoint: 'verified meanwhile' });
-    expect(readdirSync(directory)).toEqual(['pins.json']);
+    expect(readdirSync(directory)).toEqual(['heads.json']);
   }));
 
 it('writes through a symbolic link', () =>
   withTempDir(async (directory) => {
-    const [path, link] = [join(directory, 'pins.json'), join(directory, 'link')];
-    openPins(path).pin(['a'], 'log');
+    const [path, link] = [join(directory, 'heads.json'), join(directory, 'link')];
+    forgetHeads(path, TRUST);
     symlinkSync(path, link);
-    await openPins(link)
-      .headStore('log')
+    await openHeads(link, TRUST)
       .save({ checkpoint: 'shared' } as SignedSnapshotJson);
-    expect(await openPins(path).headStore('log').load()).toEqual({ checkpoint: 'shared' });
+    expect(await openHeads(path, TRUST).load()).toEqual({ checkpoint: 'shared' });
   }));

@@ -13,7 +13,7 @@ import { fieldOf, fieldsOf, isObject } from '../../src/base/json.ts';
 import { editFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { checkUnchanged, type HeadStore } from '../../src/client/verified-head.ts';
 import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
+import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { keysOf, type TreeHead, type TrustRoot } from '../../src/verify/trust.ts';
 
 const FORMAT = 'qed-heads/v1';
@@ -41,7 +41,8 @@ export function openHeads(path: string, trust: TrustRoot, mayReuseOrigin = false
       compared.add(JSON.stringify(previous));
       editHeads(path, (heads) => {
         checkUnchanged(firstUncompared(heads), previous);
-        const own = vkeys.indexOf(liveVkey(trust, head));
+        for (const [vkey, old] of heads) if (compared.has(JSON.stringify(old))) heads.set(vkey, head);
+        const own = vkeys.indexOf(formatVkey(liveKey(trust, head)));
         for (const vkey of vkeys.slice(0, own + 1)) heads.set(vkey, head);
       });
       compared.clear();
@@ -51,9 +52,9 @@ export function openHeads(path: string, trust: TrustRoot, mayReuseOrigin = false
 }
 
 /** The standby key if it signed this verified head, or else the `log` key. */
-export function liveVkey({ log, next }: TrustRoot, head: unknown): string {
+export function liveKey({ log, next }: TrustRoot, head: unknown): Verifier {
   const isStandby = next && String(fieldOf(head, 'checkpoint')).startsWith(`${next.name}\n`);
-  return formatVkey(isStandby ? next : log);
+  return isStandby ? next : log;
 }
 
 /** Where a recovery ended the key that `owner` was saved under. Undefined for a current key. */

@@ -33,15 +33,15 @@ function getFromOtherKey(configHome: string, ...flags: string[]) {
 
 it('rejects another key of an origin with a stored head, except on loopback or with --forget', () =>
   withMemoryServer(async (log) => {
-    const pins = ['--pins', join(log.directory, 'qed', 'pins.json')];
-    await run(log, 'add', '--event', 'real', ...pins);
-    for (const flags of [pins, ['-e', 'http://log.example']]) {
+    const heads = ['--heads', join(log.directory, 'qed', 'heads.json')];
+    await run(log, 'add', '--event', 'real', ...heads);
+    for (const flags of [heads, ['-e', 'http://log.example']]) {
       const { exitCode, err } = await getFromOtherKey(log.directory, ...flags);
       expect([exitCode, err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
     }
     expect(await getFromOtherKey(log.directory)).toMatchObject({ exitCode: 0 });
-    await run(log, 'get', '--forget', ...pins);
-    expect(await getFromOtherKey(log.directory, '--forget', ...pins)).toMatchObject({ exitCode: 0 });
+    await run(log, 'get', '--forget', ...heads);
+    expect(await getFromOtherKey(log.directory, '--forget', ...heads)).toMatchObject({ exitCode: 0 });
   }));
 
 it('stores the head in a cursor that has delivered nothing', () =>
@@ -63,14 +63,14 @@ it('stores the head in a cursor that has delivered nothing', () =>
 it('compares a file with the stored head', () =>
   withMemoryServer((log) =>
     withMemoryServer(async (fork) => {
-      const pins = ['--pins', join(log.directory, 'pins.json')];
-      const verify = (file: readonly string[]) => runClient(['verify', ...file, '--vkey', log.vkey, ...pins]);
+      const heads = ['--heads', join(log.directory, 'heads.json')];
+      const verify = (file: readonly string[]) => runClient(['verify', ...file, '--vkey', log.vkey, ...heads]);
       const [real, forged] = [await saveFiles(log, 'real'), await saveFiles(fork, 'forged')];
-      await run(log, 'get', ...pins);
+      await run(log, 'get', ...heads);
       for (const file of real) expect((await verify(file)).exitCode).toBe(0);
       for (const file of forged) expect((await verify(file)).exitCode).toBe(1);
       expect((await verify(real[0]!)).out).not.toContain('stored head');
-      await run(log, 'add', '--event', 'later', ...pins);
+      await run(log, 'add', '--event', 'later', ...heads);
       expect((await verify(real[0]!)).out).toMatch(/Not checked: .*stored head/);
       for (const file of [...real, ...forged])
         expect(JSON.parse((await verify([...file, '--json'])).out)).toHaveProperty(
@@ -78,7 +78,7 @@ it('compares a file with the stored head', () =>
           expect.arrayContaining(['consistency with the stored head']),
         );
 
-      await getFromOtherKey(log.directory, '--forget', ...pins);
+      await getFromOtherKey(log.directory, '--forget', ...heads);
       const ran = await verify(forged[0]!);
       expect([ran.exitCode, ran.err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
     }),

@@ -59,7 +59,7 @@ it('rejects a cursor that is corrupt, or for another log, tenant or labels', () 
         const [other, { vkey }] = [commandOf(server), server];
         await other('add --event event-9');
         expect((await other(`${line} --vkey ${vkey}`)).err).toContain('different log');
-        expect(await other(line)).toMatchObject({ events: '', exitCode: 1 });
+        expect(await other(line)).toMatchObject({ events: '', exitCode: 64 });
       },
       { origin: 'example.org/other' },
     );

@@ -6,6 +6,7 @@ import { commandAdder, print, type Command } from '../cli/command.ts';
 import { apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
 import { readSeconds, splitList, usage } from '../cli/flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
+import { isLoopbackUrl } from '../../src/base/address.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
@@ -23,8 +24,7 @@ import {
 } from './erase-label.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
-import { apiRequest } from '../client/admin-request.ts';
-import { connect } from '../client/connect.ts';
+import { connect, givenTrust } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
 import { saveBundle } from '../client/save-proof.ts';
@@ -93,6 +93,7 @@ const erase: Command<typeof options> = {
 
 interface Confirmation {
   readonly client?: Client;
+  readonly origin?: (client: Client) => Promise<string>;
   /** An additional condition for confirming the erasure. */
   readonly isApplied?: (ignored: readonly number[], client: Client) => Promise<boolean> | boolean;
 }
@@ -101,21 +102,20 @@ function submitErasure(
   flags: Flags,
   ranges: Ranges,
   context: ProcessContext,
-  { client: reader, isApplied = () => true }: Confirmation,
+  { client: reader, origin, isApplied = () => true }: Confirmation,
 ) {
   const { reason, wait } = flags;
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
   const body = { ranges, reason, tenant: tenantName(tenant), wait };
-  const connection = connectionFlagsOf(flags);
-  return submitChange(connection, context, {
+  return submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
     client: reader,
+    origin,
     tenant,
-    send: async (query) =>
+    send: async (submit) =>
       parseResponse(
         responseSchema,
-        await apiRequest(connection, context, {
-          ...postJson(`/erasures${query}`, body),
+        await submit({          ...postJson('/erasures', body),
           waitMs: wait * 1000,
         }),
       ),
@@ -128,6 +128,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
   const owner = tenantName(tenant) ?? 'the default tenant';
   const { json, text, exitCode } = await submitErasure(flags, ranges, context, {
+    origin: (client) => originOfVersions(flags, client),
     isApplied: (ignored, client) => areErased(client, tenant, ranges, ignored),
   });
   const { version, archived, ignored } = json;
@@ -149,6 +150,15 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   if (archived === false) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
   print(context, flags.json, json, [...lines, text].join('\n'));
+}
+
+/** Never the standby origin, because a recovery reuses the versions that it has lost. */
+async function originOfVersions(flags: Flags, client: Client): Promise<string> {
+  const connection = connectionFlagsOf(flags);
+  const trust = client.trust ?? givenTrust(connection);
+  if (trust) return trust.log.name;
+  if (connection.endpoint.every(isLoopbackUrl)) return (await client.info()).origin;
+  throw usage('--version requires --trust, which names the origin of the versions');
 }
 
 /** An erasure may name versions that it does not apply to, so its event alone proves too little. */

@@ -182,10 +182,9 @@ function send(
   flags: ConnectionFlags,
   context: ProcessContext,
   request: ApiRequest,
-  query = '',
 ): Promise<unknown> {
   context.hideArguments('qed key');
-  return apiRequest(flags, context, { ...request, path: request.path + query });
+  return apiRequest(flags, context, request);
 }
 
 async function setStatus(
@@ -198,7 +197,7 @@ async function setStatus(
   context.hideArguments('qed key');
   const { json, text, exitCode } = await submitChange(flags, context, {
     type: credentialEvent,
-    send: async (query) => parseResponse(changed, await send(flags, context, request, query)),
+    send: async (submit) => parseResponse(changed, await submit(request)),
     matches: (logged) => logged.action === action && logged.name === (flags.name ?? null),
   });
   print(context, flags.json, json, `${summary}; logged as event ${json.version}.\n${text}`);
@@ -215,8 +214,8 @@ async function issue(
   context.hideArguments('qed key');
   const { json, text, exitCode } = await submitChange(flags, context, {
     type: credentialEvent,
-    async send(query, client) {
-      const { key: secret, version } = parseResponse(issued, await send(flags, context, request, query));
+    async send(submit, client) {
+      const { key: secret, version } = parseResponse(issued, await submit(request));
       if (tenant === undefined) return { key: secret, secret, version };
       const tenantKey = await client.tenantKey(tenant).catch((error: unknown) => {
         context.err(

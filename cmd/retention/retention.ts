@@ -11,7 +11,6 @@ import { usage, parseDuration, UNIT_MS } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
-import { apiRequest } from '../client/admin-request.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
 import { parseResponse, withExitCodes } from '../cli/admin.ts';
 
@@ -63,13 +62,10 @@ const set: Command<typeof setOptions> = {
     const { response, json, text, exitCode } = await submitChange(connection, context, {
       type: retentionEvent,
       tenant: flags.tenant,
-      send: async (query) =>
+      send: async (submit) =>
         parseResponse(
           setResponse,
-          await apiRequest(
-            connection,
-            context,
-            postJson(`/retention${query}`, { ...change, tenant: flags.tenant }),
+          await submit(postJson('/retention', { ...change, tenant: flags.tenant }),
           ),
         ),
       confirmed: ['policy'],

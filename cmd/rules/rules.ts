@@ -16,7 +16,6 @@ import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
-import { apiRequest } from '../client/admin-request.ts';
 import { connect } from '../client/connect.ts';
 import { parseResponse, withExitCodes } from '../cli/admin.ts';
 import { showOptions, verdictLines } from '../retention/retention.ts';
@@ -68,8 +67,8 @@ const set: Command<typeof setOptions> = {
     const { response, json, text, exitCode } = await submitChange(flags, context, {
       type: rulesEvent,
       tenant: flags.tenant,
-      send: async (query) =>
-        parseResponse(setResponse, await apiRequest(flags, context, postJson(`/rules${query}`, body))),
+      send: async (submit) =>
+        parseResponse(setResponse, await submit(postJson('/rules', body))),
       matches: (logged) => isDeepStrictEqual(logged.rules, rules),
     });
     const { version, unaffectedTenants } = response;

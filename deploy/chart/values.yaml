@@ -2,9 +2,9 @@
 image: { repository: qed, tag: '', pullPolicy: IfNotPresent }
 imagePullSecrets: []
 
-# The name of the log, and its vkey: the line in log_key.pem.pub. Neither is secret.
+# The name of the log, and the text of its trust file or log_key.pem.pub. Neither is secret.
 origin: ''
-vkey: ''
+trust: ''
 
 # Lets the first node bootstrap the cluster. Set to true only for the first start of a new log.
 found: false

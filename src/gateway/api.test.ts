@@ -42,7 +42,7 @@ async function withGateway(
     const reach = proxy?.(direct) ?? direct;
     const opened = { log, isAway: false, spool, events: [] as string[] };
     const gateway = await createGateway({
-      to: ['http://log'],
+      to: ['http://127.0.0.1'],
       spool,
       transport: (...request) =>
         opened.isAway ? Promise.reject(new Error('the log is away')) : reach(...request),

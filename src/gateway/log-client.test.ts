@@ -1,7 +1,7 @@
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { sleep } from '../base/sleep.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
-import { parseVkey } from '../crypto/vkey.ts';
+import { parseTrust } from '../verify/trust.ts';
 import { createLogClient } from './log-client.ts';
 
 const vkey = 'example.com/foo+530d903a+AekyeRrm56hApGFkyQR4ZCbV54Id2LKaANYcrnKv3U2k';
@@ -29,8 +29,7 @@ function openLossyClient() {
     now: () => time,
     jitter: () => 0.5,
     sleep,
-    trust: { log: parseVkey(vkey) },
-    pin: () => Promise.resolve(),
+    trust: parseTrust(vkey),
     onRollback: () => undefined,
     signal: new AbortController().signal,
   });

@@ -1,5 +1,6 @@
 // The gateway's client for the nodes of one origin.
 import { z } from 'zod';
+import { originHeader } from '../protocol/origin-header.ts';
 import { parseAppendResponse } from '../protocol/proofs/receipt-verify.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 import { createCaller, type CallerOptions } from '../client/transport/request-retry.ts';

@@ -6,7 +6,6 @@ import { administrators, clientOf, withApi } from '../../testutils/fixtures/api-
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type Transport } from '../client/transport/transport.ts';
-import { createVerifier, formatVkey, parseVkey } from '../crypto/vkey.ts';
 import { createGateway } from './gateway.ts';
 
 it.each([
@@ -63,22 +62,8 @@ it('rejects a spool that lost its newest writes after a crash', () =>
     await (await createGateway({ ...options, spool: copy })).close();
   }));
 
-it('does not trust another log when it restarts without its configured vkey', () =>
-  withApi({}, (api) =>
-    withTempDir(async (spool) => {
-      const options = { to: ['http://log'], spool, transport: injectTransport(api.app) };
-      const { type, publicKey } = parseVkey(api.node.identity.signer.vkey);
-      const trust = formatVkey(createVerifier('example.org/other', type, publicKey));
-      await (await createGateway({ ...options, trust })).close();
-      const kinds: string[] = [];
-      const gateway = await createGateway({ ...options, onEvent: ({ kind }) => kinds.push(kind) });
-      try {
-        await gateway.add('payload');
-        const isDelivered = (): boolean => gateway.status().acknowledged > 0;
-        await until('delivery has ended', () => kinds.includes('delivery-failed') || isDelivered());
-        expect(isDelivered()).toBe(false);
-      } finally {
-        await gateway.close();
-      }
-    }),
-  ));
+it('does not start without trust, unless all nodes are on loopback', () =>
+  withTempDir(async (spool) => {
+    const started = createGateway({ to: ['http://127.0.0.1', 'http://log'], spool });
+    await expect(started).rejects.toThrow('without a trust file');
+  }));

@@ -57,7 +57,7 @@ it.each(['refused.ndjson', 'reserve', 'db/LOG', 'guard/000003.log'])(
       for (const database of ['db', 'guard']) mkdirSync(join(spool, database), { recursive: true });
       writeFileSync(target, 'kept');
       symlinkSync(target, join(spool, name));
-      const run = createGateway({ to: ['http://log'], spool }).then((gateway) => gateway.close());
+      const run = createGateway({ to: ['http://127.0.0.1'], spool }).then((gateway) => gateway.close());
       await expect(run).rejects.toThrow('symbolic link');
       expect(readFileSync(target, 'utf8')).toBe('kept');
     }),

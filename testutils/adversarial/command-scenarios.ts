@@ -27,7 +27,7 @@ import {
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
   const { network, directory, log, profile, policyPath, payloads, evidence } = context;
   const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
-  const trust = ['--vkey', log.vkey, ...(profile === 'fresh' ? ['--policy', policyPath] : [])];
+  const trust = ['--trust', profile === 'fresh' ? policyPath : log.vkey];
   const { out, err, exitCode } = await runCommand(add, [...args, ...trust, '--json'], {
     network,
     now: network.now,

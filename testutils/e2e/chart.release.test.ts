@@ -30,7 +30,7 @@ const everything = [
 ];
 
 itWith('helm', HELM)('the chart passes lint, includes alert rules, and enforces required values', () => {
-  const flags = ['--set', 'origin=example.org/audit,vkey=v,monitoring.operator=true'];
+  const flags = ['--set', 'origin=example.org/audit,trust=v,monitoring.operator=true'];
   const output = execFileSync(findProgram('helm')!, [
     'lint',
     '--strict',
@@ -42,7 +42,7 @@ itWith('helm', HELM)('the chart passes lint, includes alert rules, and enforces 
     (one) => z.object({ kind: z.literal('PrometheusRule') }).safeParse(one).success,
   );
   expect(rules).toMatchObject({ spec: parse(read('chart/monitoring/rules.yaml')) as object });
-  expect(() => renderChart('vkey=')).toThrow(/vkey: give the line/);
+  expect(() => renderChart('trust=')).toThrow(/trust: give the trust file/);
 });
 
 itWith('helm', HELM)(

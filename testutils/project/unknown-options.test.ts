@@ -43,7 +43,6 @@ it.each<[string, () => unknown]>([
   ['suggestTenants', () => client.suggestTenants('a', extra)],
   ['openLog', () => openLog({ path, ...extra })],
   ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
-  ['the trust of createGateway', () => createGateway({ to: endpoints, spool: path, trust: wrong })],
   ['verifyMembership', () => qed.verifyMembership({}, { eventDigest, ...extra }, trust)],
   ['verifyMemberships', () => qed.verifyMemberships({}, { eventDigests: [eventDigest], ...extra }, trust)],
   ['verifyList', () => qed.verifyList({}, { from: 0, ...extra }, trust)],

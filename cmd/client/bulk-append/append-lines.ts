@@ -13,7 +13,8 @@ import { REQUEST_LABELS_MAX } from '../../../src/protocol/limits.ts';
 import { QedError, usage } from '../../../src/base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { findChunk, readSize } from './find-chunk.ts';
-import { liveVkey } from '../heads-file.ts';
+import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { liveKey } from '../heads-file.ts';
 import { chunkKey, keyFingerprint, MARKS_MAX, writeProgress, type Progress } from './progress-file.ts';
 
 /** Fits the body limit with one more event of maximum size, even if escaping doubles both. */
@@ -118,7 +119,7 @@ export async function appendLines(
       ...progress,
       ...mark,
       marks: [...progress.marks, mark].slice(-MARKS_MAX),
-      vkey: client.trust ? liveVkey(client.trust, signedSnapshot) : progress.vkey,
+      vkey: client.trust ? formatVkey(liveKey(client.trust, signedSnapshot)) : progress.vkey,
       pending: null,
       incomplete: progress.incomplete ?? open?.message ?? null,
       head: {

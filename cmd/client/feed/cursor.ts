@@ -10,7 +10,8 @@ import { type RangeBound } from '../../../src/client/list.ts';
 import { type Clauses } from '../../../src/verify/queries/label-run.ts';
 import { type HeadStore } from '../../../src/client/verified-head.ts';
 import { type TrustRoot } from '../../../src/verify/trust.ts';
-import { cutOf, liveVkey } from '../heads-file.ts';
+import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { cutOf, liveKey } from '../heads-file.ts';
 
 const FORMAT = 'qed-cursor/v1';
 
@@ -69,7 +70,7 @@ export function openCursor(path: string): Cursor {
         if (canonical(saved.labels) !== canonical(labels)) throw mismatch('different labels', saved.labels);
       }
       const writeAt = async (next: RangeBound): Promise<void> => {
-        const vkey = liveVkey(trust, head);
+        const vkey = formatVkey(liveKey(trust, head));
         const text = JSON.stringify({ format: FORMAT, vkey, tenant, labels, next, head });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
           throw new QedError('store-failed', `cannot write the cursor ${path}: ${reasonOf(cause)}`, {

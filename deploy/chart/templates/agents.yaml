@@ -1,8 +1,10 @@
-{{- /* The store, and the agents that watch the log. They get its vkey, never its key. */}}
+{{- /* The store, and the agents that watch the log. They get its trust file, never its key. */}}
 {{- $gossip := include "qed.nodes" (dict "root" . "port" 8400) }}
 {{- $nodes := include "qed.nodes" (dict "root" . "port" 8800 "prefix" "http://") }}
 {{- $store := printf "http://%s-store:8888" .Release.Name }}
-{{- $vkey := required "vkey: give the line in log_key.pem.pub" .Values.vkey }}
+{{- $trust := required "trust: give the trust file or log_key.pem.pub" .Values.trust }}
+{{- /* Agents read the file only at startup. A new name restarts them. */}}
+{{- $trustMap := printf "%s-trust-%s" .Release.Name (sha256sum $trust | trunc 8) }}
 {{- $roles := dict
   "publisher" (dict "port" 8300 "args" (list (print "--qedUrls=" $nodes) (print "--endpoints=" $store)))
   "auditor" (dict "port" 8100 "args" (list (print "--qedUrls=" $nodes) (print "--pubUrls=" $store)))
@@ -35,7 +37,7 @@ spec:
             - --state=/data
             - --bind=:{{ $agent.port }}
             - --metrics-addr=:{{ $metrics }}
-            - --vkey={{ $vkey }}
+            - --trust=/trust/trust.txt
             - --join={{ $gossip }}
             {{- toYaml $agent.args | nindent 12 }}
             - --alertsUrls={{ $store }}
@@ -51,7 +53,8 @@ spec:
           # Findings do not affect readiness; agents report them in alerts and metrics.
           {{- include "qed.probes" . | nindent 10 }}
           resources: {{- toYaml (index $.Values.agents $role).resources | nindent 12 }}
-          volumeMounts: [{ name: data, mountPath: /data }]
+          volumeMounts: [{ name: data, mountPath: /data }, { name: trust, mountPath: /trust, readOnly: true }]
+      volumes: [{ name: trust, configMap: { name: {{ $trustMap }} } }]
   {{- $storage := $.Values.agents.storage }}
   {{- if eq $role "auditor" }}
   {{- $storage = merge (dict) $.Values.agents.auditor.storage $.Values.nodes.storage }}
@@ -90,7 +93,7 @@ spec:
           args:
             - store
             - --path=/data
-            - --vkey={{ $vkey }}
+            - --trust=/trust/trust.txt
             - --http-addr=:8888
             - --metrics-addr=:18888
           env:
@@ -102,7 +105,8 @@ spec:
             - { name: metrics, containerPort: 18888 }
           {{- include "qed.probes" . | nindent 10 }}
           resources: {{- toYaml .Values.store.resources | nindent 12 }}
-          volumeMounts: [{ name: data, mountPath: /data }]
+          volumeMounts: [{ name: data, mountPath: /data }, { name: trust, mountPath: /trust, readOnly: true }]
+      volumes: [{ name: trust, configMap: { name: {{ $trustMap }} } }]
   volumeClaimTemplates: {{- include "qed.claim" .Values.store.storage | nindent 4 }}
 ---
 apiVersion: v1
@@ -115,3 +119,10 @@ spec:
   ports:
     - { name: http, port: 8888 }
     - { name: metrics, port: 18888 }
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $trustMap }}
+data:
+  trust.txt: {{ printf "%s\n" (trim $trust) | quote }}

@@ -83,7 +83,7 @@ const statefulSet = z.looseObject({
 /** Renders the chart's manifests with these values. */
 export function renderChart(...settings: readonly string[]): string {
   const helm = findProgram('helm') ?? 'helm';
-  const given = ['origin=example.org/audit', 'vkey=example.org/audit+vkey', ...settings];
+  const given = ['origin=example.org/audit', 'trust=example.org/audit+vkey', ...settings];
   const flags = given.flatMap((setting) => ['--set', setting]);
   return execFileSync(helm, ['template', 'qed', join(DEPLOY, 'chart'), ...flags], {
     encoding: 'utf8',
@@ -161,7 +161,7 @@ export async function runWorkloads(
         .replace(/^\/data$/, join(directory, name))
         .replace(/^\/archive$/, join(directory, 'archive'))
         .replace(/^\/keys(?=\/)/, directory)
-        .replace(/^(?:\/log.vkey|example.org\/audit\+vkey)$/, vkey)
+        .replace(/^\/trust\/trust.txt$/, vkey)
         .replace(ADDRESS, (_, host: string, port: string) => {
           return `127.0.0.1:${ports.get(addressOf(host, name, port))}`;
         });
