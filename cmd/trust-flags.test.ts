@@ -94,7 +94,10 @@ it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
     if (setup !== undefined) expect(await qed(log, setup)).toMatchObject({ exitCode: 0 });
     writeFileSync(join(directory, 'records'), '{"a":1}\n');
     writeFileSync(join(directory, 'policy'), `log ${vkey}\nwitness w ${witness(3).vkey}\nquorum w\n`);
-    writeFileSync(join(directory, 'heads'), JSON.stringify({ format: 'qed-heads/v1', heads: { [OTHER_VKEY]: {} } }));
+    writeFileSync(
+      join(directory, 'heads'),
+      JSON.stringify({ format: 'qed-heads/v1', heads: { [OTHER_VKEY]: {} } }),
+    );
 
     let count = 0;
     const line = (): string => `${name} ${ARGUMENTS[name]!.replace('$NAME', `key${count++}`)}`.trim();

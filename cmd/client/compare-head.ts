@@ -8,10 +8,10 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { parseNote } from '../../src/crypto/note.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
 import { parseSignedSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { rejectOtherKeys, type Pins } from './pinned-keys.ts';
+import { type HeadStore } from '../../src/client/verified-head.ts';
 
 interface Tree {
   readonly size: number;
@@ -53,11 +53,9 @@ export async function compareWithHead(
   content: FileContent,
   signed: ReadonlySet<string>,
   log: Verifier,
-  pins: Pins,
+  heads: HeadStore,
 ): Promise<readonly string[]> {
-  const vkey = formatVkey(log);
-  rejectOtherKeys(vkey, pins.otherKeys(vkey));
-  const saved = await pins.headStore(vkey).load();
+  const saved = await heads.load();
   if (saved === undefined) return [];
   const head = treeOf(parseSignedSnapshot(saved));
   const trees = treesOf(file, content);
@@ -66,7 +64,7 @@ export async function compareWithHead(
     throw new QedError(
       'consistency-mismatch',
       `the file's checkpoint of size ${head.size} contradicts the stored head`,
-      { hint: `Keep the file and ${pins.path} as evidence of the fork.` },
+      { hint: `Keep the file and the stored head as evidence of the fork.` },
     );
   return trees.some(({ size }) => size === head.size) ? [] : ['consistency with the stored head'];
 }

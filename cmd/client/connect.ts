@@ -193,7 +193,8 @@ export async function connect(
   const { options: shared, close } = readConnection(flags, context);
   const options = { ...shared, ...extra };
   try {
-    if (!flags.verify) return { client: createClient({ ...options, trust: 'none' }), trust: undefined, close };
+    if (!flags.verify)
+      return { client: createClient({ ...options, trust: 'none' }), trust: undefined, close };
     const trust = given ?? (await loopbackTrust(options, context));
     const heads = given && headsOf(given, flags, context);
     const store = cursor?.headStore(heads) ?? heads;

@@ -87,7 +87,6 @@ it('writes through a symbolic link', () =>
     const [path, link] = [join(directory, 'heads.json'), join(directory, 'link')];
     forgetHeads(path, TRUST);
     symlinkSync(path, link);
-    await openHeads(link, TRUST)
-      .save({ checkpoint: 'shared' } as SignedSnapshotJson);
+    await openHeads(link, TRUST).save({ checkpoint: 'shared' } as SignedSnapshotJson);
     expect(await openHeads(path, TRUST).load()).toEqual({ checkpoint: 'shared' });
   }));

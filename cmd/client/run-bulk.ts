@@ -78,7 +78,9 @@ export async function runBulk(
   try {
     const tenant = tenantName(client.tenant) ?? null;
     const vkey = trust ? formatVkey(trust.log) : null;
-    const progress = before ? resumeUnder(trust, before, context) : newProgress(context.random(16), { vkey, tenant, sendEvents });
+    const progress = before
+      ? resumeUnder(trust, before, context)
+      : newProgress(context.random(16), { vkey, tenant, sendEvents });
     if (progress.tenant !== tenant)
       throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
     const done = await appendLines({ reader, progressPath: source.progressPath }, progress, {
@@ -167,7 +169,9 @@ function resumeUnder(trust: TrustRoot | undefined, before: Progress, context: Pr
   const cut = cutOf(trust, before.vkey, 'the interrupted run');
   const progress = cut ? rewindProgress(before, cut, formatVkey(trust.log)) : before;
   if (progress.events < before.events)
-    context.err(`qed: a recovery lost events ${progress.events + 1} to ${before.events} of the input; the run resumes before them`);
+    context.err(
+      `qed: a recovery lost events ${progress.events + 1} to ${before.events} of the input; the run resumes before them`,
+    );
   return progress;
 }
 

@@ -64,7 +64,8 @@ it('compares a file with the stored head', () =>
   withMemoryServer((log) =>
     withMemoryServer(async (fork) => {
       const heads = ['--heads', join(log.directory, 'heads.json')];
-      const verify = (file: readonly string[]) => runClient(['verify', ...file, '--vkey', log.vkey, ...heads]);
+      const verify = (file: readonly string[]) =>
+        runClient(['verify', ...file, '--vkey', log.vkey, ...heads]);
       const [real, forged] = [await saveFiles(log, 'real'), await saveFiles(fork, 'forged')];
       await run(log, 'get', ...heads);
       for (const file of real) expect((await verify(file)).exitCode).toBe(0);

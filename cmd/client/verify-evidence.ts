@@ -15,7 +15,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes } from '../cli/flags.ts';
-import { readTrust, trustOptions } from './connect.ts';
+import { offlineTrust, trustOptions } from './connect.ts';
 import { verdictJson } from './print.ts';
 
 const options = {
@@ -36,7 +36,7 @@ export const verifyEvidence: Command<typeof options> = {
   // eslint-disable-next-line @typescript-eslint/require-await -- all commands are asynchronous
   async run(flags, context) {
     const document = parse(readBytes(flags.evidence, '<evidence>'));
-    const { trust } = readTrust(flags, context, declaredVkey(document));
+    const { trust } = offlineTrust(flags, context, declaredVkey(document));
     const found = checkEvidence(document, trust, { hash: nativeHash, verify: nativeVerify });
     const verdict = evidenceVerdict(trust.log, found);
     context.exit(VERDICT_EXIT_CODES[verdict.status]);

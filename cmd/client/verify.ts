@@ -11,7 +11,7 @@ import { decodeJson, decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts'
 import { QedError } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readBytes, usage } from '../cli/flags.ts';
-import { readTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
+import { offlineTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
 import { compareWithHead, recordCheckpoints } from './compare-head.ts';
 import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
@@ -78,7 +78,7 @@ export const verify: Command<typeof options> = {
       tenant: readCredential(flags['api-key'], scope.tenant).tenant,
     };
     const file = readProofFile(flags.proof);
-    const { trust, pins } = readTrust(
+    const { trust, heads } = offlineTrust(
       flags,
       context,
       file.kind === 'proof' ? declaredVkey(file.json) : undefined,
@@ -91,7 +91,7 @@ export const verify: Command<typeof options> = {
     } = await verifyFile(file, { ...request, allowIncomplete: true }, trust, primitives);
     const notChecked = [
       ...own.notChecked,
-      ...(await compareWithHead(file, content, signed, trust.log, pins)),
+      ...(await compareWithHead(file, content, signed, trust.log, heads)),
     ];
     // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
     const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;

@@ -113,12 +113,7 @@ function submitErasure(
     origin,
     tenant,
     send: async (submit) =>
-      parseResponse(
-        responseSchema,
-        await submit({          ...postJson('/erasures', body),
-          waitMs: wait * 1000,
-        }),
-      ),
+      parseResponse(responseSchema, await submit({ ...postJson('/erasures', body), waitMs: wait * 1000 })),
     matches: (logged, { ignored }, client) =>
       logged.reason === reason && isDeepStrictEqual(logged.ranges, ranges) && isApplied(ignored, client),
   });

@@ -156,7 +156,8 @@ const change = (name: string, action: string): ApiRequest =>
   postJson(`/keys/${encodeURIComponent(name)}/${action}`, {});
 
 async function fetchKeys(flags: ConnectionFlags, context: ProcessContext) {
-  return parseResponse(listed, await send(flags, context, { ...get('/keys'), linearizable: true })).keys;
+  return parseResponse(listed, await apiRequest(flags, context, { ...get('/keys'), linearizable: true }))
+    .keys;
 }
 
 /** The list of keys is unsigned, and a false tenant in it would disclose that tenant's key. */
@@ -176,15 +177,6 @@ async function findCreation(
     await close();
   }
   throw new QedError('not-found', `there is no logged key ${flags.name}`);
-}
-
-function send(
-  flags: ConnectionFlags,
-  context: ProcessContext,
-  request: ApiRequest,
-): Promise<unknown> {
-  context.hideArguments('qed key');
-  return apiRequest(flags, context, request);
 }
 
 async function setStatus(

@@ -63,11 +63,7 @@ const set: Command<typeof setOptions> = {
       type: retentionEvent,
       tenant: flags.tenant,
       send: async (submit) =>
-        parseResponse(
-          setResponse,
-          await submit(postJson('/retention', { ...change, tenant: flags.tenant }),
-          ),
-        ),
+        parseResponse(setResponse, await submit(postJson('/retention', { ...change, tenant: flags.tenant }))),
       confirmed: ['policy'],
       async matches(logged, { policy, version }, client) {
         // Omitted settings are compared too, because a proxy could add them to the request.

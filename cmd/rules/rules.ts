@@ -67,8 +67,7 @@ const set: Command<typeof setOptions> = {
     const { response, json, text, exitCode } = await submitChange(flags, context, {
       type: rulesEvent,
       tenant: flags.tenant,
-      send: async (submit) =>
-        parseResponse(setResponse, await submit(postJson('/rules', body))),
+      send: async (submit) => parseResponse(setResponse, await submit(postJson('/rules', body))),
       matches: (logged) => isDeepStrictEqual(logged.rules, rules),
     });
     const { version, unaffectedTenants } = response;

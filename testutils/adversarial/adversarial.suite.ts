@@ -21,8 +21,9 @@ export function adversarialSuite(depth: Depth): void {
   beforeAll(async () => {
     // Hundreds of copies are written with fsync, which is free in memory.
     const directory = await mkdtemp(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'qed-test-'));
-    environment = { depth, logs: await openLogs(), directory, policyPath: join(directory, 'policy') };
-    await writeFile(environment.policyPath, POLICY);
+    environment = { depth, logs: await openLogs(), directory };
+    for (const [name, { vkey }] of Object.entries(environment.logs.byName))
+      await writeFile(join(directory, `${name}.trust`), `log ${vkey}\n${POLICY}`);
   });
 
   afterAll(async () => {

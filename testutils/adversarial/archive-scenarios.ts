@@ -80,11 +80,9 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
     async run(c) {
       mkdirSync(join(c.directory, 'qed'), { recursive: true });
       const evidence = join(c.directory, 'qed', 'evidence.json');
-      const out = await qed(c, [
+      const out = await qed({ ...c, profile: 'fresh' }, [
         'audit',
         urlOf(c),
-        '--policy',
-        c.policyPath,
         '--wait=0',
         '--evidence',
         evidence,

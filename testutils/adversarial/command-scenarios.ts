@@ -25,9 +25,9 @@ import {
 
 /** Returns standard output. Throws a QedError unless the exit code is 0. */
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
-  const { network, directory, log, profile, policyPath, payloads, evidence } = context;
+  const { network, directory, log, profile, trustPath, payloads, evidence } = context;
   const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
-  const trust = ['--trust', profile === 'fresh' ? policyPath : log.vkey];
+  const trust = ['--trust', profile === 'fresh' ? trustPath : log.vkey];
   const { out, err, exitCode } = await runCommand(add, [...args, ...trust, '--json'], {
     network,
     now: network.now,

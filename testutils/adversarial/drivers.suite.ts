@@ -18,7 +18,7 @@ export function driversSuite(depth: Depth): void {
 
   beforeAll(async () => {
     // Drivers use no files.
-    environment = { depth, logs: await openLogs(), directory: '/dev/null', policyPath: '/dev/null' };
+    environment = { depth, logs: await openLogs(), directory: '/dev/null' };
   });
 
   afterAll(() => environment.logs.close());

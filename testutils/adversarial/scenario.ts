@@ -22,7 +22,8 @@ export interface Context {
   readonly network: Network;
   /** A path that is unique to this run and does not exist yet. */
   readonly directory: string;
-  readonly policyPath: string;
+  /** A trust file that requires the witness. */
+  readonly trustPath: string;
   /** Payloads to append, unique to this run. */
   readonly payloads: readonly string[];
   /** Collects the evidence that the operation produced. */

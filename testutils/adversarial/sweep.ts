@@ -16,7 +16,6 @@ export interface Environment {
   readonly depth: Depth;
   readonly logs: Logs;
   readonly directory: string;
-  readonly policyPath: string;
 }
 
 export interface Violation {
@@ -30,7 +29,7 @@ export const isRejection = (error: unknown): error is QedError =>
 let runCount = 0;
 
 export function createRun(
-  { logs, directory, policyPath }: Environment,
+  { logs, directory }: Environment,
   scenario: Pick<Scenario, 'log'>,
   profile: Profile,
   attack: Attack = new Map(),
@@ -42,7 +41,7 @@ export function createRun(
     profile,
     network,
     directory: join(directory, String(id)),
-    policyPath,
+    trustPath: join(directory, `${scenario.log ?? 'open'}.trust`),
     payloads: [1, 2, 3].map((i) => `payment ${id}.${i}`),
     evidence: [],
     streamed: [],

@@ -317,7 +317,7 @@ function inBrowser(browserPath: string): void {
       await page.route('**/checkpoint', (route: Route) => route.fulfill({ body }));
       await changeInfo(page, { nodeVkey: witness.vkey });
       expect(await show()).toMatch(/not verified/);
-      await enterTrust(page, url, `witness w ${witness.vkey}\nquorum none`);
+      await enterTrust(page, url, `log ${vkey}\nwitness w ${witness.vkey}\nquorum none`);
       expect(await show()).toMatch(/^Cosigned by .* ago$/);
       await withTestServer(async (fork) => {
         const other = createClient({ endpoints: [fork.url], trust: vkey, apiKey: API_KEY, discover: false });

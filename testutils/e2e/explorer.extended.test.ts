@@ -422,9 +422,9 @@ describeInBrowser((browserPath) => {
     const policy = `witness absent ${createCosigner('absent', keyOfSeed(8)).vkey}\nquorum absent\n`;
     const other = createLogSigner(log.vkey.split('+')[0]!, keyOfSeed(9)).vkey;
     for (const [entered, status] of [
-      [{ vkey: log.vkey }, 'verified'],
-      [{ vkey: other }, 'failed'],
-      [{ vkey: log.vkey, policy }, 'incomplete'],
+      [{ text: log.vkey }, 'verified'],
+      [{ text: other }, 'failed'],
+      [{ text: `log ${log.vkey}\n${policy}` }, 'incomplete'],
     ] as const) {
       await page.goto(`${log.url}/healthcheck`);
       const pinned = JSON.stringify(JSON.stringify({ ...entered, by: 'person', since: 0 }));

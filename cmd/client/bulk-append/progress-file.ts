@@ -74,7 +74,10 @@ export function newProgress(
 /** The progress that is left after a recovery at `cut`, which never splits a chunk. */
 export function rewindProgress(before: Progress, cut: TreeHead, vkey: string): Progress {
   const { run, tenant, sendEvents, versionFirst, versionLast } = before;
-  const head = before.head && before.head.events > cut.size ? { events: cut.size, digest: encodeHex(cut.root) } : before.head;
+  const head =
+    before.head && before.head.events > cut.size
+      ? { events: cut.size, digest: encodeHex(cut.root) }
+      : before.head;
   const sizeBefore = before.sizeBefore && Math.min(before.sizeBefore, cut.size);
   // The pending chunk may have survived without its idempotency key.
   const progress = { ...before, vkey, head, sizeBefore, sentBy: '' };

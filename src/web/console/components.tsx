@@ -147,3 +147,14 @@ export function Contradiction({ evidence }: { readonly evidence: Evidence }) {
     </Note>
   );
 }
+
+export function LostHistory({ head }: { readonly head: unknown }) {
+  return (
+    <Note tone="bad" title="A recovery has lost events that this browser had verified">
+      <p>This is reported only once. Save the signed snapshot as evidence, then reload the page.</p>
+      <button type="button" onClick={() => saveAs('lost-head.json', `${JSON.stringify(head, null, 2)}\n`)}>
+        Save the snapshot
+      </button>
+    </Note>
+  );
+}

@@ -29,6 +29,8 @@ export interface ConnectOptions {
   readonly now: () => number;
   /** Called when the log has contradicted itself. */
   readonly onEvidence: (evidence: Evidence) => void;
+  /** Called with the stored head if a recovery has lost it. */
+  readonly onLost: (head: unknown) => void;
 }
 
 export async function connect({
@@ -37,6 +39,7 @@ export async function connect({
   storage,
   now,
   onEvidence,
+  onLost,
 }: ConnectOptions): Promise<LogConnection> {
   // The Content Security Policy allows requests to this node only.
   const shared = { endpoints: [base], discover: false };
@@ -50,7 +53,7 @@ export async function connect({
     ...(apiKey === '' ? {} : { apiKey }),
     trust,
     allowIncomplete: true,
-    headStore: createHeadStore(storage, trust),
+    headStore: createHeadStore(storage, trust, onLost),
     sendEvents: storesPayloads,
     onEvidence,
   });

@@ -10,7 +10,7 @@ import { EventsPage } from './events-page.tsx';
 import { LookUp } from './lookup.tsx';
 import { SignIn } from './sign-in.tsx';
 import { NodesPage } from './nodes-page.tsx';
-import { Contradiction, Note, ErrorNotice } from './components.tsx';
+import { Contradiction, LostHistory, Note, ErrorNotice } from './components.tsx';
 import { formatOnDate } from './format.ts';
 import { pinKey, type PinnedKey } from './trust.ts';
 import { TrustPage } from './trust-page.tsx';
@@ -36,12 +36,13 @@ function Console() {
   const [log, setLog] = useState<LogConnection>();
   const [error, setError] = useState<QedError>();
   const [evidence, setEvidence] = useState<Evidence>();
+  const [lost, setLost] = useState<unknown>();
 
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isCurrent = true;
     const options = { base: BASE, apiKey, storage: localStorage, now: Date.now, onEvidence: setEvidence };
-    connect(options).then(
+    connect({ ...options, onLost: setLost }).then(
       (connected) => {
         if (!isCurrent) return;
         setLog(connected);
@@ -116,6 +117,7 @@ function Console() {
       <main id="content" class={isExplorer ? 'full' : undefined}>
         {error && <ErrorNotice error={error} />}
         {evidence && <Contradiction evidence={evidence} />}
+        {lost !== undefined && <LostHistory head={lost} />}
         {log && <KeyMismatchWarning log={log} onAccept={updatePinnedKey} />}
         {!log && !error && <p class="quiet">Connecting…</p>}
         {log && isExplorer && (
@@ -155,8 +157,8 @@ function KeyMismatchWarning({
     return (
       <Note tone="warn" title="The log key has changed">
         <p>
-          The node reports a different key from the one you entered. If the log was recovered, get its new trust file from the operator and enter it
-          under <a href="#/trust">Trust</a>.
+          The node reports a different key from the one you entered. If the log was recovered, get its new
+          trust file from the operator and enter it under <a href="#/trust">Trust</a>.
         </p>
       </Note>
     );
@@ -165,7 +167,8 @@ function KeyMismatchWarning({
     <Note tone="warn" title="The log key has changed">
       <p>
         The node reports a different key from the one pinned {formatOnDate(pinnedKey.since, Date.now())}. If
-        you created a new log, accept its key. Otherwise get the trust file from the operator and enter it under <a href="#/trust">Trust</a>.
+        you created a new log, accept its key. Otherwise get the trust file from the operator and enter it
+        under <a href="#/trust">Trust</a>.
       </p>
       <button type="button" onClick={() => onAccept({ text: info.vkey, by: 'node', since: Date.now() })}>
         Accept the new key

@@ -66,7 +66,9 @@ it('parses a key or a trust file', () => {
 it('does not overwrite the snapshot of another tab', async () => {
   const storage = openMemory();
   await createHeadStore(storage, parseTrust(known)).save(log.signedSnapshot(0));
-  await expect(createHeadStore(storage, parseTrust(known)).save(log.signedSnapshot(0))).rejects.toThrow('another client');
+  await expect(createHeadStore(storage, parseTrust(known)).save(log.signedSnapshot(0))).rejects.toThrow(
+    'another client',
+  );
 });
 
 it('stores the latest snapshot for the keys of one log only', async () => {

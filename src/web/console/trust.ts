@@ -51,10 +51,14 @@ export function pinKey(storage: BrowserStorage, pinnedKey: PinnedKey): void {
   try {
     storage.setItem(CHOICE, JSON.stringify(pinnedKey));
   } catch (cause) {
-    throw new QedError('store-failed', 'this browser cannot store the key or trust file, so it is not in use', {
-      cause,
-      hint: 'Free or enable the storage of this site.',
-    });
+    throw new QedError(
+      'store-failed',
+      'this browser cannot store the key or trust file, so it is not in use',
+      {
+        cause,
+        hint: 'Free or enable the storage of this site.',
+      },
+    );
   }
 }
 
@@ -86,7 +90,12 @@ export function parseTrustInput(input: string): string {
  * Persists the latest verified snapshot to detect rollbacks between visits, and forks between tabs.
  * Ignores a snapshot of another log: one whose trust file had no key in common with this one.
  */
-export function createHeadStore(storage: BrowserStorage, trust: TrustRoot, name = HEAD): HeadStore {
+export function createHeadStore(
+  storage: BrowserStorage,
+  trust: TrustRoot,
+  onLost?: (head: unknown) => void,
+  name = HEAD,
+): HeadStore {
   const vkeys = keysOf(trust).map(formatVkey);
   function read(): unknown {
     try {
@@ -98,6 +107,10 @@ export function createHeadStore(storage: BrowserStorage, trust: TrustRoot, name 
   }
   return {
     load: () => Promise.resolve(read()),
+    setAside(head) {
+      onLost?.(head);
+      return Promise.resolve();
+    },
     // eslint-disable-next-line @typescript-eslint/require-await -- stores are asynchronous
     async save(head, previous) {
       checkUnchanged(read(), previous);

@@ -11,7 +11,7 @@ import { parseTrust } from '../../verify/trust.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
-import { Contradiction } from './components.tsx';
+import { Contradiction, LostHistory } from './components.tsx';
 import { parseRoute, useHead } from './hooks.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { createHeadStore, enteredKey, type BrowserStorage } from './trust.ts';
@@ -83,6 +83,7 @@ function createRenewal(base: string, first: string) {
 
 export function Viewer({ base, link }: { readonly base: string; readonly link: ViewerLink }) {
   const [evidence, setEvidence] = useState<Evidence>();
+  const [lost, setLost] = useState<unknown>();
   const [attempt, setAttempt] = useState(0);
   const [tokens, setTokens] = useState(0);
   const renewal = useMemo(() => createRenewal(base, link.token), []);
@@ -98,7 +99,12 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
         trust,
         allowIncomplete: true,
         // The key of a link must not replace the console's head.
-        headStore: createHeadStore(storage, trust, entered ? undefined : `qed.viewer-head ${link.vkey}`),
+        headStore: createHeadStore(
+          storage,
+          trust,
+          setLost,
+          entered ? undefined : `qed.viewer-head ${link.vkey}`,
+        ),
         onEvidence: setEvidence,
       });
     } catch {
@@ -122,6 +128,7 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
       </header>
       <main id="content" class="full">
         {evidence && <Contradiction evidence={evidence} />}
+        {lost !== undefined && <LostHistory head={lost} />}
         {client ? (
           <Trail
             key={attempt}
