@@ -4,14 +4,16 @@ import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { itUnless, type Test } from '../../fixtures/prerequisites.ts';
 
-const directories = [
-  ...(process.env['PATH'] ?? '').split(delimiter),
+const goDirectories = [
   process.env['GOBIN'] ?? '',
   join(process.env['GOPATH'] ?? join(homedir(), 'go'), 'bin'),
 ];
 
 /** The path of a program, or undefined where it is not installed. */
-export function findProgram(name: string): string | undefined {
+export function findProgram(name: string, where: 'anywhere' | 'go' = 'anywhere'): string | undefined {
+  // Tessera's fsck has the name of a system program.
+  const directories =
+    where === 'go' ? goDirectories : [...(process.env['PATH'] ?? '').split(delimiter), ...goDirectories];
   return directories.map((directory) => join(directory, name)).find((path) => existsSync(path));
 }
 
