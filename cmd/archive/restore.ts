@@ -1,12 +1,11 @@
 // qed archive restore: rebuilds the data directory of a node from an archive.
 import { resolve } from 'node:path';
-import type { RestoredMode } from '../../src/recovery/restore.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
-import { QedError } from '../../src/base/errors.ts';
 import { payloadOptions, locationOptions, readScope, openFiles } from './locations.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
 import { type Command } from '../cli/command.ts';
-import { readVkey, usage } from '../cli/flags.ts';
+import { usage } from '../cli/flags.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { TABLES } from '../../src/features/tables.ts';
@@ -17,45 +16,29 @@ const options = {
     describe: 'The archive: a directory, s3://bucket/prefix, or the URL of a node or mirror',
   },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'New data directory' },
-  vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
-  'accept-data-loss': {
-    type: 'boolean',
-    default: false,
-    describe: 'Allow appends. If the archive lacks acknowledged events, this forks the log',
-  },
+  trust: { ...trustOption, demandOption: true },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...payloadOptions,
   ...locationOptions,
 } as const;
 
-const ADVICE: Readonly<Record<RestoredMode, string>> = {
-  writable:
-    'Warning: appends are allowed. If the archive lacks acknowledged events, the next append forks the log.\n' +
-    'Start one node on this directory with qed start. The others join with empty directories.',
-  'read-only':
-    'The directory is read-only: the archive may lack acknowledged events, so an append could fork the log.\n' +
-    'To continue the log, repeat with --accept-data-loss. See docs/guides/recovery.md.',
-  superseded:
-    'The directory is read-only: the log has continued beyond this state. See docs/guides/recovery.md.',
-};
-
 export const restoreCommand: Command<typeof options> = {
   command: 'restore',
-  describe: "Restore a node's data directory from an archive",
+  describe: 'Restore a read-only data directory from an archive',
   options,
   positional: (command) =>
     command.epilogue(
       'Verifies every entry and rebuilds both trees. To resume an interrupted restore, repeat the command.\n\n' +
-        'An archive can lag behind its log, so the directory is read-only unless --accept-data-loss is given. See docs/guides/recovery.md.\n\n' +
+        'An archive can lag behind its log, so the directory is read-only. To continue the log, use qed recover.\n\n' +
         'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
     ),
   examples: [
-    ['$0 archive restore --from s3://backups/audit --vkey log.pub -p ./qed-data', 'after losing all disks'],
+    ['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup'],
   ],
   async run(flags, context) {
     context.hideArguments('qed archive restore');
     if (flags.from === undefined) throw usage('--from is missing: a directory, s3://bucket/prefix or a URL');
-    const log = readVkey(flags.vkey);
+    const { log } = readTrust(flags.trust);
     const { restore } = await import('../../src/recovery/restore.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
     const files = await openFiles(flags.from, '--from', flags, context.network);
@@ -64,7 +47,6 @@ export const restoreCommand: Command<typeof options> = {
       const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
         bar.update(events, of);
       const { path } = flags;
-      const acceptsDataLoss = flags['accept-data-loss'];
       const restored = await restore({
         tables: TABLES,
         files,
@@ -73,26 +55,20 @@ export const restoreCommand: Command<typeof options> = {
         path,
         log,
         hash,
-        acceptsDataLoss,
         onProgress,
       });
       bar.stop();
-      const { size, note, before, payloads, signed, mode, appended } = restored;
-      if (acceptsDataLoss && mode === 'superseded')
-        throw new QedError('head-rollback', `cannot allow appends to ${path}: they would fork the log`, {
-          hint: ADVICE.superseded,
-        });
+      const { size, note, before, payloads, signed } = restored;
       const missing = signed - size;
       const lines =
         missing > 0
           ? [
-              `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}. Do not append to this copy.`,
+              `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}.`,
               'Look for a node, disk or archive that has them. See docs/guides/recovery.md.',
             ]
-          : [ADVICE[mode]];
+          : ['The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.'];
       const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
       const checks: CheckResult[] = [];
-      if (appended > 0) lines.unshift('Appended an event that suspends the logged API keys.');
       if (missing > 0) checks.push({ name: 'newest', status: 'incomplete', code: 'head-rollback', message });
       if (restored.hasCorruptCheckpoint)
         checks.push({
@@ -106,7 +82,7 @@ export const restoreCommand: Command<typeof options> = {
         flags.json,
         copyVerdict({ from: before, size, payloads, isReplayed: true }, readScope(flags), checks),
         {
-          json: { path: resolve(path), size, missing, appended, mode, checkpoint: note, payloads },
+          json: { path: resolve(path), size, missing, checkpoint: note, payloads },
           heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
           footer: flags.events
             ? lines

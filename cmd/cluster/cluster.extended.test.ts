@@ -101,7 +101,7 @@ async function checkSinks(): Promise<void> {
   await until('the append', async () => (await fetch(`${urlOf(running.nodes[0]!)}/events`, request)).ok);
   const { checkpoint } = JSON.parse(String((await received)[0])) as { checkpoint: string };
   socket.close();
-  expect(checkpoint).toContain(`— ${running.origin}/node`);
+  expect(checkpoint).toContain('— node');
   for (const name of ['snapshots.jsonl', 'snapshots.db']) {
     const path = join(dataPath(running, running.publisher), name);
     await until(`${name} has it`, () => existsSync(path) && readFileSync(path).includes('historyDigest'));

@@ -171,7 +171,7 @@ async function policyOf(
   const { verifierOf } = await import('../../src/node/publish/cosigning.ts');
   const nodes = list
     .filter(({ isVoter }) => isVoter)
-    .map(({ nodeId, nodeKey }) => verifierOf(origin, { nodeId, nodeKey: decodeHex(nodeKey)! }));
+    .map(({ nodeId, nodeKey }) => verifierOf({ nodeId, nodeKey: decodeHex(nodeKey)! }));
   return formatNodesPolicy(parseVkey(vkey), nodes, maxFaulty ?? Math.min(1, nodes.length - 1));
 }
 

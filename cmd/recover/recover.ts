@@ -1,82 +1,114 @@
-// qed recover: continues the log from one stopped node after a loss of quorum or of etcd's data.
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+// qed recover: continues the log under a new key and origin, from a stopped node or an archive.
+import { join } from 'node:path';
 import type { RecoveryReport } from '../../src/recovery/recover.ts';
-import { commandAdder, print, type Command } from '../cli/command.ts';
+import { openFiles } from '../archive/locations.ts';
+import { commandAdder, type Command } from '../cli/command.ts';
 import { hardenProcess } from '../cli/daemon.ts';
-import { listOption, splitList, usage } from '../cli/flags.ts';
+import { readText, usage } from '../cli/flags.ts';
+import { openProgressBar } from '../cli/progress-bar.ts';
+import { readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
 
+/** Accepted but not listed, so that the node's configuration file can be used. */
+const hiddenStartOptions = Object.fromEntries(
+  Object.entries(startOptions).map(([name, option]) => [name, { ...option, hidden: true }]),
+) as unknown as typeof startOptions;
+
 const options = {
-  'dry-run': { type: 'boolean', default: false, describe: 'Run the checks and report what this node holds' },
+  ...hiddenStartOptions,
+  path: startOptions.path,
+  raftpath: startOptions.raftpath,
+  'private-key': { ...startOptions['private-key'], describe: 'The new log key' },
+  origin: { ...startOptions.origin, describe: 'The new origin' },
+  trust: { ...trustOption, demandOption: true },
+  from: { type: 'string', describe: 'Archive to restore into an empty data directory; it is only read' },
+  revoke: { type: 'boolean', default: false, describe: 'Mark the old key as stolen' },
+  head: { type: 'string', describe: 'File with a checkpoint from your own auditor; --from stops there' },
   'accept-data-loss': {
     type: 'boolean',
     default: false,
-    describe: 'Recover, although events that never reached this node are lost and their versions are reused',
+    describe: 'Continue although acknowledged events may be lost, and suspend the logged API keys',
   },
-  'skip-check': { ...listOption, describe: 'Comma-separated names of checks to skip, as in the report' },
-  json: { type: 'boolean', default: false, describe: 'Print JSON' },
-  // All of them, so that the node's configuration file can be used unchanged.
-  ...startOptions,
+  'dry-run': { type: 'boolean', default: false, describe: 'Report what would be kept, and change nothing' },
 } as const;
 
 const recoverCommand: Command<typeof options> = {
   command: 'recover',
-  describe: 'Continue the log from one stopped node after losing quorum or etcd',
+  describe: 'Continue the log under a new key and origin',
   options,
   positional: (command) =>
-    command
-      .group(Object.keys(startOptions), 'As for qed start:')
-      .epilogue(
-        'Stop all nodes first. The node keeps its whole WAL and becomes the only member of a new cluster. ' +
-          'Recovery is rejected if the archive, a mirror or a witness has a checkpoint that the node lacks. See docs/guides/recovery.md.\n\n' +
-          'Exit codes: 0 all checks passed, 1 a check failed, 2 a check could not be completed, 64 usage error.',
-      ),
+    command.epilogue(
+      'Use it to change the key or engine, or after losing quorum, etcd or all disks. Stop all nodes, and run it on one. ' +
+        'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
+        'the data with --etcd-endpoints, --archive and --mirror-url. See docs/guides/recovery.md.',
+    ),
   examples: [
-    ['$0 recover --config qed.json --dry-run', 'on each survivor, to find the most recent one'],
-    ['$0 recover --config qed.json --accept-data-loss', 'on that node only'],
+    ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the key of a single node'],
+    [
+      '$0 recover --trust key-1.pem.pub -y key-2.pem --from s3://backups/audit --accept-data-loss > trust.txt',
+      'after losing all disks',
+    ],
   ],
   async run(flags, context) {
     hardenProcess('qed recover');
-    if (!flags['dry-run'] && !flags['accept-data-loss'])
-      throw usage('--dry-run or --accept-data-loss is required');
+    const keyPath = flags['private-key'];
+    if (keyPath === undefined)
+      throw usage('--private-key is required', { hint: 'Create a new key with qed generate keypair.' });
     const { recover } = await import('../../src/recovery/recover.ts');
-    const nodeOptions = await readNodeOptions(flags);
-    try {
-      const report = await recover({
-        ...nodeOptions,
-        isDryRun: flags['dry-run'],
-        skippedChecks: splitList(flags['skip-check']),
-      });
-      print(context, flags.json, report, formatReport(report));
-      context.exit(VERDICT_EXIT_CODES[report.status]);
-    } finally {
-      await nodeOptions.archive?.files.close();
+    const { readLogKey } = await import('../../src/node/startup/identity.ts');
+    const node = await readNodeOptions(flags);
+    const key = readLogKey(keyPath, node, readTrust(flags.trust).next);
+    const head = flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
+    const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context.network);
+    const bar = await openProgressBar(context, 'events');
+    const report = await recover({
+      ...node,
+      archive: node.archive?.files,
+      trust: readTrustText(flags.trust),
+      key,
+      from,
+      head,
+      isRevoked: flags.revoke,
+      acceptsDataLoss: flags['accept-data-loss'],
+      isDryRun: flags['dry-run'],
+      now: context.now,
+      onProgress: ({ events, of }) => bar.update(events, of),
+    }).finally(async () => {
+      bar.stop();
+      await Promise.all([from?.close(), node.archive?.files.close()]);
+    });
+    context.err(formatFindings(report));
+    if (flags['dry-run']) {
+      const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
+      context.err(`Dry run: nothing was changed.${consent}`);
+      return;
     }
+    context.out(report.trust.trimEnd());
+    context.err(`The log continues as ${key.name}. Remaining steps:`);
+    for (const [at, step] of remainingSteps(report, flags.path, keyPath).entries())
+      context.err(`  ${at + 1}. ${step}`);
   },
 };
 
-function formatReport(report: RecoveryReport): string {
-  const { nodeId, last, size, time, pending, checks, skippedChecks } = report;
-  const since = time === undefined ? '' : `, logged at ${new Date(time).toISOString()} or later`;
-  return [
-    `${nodeId}: term ${last.term}, index ${last.index}, ${size} entries` +
-      (pending > 0 ? ` and up to ${pending} more in the WAL` : ''),
-    ...checks.map(({ name, status, message }) => `  ${status.padEnd(10)} ${name}: ${message}`),
-    ...skippedChecks.map((name) => `  skipped    ${name}`),
-    ...(report.hasExternalCheck ? [] : ['Warning: no archive, mirror or witness was checked.']),
-    `If this node lagged, acknowledged events may be missing: from version ${size} on${since}.`,
-    nextStep(report),
-  ].join('\n');
+function formatFindings({ cut, time, term, warnings }: RecoveryReport): string {
+  const facts = [`Cut: size ${cut}`];
+  if (term !== undefined) facts.push(`Raft term ${term}`);
+  if (time !== undefined) facts.push(`last entry at ${new Date(time).toISOString()}`);
+  return [facts.join(', '), ...warnings.map((warning) => `Warning: ${warning}`)].join('\n');
 }
 
-function nextStep({ status, checks, isRecovered, oldMembers }: RecoveryReport): string {
-  if (status === 'failed')
-    return 'Not recovered: this node is corrupt, or continuing from it would fork the log. See docs/guides/recovery.md.';
-  if (checks.some((check) => check.status === 'incomplete' && !('isDeferred' in check)))
-    return 'Not recovered: a check could not be completed. Fix the cause, or name it with --skip-check.';
-  if (!isRecovered) return 'Dry run. To recover from this node, use --accept-data-loss instead of --dry-run.';
-  const removed = oldMembers.length > 0 ? ` Removed members: ${oldMembers.join(', ')}.` : '';
-  return `Recovered.${removed} Start this node with qed start, then the others with empty data directories or qed rebuild.`;
+function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: string, key: string): string[] {
+  return [
+    `Keep the old cluster stopped, and start this node with a new --archive location: qed start -p ${path} -y ${key}`,
+    'Run qed rebuild on the other nodes, with the new key and archive location.',
+    `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
+    'Configure witnesses, stores and mirrors for the new origin only.',
+    acceptsDataLoss && 'Repeat any erasures, holds and API key revocations that were made after the cut.',
+    acceptsDataLoss && 'Logged API keys are suspended. Review qed key list, then run qed key confirm.',
+    isRevoked && 'Replace the node keys and API keys that were exposed.',
+    'Run qed audit on the new archive.',
+    'Delete the old key. Delete the old archive, etcd records and set-aside data: later erasures do not reach them.',
+  ].filter((step) => step !== false);
 }
 
 export const addRecover = commandAdder(recoverCommand);

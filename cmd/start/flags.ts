@@ -227,7 +227,7 @@ export async function readNodeOptions(flags: StartFlags) {
   };
 }
 
-/** A rebuild or a move to etcd renames this directory, so it must not contain the node's keys. */
+/** A rebuild renames this directory, so it must not contain the node's keys. */
 function readRaftPath({ path, raftpath }: StartFlags): string | undefined {
   if (raftpath === undefined) return undefined;
   if (relative(followLinks(raftpath), followLinks(path)).split(sep)[0] === '..') return resolve(raftpath);

@@ -201,9 +201,10 @@ export function formatBanner(
     ['vkey', signer.vkey],
   ];
   const lines = rows.map(([name, value]) => `  ${name.padEnd(12)}${value}`);
-  const tryNext = `qed client add --event "hello" --endpoint ${api}${key}`;
+  const action = node.isReadOnly ? 'get --version 0' : 'add --event "hello"';
+  const tryNext = `qed client ${action} --endpoint ${api}${key}`;
   return [
-    `${software} serves the log ${origin}`,
+    `${software} serves the log ${origin}${node.isReadOnly ? ' (read-only)' : ''}`,
     ...lines,
     'Try next, in another terminal:',
     `  ${tryNext}`,

@@ -110,9 +110,9 @@ function buildRebuild(command: Argv) {
       "use the node's usual flags plus its peers' addresses",
     )
     .epilogue(
-      'Use this when a node is corrupt or has diverged. Once its peers can replace them, the database and WAL ' +
+      'Use this when a node is corrupt or has diverged, or with the new key after qed recover. Once its peers can replace them, the database and WAL ' +
         'are moved aside and the node rejoins, fetching and verifying all entries. It keeps ' +
-        'its keys and ID. Keep the old data until qed audit of the node exits with 0. ' +
+        'its node key and ID. Keep the old data until qed audit of the node exits with 0. ' +
         'Use qed start for later restarts.',
     );
 }

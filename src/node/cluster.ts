@@ -2,7 +2,7 @@
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { formatAddress, isLoopback, parseAddress, reachableHost } from '../http/listen.ts';
 import { type BackgroundTask, type Cluster, type NodeContext } from './node.ts';
-import { readOnlyError } from './safety/marker-files.ts';
+import { readOnlyError } from './startup/directory-state.ts';
 
 const GOSSIP_PATH = 'gossip';
 const GOSSIP_LIMITS = { bytesMax: 300, timeoutMs: 2_000 } as const;

@@ -18,7 +18,7 @@ import { createAppendNotifier } from './read/append-notifier.ts';
 import { watchHealth, type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { registerGauges, type Gauges } from '../http/metrics.ts';
-import { readOnlyError } from './safety/marker-files.ts';
+import { readOnlyError } from './startup/directory-state.ts';
 import {
   createRollbackDetector,
   type RollbackDetectorOptions,
@@ -49,7 +49,7 @@ export interface NodeParts {
   readonly hash: Hash;
   readonly storageBytes: Gauges['storageBytes'];
   readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs' | 'timeoutMs'>;
-  /** Rejects appends and new members (marker-files.ts). */
+  /** Rejects appends and new members (directory-state.ts). */
   readonly isReadOnly?: boolean | undefined;
   readonly tracing?: Tracing | undefined;
 }

@@ -440,7 +440,7 @@ describe('on a real directory', () => {
       expect(await codeOfPromise(open(path))).toBe('store-corrupt');
       const fresh = join(path, 'fresh');
       mkdirSync(fresh, { mode: 0o700 });
-      writeFileSync(join(fresh, 'joining'), '');
+      writeFileSync(join(fresh, 'state.json'), '{"state":"joining","vkey":""}');
       expect(await codeOfPromise(open(fresh))).toBe('store-corrupt');
     }));
 

@@ -1,8 +1,9 @@
 // The last byte of an entry. Only the kind identifies a system event, never a payload or label.
-// Kinds 2 to 4 are unassigned.
+// Kinds 3 and 4 are unassigned.
 export const KIND = {
   client: 0,
   erasure: 1,
+  recovery: 2,
   retention: 5,
   rules: 6,
   'tenant-secret': 7,

@@ -1,397 +1,258 @@
-// Offline recovery: makes a stopped node the only member of a new cluster that continues its log.
+// Offline recovery: continues the tree of a stopped node or an archive under a new key and origin.
 //
-// The whole WAL is kept. A follower learns of a commit after the leader has acknowledged it, so
-// records beyond the local commit index may be acknowledged. Applying them cannot be undone. The
-// checks therefore run first, against the largest size that these records can produce, and
-// again on the result. In between, a marker prevents a start.
+// It first determines the cut and saves a plan. Every later step is idempotent, so an interrupted
+// run resumes from that plan. The result belongs to no engine, and bootstraps a new cluster.
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { decodeLogItem, entryCountOf } from '../state/record.ts';
-import { checkFromError, decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
-import { withTimeout } from '../base/clock.ts';
-import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { recoverWal } from '../consensus/embedded/recovery.ts';
-import { type CommittedRecord } from '../consensus/engine.ts';
-import { inspectEtcd, inspectRecords, replaceEpoch } from '../consensus/etcd/registration.ts';
-import { type EngineRecovery } from '../consensus/recovery.ts';
-import { QedError } from '../base/errors.ts';
-import {
-  checkRestoreFinished,
-  engineOf,
-  readRegistration,
-  readRestored,
-  writeRegistration,
-} from '../node/startup/data-directory.ts';
-import { payloadMatches } from '../node/read/payload-matches.ts';
-import { isOwed } from '../node/read/withheld-payloads.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import { decodeHeader } from '../protocol/header.ts';
-import { SKEW_MS } from '../protocol/limits.ts';
-import { relationOf, type TreeHead } from '../node/safety/fork-guard.ts';
-import { openIdentity, type Identity } from '../node/startup/identity.ts';
-import { clearMarkers, setMarker } from '../node/safety/marker-files.ts';
-import { idOf, etcdTarget } from '../node/startup/open-etcd.ts';
-import { emptyRoot } from '../trees/history/merkle.ts';
-import { type StateMachine } from '../state/state-machine.ts';
-import { openLevelStore } from '../storage/level.ts';
-import { openStateMachine } from '../state/open-state-machine.ts';
-import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
-import { nodeDisk } from '../storage/disk.ts';
+import { writeFileAtomic } from '../base/atomic-file.ts';
+import { assert, QedError } from '../base/errors.ts';
+import { readStoppedWal, type StoppedWal } from '../consensus/embedded/recovery.ts';
+import { type EtcdConfig } from '../consensus/etcd/etcd-engine.ts';
 import { openWal } from '../consensus/wal/wal.ts';
-import {
-  archiveCheck,
-  memberCheck,
-  mirrorCheck,
-  outboxCheck,
-  witnessChecks,
-  type RecoveryCheck,
-} from './recover-preconditions.ts';
-import { type ServerOptions } from '../server/server.ts';
+import { equalBytes } from '../crypto/encoding.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { TABLES } from '../features/tables.ts';
+import { type LocalTree } from '../node/safety/fork-guard.ts';
+import { checkOwner, engineOf, etcdFolder, hasWal, readRegistration, removeWal } from '../node/startup/data-directory.ts';
+import { checkRestoreFinished, readState, stateOf, writeState, type RecoveryPlan } from '../node/startup/directory-state.ts';
+import { changeLogKey, readIdentity } from '../node/startup/identity.ts';
+import { credentialEvent, suspensionOf } from '../protocol/system-events/credential.ts';
+import { recoveryEvent } from '../protocol/system-events/recovery.ts';
+import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
+import { openStateMachine } from '../state/open-state-machine.ts';
+import { encodeRecord, type AppendRequest } from '../state/record.ts';
+import { randomSeed, systemRequest } from '../state/request.ts';
+import { type StateMachine } from '../state/state-machine.ts';
+import { type Files } from '../storage/archive-files.ts';
+import { nodeDisk, type Disk } from '../storage/disk.ts';
+import { openLevelStore } from '../storage/level.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
-import { suspendKeys } from './suspend-keys.ts';
+import { emptyRoot } from '../trees/history/merkle.ts';
+import { openHead } from '../verify/head.ts';
+import { continueTrust, parseTrust, type TrustRoot } from '../verify/trust.ts';
+import { checkEtcd, checkHeads, checkLineage, fetchHeads, lineOf, scanData, type HeadSources } from './checks.ts';
+import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
+import { withScratchCopy } from './scratch-copy.ts';
 
-type NodeSettings = 'path' | 'raftPath' | 'logKeyPath' | 'passphrase' | 'origin' | 'nodeId' | 'memory';
-
-export interface RecoverOptions extends Pick<
-  ServerOptions,
-  NodeSettings | 'etcd' | 'archive' | 'mirrors' | 'witnesses'
-> {
-  /** Runs the checks, and leaves the node a member of its old cluster. */
+export interface RecoverOptions extends HeadSources, Pick<RestoreOptions, 'onProgress'> {
+  readonly raftPath?: string | undefined;
+  /** The text of the current trust file. */
+  readonly trust: string;
+  /** The new key, named after the new origin. */
+  readonly key: Verifier;
+  /** An archive to restore into `path` first. */
+  readonly from?: Files | undefined;
+  /** The etcd that the node was on. */
+  readonly etcd?: EtcdConfig | undefined;
+  readonly acceptsDataLoss?: boolean | undefined;
+  /** Reports the plan without requiring consent, and leaves the node's files untouched. */
   readonly isDryRun?: boolean | undefined;
-  /** Names of checks that the operator has waived. */
-  readonly skippedChecks?: readonly string[] | undefined;
+  readonly memory?: number | undefined;
+  readonly now: () => number;
 }
 
-interface Result extends CheckResult {
-  /** Incomplete only because the WAL is not applied yet. */
-  readonly isDeferred?: boolean;
-}
-
-const allowsRecovery = ({ status, isDeferred }: Result): boolean =>
-  status === 'verified' || isDeferred === true;
-
-export interface RecoveryReport extends Verdict<Result> {
-  readonly isRecovered: boolean;
-  readonly nodeId: string;
-  readonly last: EngineRecovery['last'];
-  readonly size: number;
-  /** The time of the last entry, in milliseconds since 1970. */
+export interface RecoveryReport extends RecoveryPlan {
+  /** The time of the last entry before the cut. */
   readonly time: number | undefined;
-  /** The most entries that WAL records which are not applied yet can add to `size`. */
-  readonly pending: number;
-  readonly oldMembers: readonly string[];
-  readonly skippedChecks: readonly string[];
-  /** False if no archive, mirror or witness was compared with this node. */
-  readonly hasExternalCheck: boolean;
+  /** The last Raft term, if this run has read a WAL. It ranks survivors before their size does. */
+  readonly term?: number | undefined;
 }
 
-interface StoppedNode {
-  readonly identity: Identity;
-  readonly state: StateMachine;
-  readonly engine: EngineRecovery & { readonly checks?: readonly RecoveryCheck[] };
+interface Context extends RecoverOptions {
+  readonly raftPath: string;
+  readonly disk: Disk;
+  readonly trustRoot: TrustRoot;
 }
 
-const TIMEOUT_MS = 30_000;
-const SCAN_BYTES = 4 * 1024 * 1024;
-const SCAN_CHECKS = ['checksums', 'payloads'];
+const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log';
 
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
+  checkOwner(path);
+  const context = { ...options, raftPath, disk: nodeDisk, trustRoot: parseTrust(options.trust) };
+  return options.isDryRun ? withScratchCopy(context, (copy) => run({ ...context, ...copy })) : run(context);
+}
+
+async function run(context: Context): Promise<RecoveryReport> {
+  const { path, disk, from } = context;
+  if (!savedPlan(context)) {
+    checkUnused(context);
+    if (from) await restoreArchive(from, context);
+    else if (stateOf(path) === 'read-only' && isRevokedKey(vkeyOf(path), context)) throw headRequired();
+  }
   checkRestoreFinished(path);
-  const restored = await readRestored(path);
-  if (engineOf(path) === undefined && restored === undefined)
-    throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`);
+  const vkey = vkeyOf(path);
   const store = await openLevelStore(join(path, 'db'));
-  const opened: { readonly close: () => Promise<void> }[] = [store];
+  let state: StateMachine | undefined;
   try {
-    const openHyper = hyperOnDisk(join(path, 'hyper'), options.memory);
-    const files = diskFiles(nodeDisk, join(path, 'segments'));
-    const state = await openStateMachine({ tables: TABLES, store, files, hash, openHyper, durable: false });
-    opened.push(state);
-    if (state.divergence) throw state.divergence;
-    if (state.isImporting)
-      throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
-        hint: 'Recover another node, or restore the archive.',
-      });
-    const identity = openIdentity({ ...options, restored });
-    if (engineOf(path) !== 'embedded')
-      return await recoverNode(
-        { identity, state, engine: await withoutWal(identity, state, options) },
-        options,
-      );
-    const wal = await openWal({ directory: raftPath, disk: nodeDisk, random: randomBytes });
-    opened.push(wal);
-    const engine = recoverWal(wal, identity.nodeId, state.position);
-    return await recoverNode({ identity, state, engine }, options);
+    const openHyper = hyperOnDisk(join(path, 'hyper'), context.memory);
+    const files = diskFiles(disk, join(path, 'segments'));
+    state = await openStateMachine({ tables: TABLES, store, files, hash, openHyper, durable: false });
+    const saved = savedPlan(context);
+    const { plan, term } = saved ? { plan: saved, term: undefined } : await planRecovery(state, vkey, context);
+    if (!context.isDryRun) await carryOut(plan, state, context);
+    return { ...plan, term, time: plan.cut > 0 ? state.entries.time(plan.cut - 1) : undefined };
   } finally {
-    for (const part of opened.reverse()) await part.close();
+    await (state ?? store).close();
   }
 }
 
-async function recoverNode(node: StoppedNode, options: RecoverOptions): Promise<RecoveryReport> {
-  const { identity, state, engine } = node;
-  const { path, isDryRun = false, skippedChecks = [] } = options;
-  await applyUpTo(engine.commitIndex, node);
-  let pending = 0;
-  for (const records of engine.records(state.position, engine.last.index))
-    for (const record of records) pending += entriesIn(record);
-
-  const outboxPath = join(path, 'outbox');
-  const outbox = outboxCheck(outboxPath);
-  const copies = copyChecks(node, options);
-  const readOnly = [...engine.peers.map(memberCheck), ...(engine.checks ?? []), outbox, ...copies];
-  const external = [...copies, ...witnessesOf(node, options)].map(({ name }) => name);
-  const names = [...new Set([...SCAN_CHECKS, ...readOnly.map(({ name }) => name), ...external])];
-  const unknown = skippedChecks.find((name) => !names.includes(name));
-  if (unknown !== undefined) throw new QedError('option-malformed', `--skip-check: unknown check ${unknown}`);
-  const isWanted = (name: string): boolean => !skippedChecks.includes(name);
-
-  async function runAll(checks: readonly RecoveryCheck[]): Promise<readonly Result[]> {
-    const outcomes = await Promise.all(checks.filter(({ name }) => isWanted(name)).map(runCheck));
-    return outcomes.map((outcome) => compare(outcome, state, pending));
-  }
-
-  async function evaluate(): Promise<Verdict<Result>> {
-    // Not beside the other checks, because a long scan would cause their timeouts.
-    const scanned = SCAN_CHECKS.some(isWanted) ? await scanSegments(state, pending) : [];
-    const results: Result[] = [
-      { name: 'data', status: 'verified', message: `${path} can be opened` },
-      ...scanned.filter(({ name }) => isWanted(name)),
-      ...(await runAll(readOnly)),
-    ];
-    // Last, because a witness reports a checkpoint of a fork as tampering.
-    if (results.every(allowsRecovery)) results.push(...(await runAll(witnessesOf(node, options))));
-    return decideVerdict(names.filter(isWanted).concat('data'), results);
-  }
-
-  let verdict = await evaluate();
-  if (!isDryRun && verdict.checks.every(allowsRecovery)) {
-    await setMarker(path, 'recovering');
-    await applyUpTo(engine.last.index, node);
-    const hadPending = pending > 0;
-    pending = 0;
-    // The WAL may contradict a checkpoint, or place a hold on payloads that counted as expired.
-    if (hadPending) verdict = await evaluate();
-  }
-  const isRecovered = !isDryRun && verdict.status === 'verified';
-  // Read before the suspension, which takes the version of the first lost event.
-  const [size, time] = [state.balloon.size, state.balloon.snapshot?.time];
-  if (isRecovered) {
-    // The node would refuse to serve a log that contradicts its outbox.
-    if (!isWanted(outbox.name)) await rm(outboxPath, { recursive: true, force: true });
-    await suspendKeys(state, Date.now());
-    await engine.forceNewCluster(state.position);
-    await clearMarkers(path);
-  }
-  return {
-    ...verdict,
-    isRecovered,
-    nodeId: identity.nodeId,
-    last: engine.last,
-    size,
-    time,
-    pending,
-    oldMembers: engine.peers.map(({ nodeId }) => nodeId),
-    skippedChecks,
-    hasExternalCheck: external.some(isWanted),
-  };
+/** The plan of an earlier run of the same command. */
+function savedPlan({ path, key, isRevoked = false }: Context): RecoveryPlan | undefined {
+  const { state, plan } = readState(path) ?? {};
+  const isSameKey = plan?.vkey === formatVkey(key);
+  if (!plan || (state === 'recovered' && !isSameKey)) return undefined;
+  if (isSameKey && plan.isRevoked === isRevoked) return plan;
+  throw new QedError('node-mismatch', `cannot recover ${path}: a recovery with other options has begun`, {
+    hint: `Finish it with the key ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke.`,
+  });
 }
 
-/** The other nodes will copy all data from this one, so it must be intact and complete. */
-async function scanSegments(state: StateMachine, pending: number): Promise<readonly Result[]> {
-  const { balloon, entries, payloads } = state;
-  const time = Date.now() - SKEW_MS;
-  // The list of withheld payloads would miss those that were deleted while the clock was ahead.
-  const wasStored = (version: number): boolean =>
-    entries.kind(version) === KIND.client &&
-    decodeHeader(entries.header(version))!.stored &&
-    payloads.erasedBy(version) === undefined;
-  let missing: number | undefined;
-  let hasExpired = false;
-  try {
-    for (let from = 0; from < balloon.size;) {
-      const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
-      entries.headerBytes(from, next);
-      const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
-      if (wrong)
-        throw new QedError(
-          'store-corrupt',
-          `the payload of version ${wrong.version} does not match its digest`,
-        );
-      const present = new Set(rows.map(({ version }) => version));
-      for (; from < next; from++) {
-        if (present.has(from) || !wasStored(from)) continue;
-        if (isOwed(state, from, time)) missing ??= from;
-        else hasExpired = true;
-      }
-    }
-  } catch (error) {
-    return SCAN_CHECKS.map((name) => checkFromError(name, error));
+function vkeyOf(path: string): string {
+  const vkey = (stateOf(path) === 'joining' ? undefined : (readState(path) ?? readIdentity(path)))?.vkey;
+  if (vkey !== undefined) return vkey;
+  throw new QedError('not-found', `cannot recover ${path}: it is not the data directory of a node`, {
+    hint: 'Check --path, or pass an archive with --from.',
+  });
+}
+
+function checkUnused({ trustRoot: { log, past }, key }: Context): void {
+  for (const { name, publicKey } of [log, ...past.map(({ verifier }) => verifier)]) {
+    if (name !== key.name && !equalBytes(publicKey, key.publicKey)) continue;
+    throw new QedError('option-malformed', `cannot recover: the origin or key of ${name} cannot be reused`, {
+      hint: 'Create a key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
+    });
   }
-  const checksums: Result = {
-    name: 'checksums',
-    status: 'verified',
-    message: 'stored entries and payloads match',
-  };
-  const lack = `this node lacks payloads, the first at version ${missing}`;
-  if (missing !== undefined)
-    return [checksums, checkFromError('payloads', new QedError('payload-withheld', lack))];
-  if (hasExpired && pending > 0)
-    return [checksums, defer('payloads', 'a hold may apply to expired payloads')];
-  return [
-    checksums,
-    { name: 'payloads', status: 'verified', message: 'every payload is stored, erased or expired' },
+}
+
+function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun }: Context): void {
+  if (risks.length === 0 || acceptsDataLoss || isDryRun) return;
+  throw new QedError('option-malformed', `--accept-data-loss is required: ${risks.join('; ')}`, {
+    hint: 'Compare your sources with --dry-run. For a planned change, remove the other members first.',
+  });
+}
+
+function isRevokedKey(vkey: string, { trustRoot, isRevoked = false }: Context): boolean {
+  return lineOf(trustRoot, vkey)?.isRevoked ?? isRevoked;
+}
+
+function headRequired(): QedError {
+  return new QedError('option-malformed', 'cannot recover: a revoked key does not authenticate an archive', {
+    hint: 'Pass --from with --head, a checkpoint that your own auditor has verified.',
+  });
+}
+
+async function restoreArchive(files: Files, context: Context): Promise<void> {
+  const { path, raftPath, head, trustRoot } = context;
+  requireConsent([FROM_ARCHIVE], context);
+  if (await hasWal(raftPath))
+    throw new QedError('node-mismatch', `cannot recover from an archive: ${raftPath} contains a WAL`, {
+      hint: 'Use empty directories, or omit --from to recover this node.',
+    });
+  const log = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored').key;
+  if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
+  const { now, disk, onProgress } = context;
+  await restore({ tables: TABLES, files, path, log, hash, head, now, disk, onProgress });
+}
+
+async function planRecovery(state: StateMachine, vkey: string, context: Context) {
+  const { path, trustRoot, key, acceptsDataLoss = false, isRevoked = false } = context;
+  if (state.divergence) throw state.divergence;
+  if (state.isImporting)
+    throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
+      hint: 'Recover another node, or use --from with an archive.',
+    });
+  const heads = await fetchHeads(trustRoot, { ...context, archive: context.from ?? context.archive });
+  const checkTree = (): string[] => [
+    ...checkLineage(trustRoot, vkey, treeOf(state)),
+    ...checkHeads(heads, treeOf(state)),
   ];
+  // Also before the WAL is applied, so that a wrong trust file leaves the node unchanged.
+  checkTree();
+  const { risks, term } = await drainEngine(state, vkey, context);
+  if (stateOf(path) === 'read-only') risks.push(FROM_ARCHIVE);
+  const warnings = [...new Set([...risks, ...checkTree()])];
+  requireConsent(warnings, context);
+  if (acceptsDataLoss || warnings.length > 0) warnings.push(...(await scanData(state, context.now())));
+  const { size, rootAt } = treeOf(state);
+  const plan: RecoveryPlan = {
+    previousVkey: formatVkey(trustRoot.log),
+    vkey: formatVkey(key),
+    cut: size,
+    acceptsDataLoss,
+    isRevoked,
+    trust: continueTrust(context.trust, key, { size, root: rootAt(size) }, isRevoked),
+    warnings,
+  };
+  return { plan, term };
 }
 
-async function applyUpTo(index: number, { state, engine }: StoppedNode): Promise<void> {
-  for (const records of engine.records(state.position, index)) {
-    for (let at = 0; at < records.length;) at += await state.applyAll(records.slice(at));
+function treeOf({ balloon }: StateMachine): LocalTree {
+  return {
+    size: balloon.size,
+    rootAt: (size) => (size === 0 ? emptyRoot(hash) : balloon.snapshotAt(size - 1).snapshot.historyDigest),
+  };
+}
+
+/** Applies the node's remaining records. Returns the reasons why its cluster may have had more. */
+async function drainEngine(
+  state: StateMachine,
+  vkey: string,
+  context: Context,
+): Promise<{ readonly risks: string[]; readonly term?: number }> {
+  const { path, raftPath, disk, etcd } = context;
+  const registration = await readRegistration(path);
+  if (registration) return { risks: await checkEtcd(etcd, parseVkey(vkey).name, registration, state.position) };
+  if (engineOf(path) === undefined) return { risks: [] };
+  const wal = await openWal({ directory: raftPath, disk, random: randomBytes });
+  try {
+    const stopped = readStoppedWal(wal, readIdentity(path)!.nodeId, state.position);
+    const risks = stopped.isOnlyVoter ? [] : ['the cluster has other members'];
+    requireConsent(risks, context);
+    // A follower learns of a commit after the client does, so the whole WAL is kept. The old
+    // cluster may not have committed all of it, so this node can no longer return there.
+    if (!stopped.isOnlyVoter && stopped.commitIndex < stopped.last.index)
+      await writeState(path, { state: 'recovering', vkey });
+    await applyWal(stopped, state);
+    return { risks, term: stopped.last.term };
+  } finally {
+    await wal.close();
+  }
+}
+
+async function applyWal(wal: StoppedWal, state: StateMachine): Promise<void> {
+  for (const records of wal.records(state.position, wal.last.index)) {
+    for (let at = 0; at < records.length; ) at += await state.applyAll(records.slice(at));
     await state.flush();
   }
-  state.skipTo(index);
+  state.skipTo(wal.last.index);
   await state.flush({ durable: true });
 }
 
-/** An upper bound, because a repeated request adds nothing. */
-function entriesIn({ payload }: CommittedRecord): number {
-  try {
-    const item = decodeLogItem(payload);
-    const requests = 'requests' in item ? item.requests : [];
-    return requests.reduce((sum, request) => sum + entryCountOf(request), 0);
-  } catch {
-    // Every node skips a malformed record.
-    return 0;
-  }
+async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Context): Promise<void> {
+  const { path, raftPath, key, now } = context;
+  const { trust, warnings: _, ...event } = plan;
+  await writeState(path, { state: 'recovering', vkey: plan.vkey, plan });
+  await writeFileAtomic(join(path, 'trust.txt'), trust);
+  if (state.balloon.size === plan.cut)
+    await append(state, systemRequest(hash, recoveryEvent, { ...event, salt: randomSeed() }), now());
+  // The lost events may include revocations.
+  const suspension = plan.acceptsDataLoss && suspensionOf(state.view);
+  if (suspension)
+    await append(state, systemRequest(hash, credentialEvent, { ...suspension, salt: randomSeed() }), now());
+  // Durable, and a new cluster starts with an empty table of records.
+  await state.finishImport(state.position, []);
+  await removeWal(raftPath);
+  await rm(etcdFolder(path), { recursive: true, force: true });
+  await changeLogKey(path, key);
+  await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
 }
 
-function copyChecks(
-  { identity: { signer } }: StoppedNode,
-  { archive, mirrors = [] }: RecoverOptions,
-): readonly RecoveryCheck[] {
-  const checks = mirrors.map((mirror) => mirrorCheck(mirror, signer.verifier));
-  return archive ? [...checks, archiveCheck(archive.files, signer.verifier)] : checks;
-}
-
-function witnessesOf(
-  { identity: { signer }, state }: StoppedNode,
-  { witnesses }: RecoverOptions,
-): readonly RecoveryCheck[] {
-  // A checkpoint inside a batch would be evidence against an honest log.
-  const signAt = async (size: number): Promise<string | undefined> =>
-    size === 0 || (await state.batchEnd(size - 1)) === size - 1
-      ? signer.signCheckpoint({ size, root: rootAt(state, size) })
-      : undefined;
-  return witnesses ? witnessChecks(witnesses, state.balloon.size, signAt) : [];
-}
-
-function rootAt({ balloon }: StateMachine, size: number): Uint8Array {
-  return size === 0 ? emptyRoot(hash) : balloon.snapshotAt(size - 1).snapshot.historyDigest;
-}
-
-interface Outcome {
-  readonly result: CheckResult;
-  readonly heads: readonly TreeHead[];
-}
-
-async function runCheck({ name, success, run }: RecoveryCheck): Promise<Outcome> {
-  // Reads from an archive take no signal.
-  async function timeout(signal: AbortSignal): Promise<never> {
-    await once(signal, 'abort');
-    throw new QedError('unreachable', `no response within ${TIMEOUT_MS / 1000} s`);
-  }
-  try {
-    const heads = await withTimeout(TIMEOUT_MS, new AbortController().signal, (signal) =>
-      Promise.race([run(signal), timeout(signal)]),
-    );
-    return { result: { name, status: 'verified', message: success }, heads };
-  } catch (error) {
-    return { result: checkFromError(name, error), heads: [] };
-  }
-}
-
-function defer(name: string, finding: string): Result {
-  const message = `${finding}; only a recovery applies the WAL and completes this check`;
-  return { name, status: 'incomplete', message, isDeferred: true };
-}
-
-function compare({ result, heads }: Outcome, state: StateMachine, pending: number): Result {
-  const { balloon } = state;
-  const local = { size: balloon.size, rootAt: (size: number) => rootAt(state, size) };
-  const fail = (message: string): CheckResult => ({
-    ...result,
-    status: 'failed',
-    code: 'head-rollback',
-    message,
-  });
-  if (heads.some((head) => relationOf(head, local) === 'other'))
-    return fail('has a checkpoint of a different history');
-  const signed = Math.max(0, ...heads.map(({ size }) => size));
-  const available = balloon.size + pending;
-  if (signed > available)
-    return fail(`has a checkpoint of size ${signed}: this node lacks versions ${available} to ${signed - 1}`);
-  if (signed <= balloon.size) return result;
-  return defer(result.name, `has a checkpoint of size ${signed}`);
-}
-
-/** A node on etcd, or a restored directory, which bootstraps a cluster on first start anyway. */
-async function withoutWal(
-  identity: Identity,
-  state: StateMachine,
-  { path, etcd }: RecoverOptions,
-): Promise<StoppedNode['engine']> {
-  const { position } = state;
-  const local = { last: { term: 0, index: position }, commitIndex: position, records: () => [] };
-  const entered = await readRegistration(path);
-  if (!entered) return { ...local, peers: [], forceNewCluster: () => Promise.resolve() };
-  if (!etcd) throw new QedError('option-malformed', `cannot recover ${path}: --etcd-endpoints is required`);
-  const place = etcdTarget(etcd, identity);
-  const found = await inspectEtcd(place);
-  function objection(): string | undefined {
-    if (!found?.life) return undefined;
-    const { life, members, last } = found;
-    // An interrupted recovery leaves a new cluster without members, which begins at this position.
-    const isInterrupted = members.length === 0 && life.base === position;
-    if (life.id !== entered?.life.id && !isInterrupted)
-      return 'holds another cluster of this log: the log was already recovered';
-    if (life.base + last <= position) return undefined;
-    return `has records up to index ${life.base + last}: start this node once so that it applies them`;
-  }
-  const check: RecoveryCheck = {
-    name: 'etcd',
-    success: found?.life
-      ? 'has no record that this node lacks'
-      : 'has no log under this prefix; old members and other prefixes are not checked',
-    async run() {
-      const message = objection();
-      if (message !== undefined) throw new QedError('head-rollback', message);
-      if (found?.life && found.last > 0) checkApplied(await inspectRecords(place, found.life), state);
-      return [];
-    },
-  };
-  return {
-    ...local,
-    peers: found?.members.filter(({ nodeId }) => nodeId !== identity.nodeId) ?? [],
-    checks: [check],
-    // The node registers at its next start. Old members cannot write under the new id.
-    forceNewCluster: async (base) =>
-      writeRegistration(path, { life: await replaceEpoch(place, found, base), id: 0 }),
-  };
-}
-
-/** After a restore of etcd, other nodes may have reused indexes that this node has applied. */
-function checkApplied(newest: readonly Uint8Array[], { records, count }: StateMachine): void {
-  const ids = newest.flatMap((record) => idOf(record) ?? []);
-  if (ids.length === 0)
-    throw new QedError('busy', 'cannot be compared, because an erasure has purged its last records');
-  if (ids.every((id) => records.find(id) !== undefined)) return;
-  throw count > records.window
-    ? new QedError('busy', 'its last records are too old to compare, or from another history')
-    : new QedError(
-        'head-rollback',
-        'has a record that this node has not applied: other nodes have continued the log',
-      );
+async function append(state: StateMachine, request: AppendRequest, time: number): Promise<void> {
+  const { size } = state.balloon;
+  const { payload } = encodeRecord({ time, requests: [request] }, { since: state.count, nonce: randomSeed() });
+  await state.applyAll([{ index: state.position + 1, payload }]);
+  assert(state.balloon.size > size, 'cannot recover: a system event was not appended');
 }

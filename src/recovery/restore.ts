@@ -3,12 +3,9 @@
 // restore can be resumed.
 //
 // An archive contains no keys, record order or idempotency keys. The restored node bootstraps a new
-// cluster, whose replicated log starts after the restored data.
+// cluster, which is read-only: only a recovery, under a new key, may append to the restored data.
 import { existsSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { z } from 'zod';
-import { renameDurably, writeFileAtomic } from '../base/atomic-file.ts';
 import { hyperOnDisk, type BalloonEvent } from '../state/hyper-disk/open-hyper.ts';
 import { decodeHeader } from '../protocol/header.ts';
 import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
@@ -18,8 +15,8 @@ import { type Hash } from '../crypto/hash.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
-import { readRestored, RESTORED_FILE, RESTORING_FILE } from '../node/startup/data-directory.ts';
-import { clearMarkers, setMarker } from '../node/safety/marker-files.ts';
+import { checkOwner, hasWal } from '../node/startup/data-directory.ts';
+import { readState, writeState } from '../node/startup/directory-state.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -34,7 +31,7 @@ import { tileSource } from '../replay/tile-source.ts';
 import { openNewestTree } from '../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../replay/payload-rules.ts';
 import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
-import { type Largest, checkNext, readNext } from '../archive/largest-checkpoint.ts';
+import { type Largest, checkNext, readDeclaredSizes, readNext } from '../archive/largest-checkpoint.ts';
 import { checkArchiveFormat } from '../archive/format-file.ts';
 import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import {
@@ -45,9 +42,8 @@ import {
   tenantSecretIn,
 } from '../archive/private-source.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
-import { nodeDisk } from '../storage/disk.ts';
+import { nodeDisk, type Disk } from '../storage/disk.ts';
 import { isOwed } from '../node/read/withheld-payloads.ts';
-import { suspendKeys } from './suspend-keys.ts';
 
 export interface RestoreOptions {
   readonly tables: readonly TableType[];
@@ -59,17 +55,12 @@ export interface RestoreOptions {
   readonly path: string;
   readonly log: Verifier;
   readonly hash: Hash;
-  /** Allows appends although the archive may lack acknowledged events. */
-  readonly acceptsDataLoss?: boolean | undefined;
+  /** A checkpoint to restore instead of the archive's own, which are then not trusted. */
+  readonly head?: string | undefined;
+  readonly disk?: Disk | undefined;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
   readonly onEvent?: ((event: BalloonEvent) => void) | undefined;
 }
-
-/**
- * `superseded`: the log has signed more than the archive holds, so the directory is read-only even
- * if data loss was accepted.
- */
-export type RestoredMode = 'writable' | 'read-only' | 'superseded';
 
 export interface Restored {
   readonly size: number;
@@ -81,21 +72,20 @@ export interface Restored {
   readonly signed: number;
   /** The pending checkpoint is corrupt, so `signed` may be too low. */
   readonly hasCorruptCheckpoint: boolean;
-  readonly mode: RestoredMode;
-  /** System events that the restore appended after `size`. */
-  readonly appended: number;
   /** Covers this run, and the payloads that an earlier run could not obtain. */
   readonly payloads: PayloadCounts;
 }
 
-const restoringFile = z.strictObject({ format: z.literal('qed restoring v1'), vkey: z.string() });
-
 export async function restore(given: RestoreOptions): Promise<Restored> {
   const { files, path, log, hash } = given;
+  const vkey = formatVkey(log);
+  checkOwner(path);
   await checkArchiveFormat(files);
   const target = await readTarget(given);
-  const tree = await openTree({ files, hash, checkpoint: target });
-  const next = await readNext(files, log);
+  const isPinned = given.head !== undefined;
+  const laterSize = isPinned ? (await readDeclaredSizes(files, log.name, false)).get(CHECKPOINT) : undefined;
+  const tree = await openTree({ files, hash, checkpoint: target, laterSize });
+  const next: Largest = isPinned ? target : await readNext(files, log);
   await checkNext(files, next, tree);
   const source = {
     ...openPrivateReaders(files),
@@ -105,12 +95,12 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     newestTree: (version?: number) => openNewestTree({ files, log, hash }, tree, version),
   };
   const options = { ...given, source, counts: emptyCounts(), now: given.now ?? Date.now };
-  const wasComplete = await begin(path, log);
+  const wasComplete = await begin(path, vkey);
   const store = await openLevelStore(join(path, 'db'));
   const state = await openStateMachine({
     tables: options.tables,
     store,
-    files: diskFiles(nodeDisk, join(path, 'segments')),
+    files: diskFiles(given.disk ?? nodeDisk, join(path, 'segments')),
     hash,
     openHyper: hyperOnDisk(join(path, 'hyper')),
     durable: false,
@@ -137,27 +127,20 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountOwed(options.counts, state, options.now());
     const signed = Math.max(size, next.size);
-    const wanted = options.acceptsDataLoss ? 'writable' : 'read-only';
-    const mode = signed > size ? 'superseded' : wanted;
-    if (mode === 'writable') await suspendKeys(state, options.now());
     await state.payloads.removeErased();
-    await clearMarkers(path);
-    if (mode !== 'writable') await setMarker(path, 'read-only');
-    await finish(path, { size, note });
+    await writeState(path, { state: 'read-only', vkey });
     return {
       size,
       note,
       before,
       signed,
       hasCorruptCheckpoint: next.isCorrupt === true,
-      mode,
-      appended: state.balloon.size - size,
       payloads: options.counts,
     };
   } finally {
     await state.close();
     // Nothing was imported, so the earlier restore is still complete.
-    if (wasComplete && mismatch !== undefined) await rm(join(path, RESTORING_FILE));
+    if (wasComplete && mismatch !== undefined) await writeState(path, { state: 'read-only', vkey });
   }
 }
 
@@ -174,9 +157,14 @@ interface RestoreContext extends RestoreOptions {
   readonly counts: PayloadCounts;
 }
 
-async function readTarget({ files, log }: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
+export async function readCheckpoint(files: Files): Promise<string> {
   const note = await readNote(files, CHECKPOINT);
   if (note === undefined) throw missingFile(files, CHECKPOINT);
+  return note;
+}
+
+async function readTarget({ files, log, head }: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
+  const note = head ?? (await readCheckpoint(files));
   const checkpoint = openCheckpoint(note, log, nativeVerify);
   if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
   return { ...checkpoint, note };
@@ -268,38 +256,16 @@ async function recountOwed(counts: PayloadCounts, state: StateMachine, time: num
  * Requires an empty directory, or a restore of the same log that no node has started on. A complete
  * restore is accepted too: it may have been killed before reporting success. Returns true for that.
  */
-async function begin(path: string, log: Verifier): Promise<boolean> {
-  const marker = join(path, RESTORING_FILE);
-  const vkey = formatVkey(log);
-  if (existsSync(marker)) {
-    const known = restoringFile.safeParse(JSON.parse(await readFile(marker, 'utf8')));
-    if (known.data?.vkey === vkey) return false;
-    throw new QedError('node-mismatch', `${path} contains a partial restore of a different log`, {
-      hint: 'Pass an empty directory as --path.',
-    });
-  }
-  const checkpoint = await readRestored(path);
-  if (checkpoint !== undefined) openCheckpoint(checkpoint, log, nativeVerify);
-  if (
-    (checkpoint !== undefined ? ['raft', 'node.json'] : ['db', 'raft', 'node.json']).some((name) =>
-      existsSync(join(path, name)),
-    )
-  )
-    throw new QedError('node-mismatch', `${path} already contains node data`, {
-      hint: 'Pass an empty directory as --path. Nothing was modified.',
-    });
+async function begin(path: string, vkey: string): Promise<boolean> {
+  const known = readState(path);
+  const isRestore = known?.state === 'restoring' || known?.state === 'read-only';
+  const hint = 'Pass an empty directory as --path. Nothing was modified.';
+  if (isRestore && known.vkey !== vkey)
+    throw new QedError('node-mismatch', `${path} contains a restore of a different log`, { hint });
+  const foreign = isRestore ? ['node.json'] : ['db', 'node.json'];
+  if (foreign.some((name) => existsSync(join(path, name))) || (await hasWal(join(path, 'raft'))))
+    throw new QedError('node-mismatch', `${path} already contains node data`, { hint });
   await makeDirectory(path);
-  await writeJsonAtomic(marker, { format: 'qed restoring v1', vkey });
-  return checkpoint !== undefined;
-}
-
-/** Marks the restore as complete, which allows a node to start. */
-async function finish(path: string, state: { readonly size: number; readonly note: string }): Promise<void> {
-  const marker = join(path, RESTORING_FILE);
-  await writeJsonAtomic(marker, { format: 'qed restored v1', size: state.size, checkpoint: state.note });
-  await renameDurably(marker, join(path, RESTORED_FILE));
-}
-
-async function writeJsonAtomic(path: string, content: unknown): Promise<void> {
-  await writeFileAtomic(path, `${JSON.stringify(content, undefined, 2)}\n`);
+  await writeState(path, { state: 'restoring', vkey });
+  return known?.state === 'read-only';
 }

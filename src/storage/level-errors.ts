@@ -4,7 +4,7 @@
 import { QedError, type ErrorCode } from '../base/errors.ts';
 
 export const CORRUPT_HINT =
-  'Do not use this copy. In a cluster, fetch the data from the other nodes with qed rebuild; otherwise from an archive with qed archive restore.';
+  'Do not use this copy. In a cluster, fetch the data from the other nodes with qed rebuild; otherwise from an archive with qed recover --from.';
 
 interface ErrorMapping {
   /** Matched against the code and text of the innermost cause. */

@@ -21,7 +21,7 @@ export interface BootstrapOptions {
   readonly directory: string;
   /**
    * How to handle an empty WAL: bootstrap a cluster (`found`), join one (a `JoinResponse`), fail
-   * (`resume`), or bootstrap after the data restored from an archive (`continue`).
+   * (`resume`), or bootstrap after restored or recovered data (`continue`).
    */
   readonly start: 'found' | 'continue' | 'resume' | JoinResponse;
   /** The database has applied everything up to this index. */

@@ -266,19 +266,6 @@ async function readRecord(
   return joinRecord(epoch, { name, parts, value: kv.value }, mac);
 }
 
-/** The newest records that are not compacted. */
-export async function newestRecords(source: RecordSource): Promise<readonly Uint8Array[]> {
-  const newest = {
-    ...under(source.keys.records),
-    sort_order: 'DESCEND',
-    sort_target: 'CREATE',
-    limit: String(FETCH_RECORDS),
-  };
-  const { kvs } = await source.client.call('kv/range', newest, rangeResponse);
-  const records = await Promise.all(kvs.map((kv) => readRecord(source, kv)));
-  return records.filter((record) => record !== undefined);
-}
-
 function compactedRevision(found: RangeResult | undefined): number {
   const kv = found?.kvs[0];
   return kv ? Number(Buffer.from(kv.value).toString()) : 0;

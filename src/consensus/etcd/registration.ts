@@ -1,4 +1,4 @@
-// Creates and replaces a log's epoch in etcd, and registers nodes.
+// Creates a log's epoch in etcd, and registers nodes.
 //
 // Both require the log key, because other nodes verify the MAC on these values. A node id is bound
 // to one node key while the node is registered.
@@ -10,7 +10,6 @@ import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/memb
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { connectAs } from '../peers/transport.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { newestRecords } from './record-reader.ts';
 import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, txnResponse, type EtcdClient } from './client.ts';
@@ -19,7 +18,6 @@ import {
   formatEpoch,
   formatNode,
   isAbsent,
-  isUnchanged,
   LogKeys,
   one,
   parseEpoch,
@@ -56,30 +54,10 @@ export function registerInEtcd(options: RegistrationOptions): Promise<Registrati
         return { life: epoch, id: await register(client, keys, epoch, mac, node) };
       }
       if (!canBootstrap) return undefined;
-      await createEpoch(client, keys, mac, undefined, appliedIndex);
+      const created = formatEpoch({ id: randomBytes(8).toString('hex'), base: appliedIndex }, mac);
+      await client.call('kv/txn', { compare: [isAbsent(keys.log)], success: [put(keys.log, created)] }, txnResponse);
     }
   });
-}
-
-/** Returns undefined if the log's key or last record has changed since `previous` was read. */
-async function createEpoch(
-  client: EtcdClient,
-  keys: LogKeys,
-  mac: MacFunction,
-  previous: ClusterView | undefined,
-  base: number,
-): Promise<Epoch | undefined> {
-  const next = { id: randomBytes(8).toString('hex'), base };
-  // An old member that the recovery cannot reach may still append through etcd.
-  const unchanged = previous?.life ? [isUnchanged(keys.of(previous.life).last, previous.last)] : [];
-  const request = {
-    compare: [isUnchanged(keys.log, previous?.lifeRevision ?? 0), ...unchanged],
-    success: [put(keys.log, formatEpoch(next, mac))],
-  };
-  if (!(await client.call('kv/txn', request, txnResponse)).succeeded) return undefined;
-  if (previous?.life)
-    await client.call('kv/txn', { success: [remove(under(keys.of(previous.life).all))] }, txnResponse);
-  return next;
 }
 
 /** The state of the log in etcd, or undefined if etcd has none. */
@@ -92,27 +70,19 @@ export function inspectEtcd(
   });
 }
 
-export function inspectRecords(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
+/** The members and last index of an epoch. Not authenticated, because the log key may be lost. */
+export function inspectEpoch(
+  options: Pick<RegistrationOptions, 'etcd' | 'origin'>,
   epoch: Epoch,
-): Promise<readonly Uint8Array[]> {
-  return withClient(options, (client, keys) =>
-    newestRecords({ client, keys: keys.of(epoch), epoch, mac: options.mac }),
-  );
-}
-
-/** Replaces what `inspectEtcd` has found with a cluster without members that begins at `base`. */
-export async function replaceEpoch(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
-  found: ClusterView | undefined,
-  base: number,
-): Promise<Epoch> {
-  const epoch = await withClient(options, (client, keys) =>
-    createEpoch(client, keys, options.mac, found, base),
-  );
-  if (epoch) return epoch;
-  throw new QedError('busy', 'cannot replace the log in etcd: it was changed concurrently', {
-    hint: 'Stop all nodes and retry.',
+): Promise<{ readonly memberIds: readonly number[]; readonly end: number }> {
+  return withClient(options, async (client, logKeys) => {
+    const keys = logKeys.of(epoch);
+    const success = [range(under(keys.members)), range(one(keys.last))];
+    const [members, last] = (await client.call('kv/txn', { success }, txnResponse)).responses;
+    return {
+      memberIds: members?.kvs.map((kv) => kv.create_revision) ?? [],
+      end: epoch.base + (last?.kvs[0]?.mod_revision ?? 0),
+    };
   });
 }
 

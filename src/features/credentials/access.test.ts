@@ -4,7 +4,7 @@ import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { setMarker } from '../../node/safety/marker-files.ts';
+import { writeState } from '../../node/startup/directory-state.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { type Server } from '../../server/server.ts';
 import { logChange } from './service.ts';
@@ -173,7 +173,7 @@ it('suspends logged keys in a read-only directory', () =>
       '',
     );
     await cluster.stop(first);
-    await setMarker(`${cluster.path}/a`, 'read-only');
+    await writeState(`${cluster.path}/a`, { state: 'read-only', vkey: first.node.identity.signer.vkey });
     const restored = await cluster.start('a');
     expect(await (await send(restored, UNKNOWN, '/events/0')).text()).toContain('suspended');
     expect((await send(restored, OPERATOR_KEY, '/events/0')).status).toBe(200);

@@ -55,7 +55,7 @@ function cluster(
     const growth = createAppendNotifier();
     const cosigning = createCosigning({
       origin,
-      cosigner: createCosigner(`${origin}/${nodeId}`, keyOfSeed(100 + at)),
+      cosigner: createCosigner(nodeId, keyOfSeed(100 + at)),
       rootAt: (size) =>
         Promise.resolve(ends.has(size) ? balloon.snapshotAt(size - 1).snapshot.historyDigest : undefined),
       members: () => members,
@@ -113,7 +113,7 @@ it('collects all cosignatures and satisfies a verifier policy', async () => {
   const { lines } = collected;
   expect(namesIn(collected)).toEqual(['node0', 'node1', 'node2']);
   const verifiers = [0, 1, 2].map((at) =>
-    verifierOf(origin, { nodeId: `node${at}`, nodeKey: publicKeyOf(keyOfSeed(100 + at)) }),
+    verifierOf({ nodeId: `node${at}`, nodeKey: publicKeyOf(keyOfSeed(100 + at)) }),
   );
   const policy = thresholdPolicy(verifiers, 3);
   const found = checkSignedSnapshot(
@@ -254,7 +254,7 @@ describe('a peer response', () => {
     [
       "another node's line",
       (_line, { signed }) =>
-        createCosigner(`${origin}/node2`, keyOfSeed(102)).cosign(
+        createCosigner('node2', keyOfSeed(102)).cosign(
           { origin, size: 6, root: signed(5).snapshot.historyDigest },
           1,
         ),
@@ -262,7 +262,7 @@ describe('a peer response', () => {
     [
       'a line of another checkpoint',
       (_line, { signed }) =>
-        createCosigner(`${origin}/node1`, keyOfSeed(101)).cosign(
+        createCosigner('node1', keyOfSeed(101)).cosign(
           { origin, size: 6, root: signed(2).snapshot.historyDigest },
           1,
         ),
@@ -283,12 +283,12 @@ it('filters out unknown and invalid cosignatures', () => {
   growAll(places, 3);
   const signed = places[0]!.signed(5);
   const head = { origin, size: 6, root: signed.snapshot.historyDigest };
-  const good = createCosigner(`${origin}/node1`, keyOfSeed(101)).cosign(head, 7);
+  const good = createCosigner('node1', keyOfSeed(101)).cosign(head, 7);
   const outsider = createCosigner('example.net/outsider', keyOfSeed(9)).cosign(head, 7);
-  const forged = createCosigner(`${origin}/node0`, keyOfSeed(100)).cosign({ ...head, size: 5 }, 7);
+  const forged = createCosigner('node0', keyOfSeed(100)).cosign({ ...head, size: 5 }, 7);
   const note = signed.checkpoint + outsider + forged + good;
   expect(places[0]!.cosigning.verifiedLines(note)).toBe(good);
   expect(knownLines(note, [])).toBe('');
-  const verifier = createCosigner(`${origin}/node1`, keyOfSeed(101)).verifier;
+  const verifier = createCosigner('node1', keyOfSeed(101)).verifier;
   expect(openCosignatures(withLines(signed, good).checkpoint, [verifier])).toHaveLength(1);
 });

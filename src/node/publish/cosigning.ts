@@ -36,7 +36,6 @@ import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type AppendNotifier } from '../read/append-notifier.ts';
-import { nodeName } from '../startup/identity.ts';
 
 export interface CosigningOptions {
   readonly origin: string;
@@ -149,7 +148,7 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     try {
       const limits = { bytesMax: LINE_BYTES_MAX, timeoutMs: 10 * waitMs, isFrequent: true };
       const bytes = await peer.fetch(`cosign/${size}/${encodeHex(root)}`, limits);
-      const line = member && checkedLine(bytes, checkpoint, verifierOf(origin, member));
+      const line = member && checkedLine(bytes, checkpoint, verifierOf(member));
       for (const set of [unresponsive, disagreeing]) set.delete(peer.nodeId);
       return line;
     } catch (error) {
@@ -199,7 +198,7 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     },
     handle,
     verifiedLines(note, others = []) {
-      const nodes = options.members().map((member) => verifierOf(origin, member));
+      const nodes = options.members().map((member) => verifierOf(member));
       return knownLines(note, [...nodes, ...others]);
     },
   };
@@ -244,7 +243,7 @@ function isBy(verifier: Verifier, text: string, line: string): boolean {
   }
 }
 
-/** The key with which a member cosigns: its node key, under the name of the node. */
-export function verifierOf(origin: string, member: Pick<MemberRecord, 'nodeId' | 'nodeKey'>): Verifier {
-  return createVerifier(nodeName(origin, member.nodeId), COSIGNER_KEY, member.nodeKey);
+/** The key with which a member cosigns: named without the origin, to survive a recovery. */
+export function verifierOf(member: Pick<MemberRecord, 'nodeId' | 'nodeKey'>): Verifier {
+  return createVerifier(member.nodeId, COSIGNER_KEY, member.nodeKey);
 }

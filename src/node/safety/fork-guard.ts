@@ -183,7 +183,7 @@ function rollback(seen: number | 'other', from: string, size: number): QedError 
   const what = seen === 'other' ? 'a conflicting history' : `${seen} events, but the local log has ${size}`;
   return new QedError('head-rollback', `${from} reports that the log key has signed ${what}`, {
     hint:
-      'The data was rolled back or is corrupt, or another server uses the key. Restore the newest copy, or recover from a peer ' +
-      '(qed rebuild) or an archive (qed archive restore). If the data is lost, start a new log with a new key.',
+      'The data was rolled back or is corrupt, or another server uses the key. Restore the newest copy, or fetch it from a peer ' +
+      '(qed rebuild). Otherwise continue under a new key with qed recover.',
   });
 }

@@ -2,9 +2,8 @@
 //
 //   raft/              the embedded engine
 //   etcd/place.json    this node's registration in etcd
-//   restored.json      a complete restore that has no cluster yet
-//   restoring.json     a restore in progress
-import { existsSync } from 'node:fs';
+//   state.json         see directory-state.ts
+import { existsSync, statSync } from 'node:fs';
 import { lstat, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -16,6 +15,7 @@ import { QedError, reasonOf } from '../../base/errors.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
+import { stateOf } from './directory-state.ts';
 import { hasIdentity, type Identity } from './identity.ts';
 import { type FoundCluster, type JoinContext, type JoinOptions } from './join.ts';
 import { COUNTERS_FILE } from '../safety/disk-rollback-detector.ts';
@@ -62,29 +62,20 @@ const registrationFile = z.strictObject({
   id: z.number().int().min(0),
 });
 
-export const RESTORED_FILE = 'restored.json';
-export const RESTORING_FILE = 'restoring.json';
-
-/** Marks a restored directory until a node starts on it. */
-const restoredFile = z.strictObject({
-  format: z.literal('qed restored v1'),
-  size: z.number(),
-  checkpoint: z.string(),
-});
-
-/** The newest checkpoint of the log that was restored there, if no node was started on it yet. */
-export async function readRestored(path: string): Promise<string | undefined> {
-  const file = join(path, RESTORED_FILE);
-  if (!existsSync(file)) return undefined;
-  return restoredFile.parse(JSON.parse(await readFile(file, 'utf8'))).checkpoint;
+/** True if the directory has restored or recovered data, but no cluster yet. */
+export function isRestored(path: string): boolean {
+  const state = stateOf(path);
+  return state === 'recovered' || (state === 'read-only' && !hasIdentity(path));
 }
 
-export const isRestored = (path: string): boolean => existsSync(join(path, RESTORED_FILE));
-
-export function checkRestoreFinished(path: string): void {
-  if (!existsSync(join(path, RESTORING_FILE))) return;
-  throw new QedError('node-mismatch', `cannot open ${path}: the restore is incomplete`, {
-    hint: 'Run the same qed archive restore again to resume it.',
+/** Files that another user creates, even root, would be unreadable for the service. */
+export function checkOwner(path: string): void {
+  const ownerOf = (file: string) => statSync(file, { throwIfNoEntry: false })?.uid;
+  // An empty volume often belongs to root, and is writable through its group.
+  const owner = ownerOf(join(path, 'db')) ?? (ownerOf(path) === 0 ? undefined : ownerOf(path));
+  if (owner === undefined || owner === (process.geteuid?.() ?? owner)) return;
+  throw new QedError('option-malformed', `cannot use ${path}: it belongs to another user (uid ${owner})`, {
+    hint: `Run the command as that user: sudo -u '#${owner}' qed …`,
   });
 }
 
@@ -105,7 +96,7 @@ const registrationPath = (path: string): string => join(etcdFolder(path), 'place
 /** Undefined if there is no log yet. */
 export function engineOf(path: string): EngineName | undefined {
   if (existsSync(registrationPath(path))) return 'etcd';
-  return hasIdentity(path) ? 'embedded' : undefined;
+  return hasIdentity(path) && !isRestored(path) ? 'embedded' : undefined;
 }
 
 export function checkEngine(path: string, wanted: EngineName): void {
@@ -116,7 +107,7 @@ export function checkEngine(path: string, wanted: EngineName): void {
     'engine-mismatch',
     `the log in ${path} is on ${name(has)}, but the node is configured for ${name(wanted)}`,
     {
-      hint: `Start with --engine ${has}.`,
+      hint: `Start with --engine ${has}, or change the engine with qed recover.`,
     },
   );
 }
@@ -145,6 +136,21 @@ export async function writeRegistration(path: string, { life, id }: Registration
 
 const isWalFile = (name: string): boolean =>
   /^(lock$|\d{16}\.wal)/.test(name) || name.startsWith(COUNTERS_FILE);
+
+async function walFiles(raftPath: string): Promise<readonly string[]> {
+  return existsSync(raftPath) ? (await readdir(raftPath)).filter(isWalFile).sort() : [];
+}
+
+export async function hasWal(raftPath: string): Promise<boolean> {
+  return (await walFiles(raftPath)).some((name) => name.endsWith('.wal'));
+}
+
+/** Keeps the directory, which may be a mount point. */
+export async function removeWal(raftPath: string): Promise<void> {
+  const names = await walFiles(raftPath);
+  for (const name of names) await rm(join(raftPath, name), { recursive: true });
+  if (names.length > 0) await syncDirectory(raftPath);
+}
 
 const isInWalDirectory = (name: string): boolean =>
   isWalFile(name) || /^(lost\+found$|set-aside-\d{4}-)/.test(name);
@@ -191,7 +197,7 @@ export async function setAsideDirectory(directory: string, now: number): Promise
 
 /** Oldest segment first, so that an interruption leaves the latest votes and records in place. */
 async function moveWal(from: string, to: string): Promise<string> {
-  const names = (await readdir(from)).filter(isWalFile).sort();
+  const names = await walFiles(from);
   await nodeDisk.makeDirectory(to);
   for (const name of names) {
     await rename(join(from, name), join(to, name));

@@ -3,16 +3,17 @@
 // origin.
 import { type KeyObject } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { writeFileAtomicSync } from '../../base/atomic-file.ts';
-import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { nativeVerify, publicKeyOf } from '../../crypto/ed25519-node.ts';
+import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { createKeyFiles, readPrivateKey } from '../../crypto/keys.ts';
 import { createCosigner, createLogSigner, type Cosigner, type LogSigner } from '../../crypto/signer.ts';
 import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
+import { readState } from './directory-state.ts';
 import { createJoinMac, type JoinMac } from './join-mac.ts';
 import { checkFormat, formatTag } from '../../base/format-version.ts';
 
@@ -54,8 +55,8 @@ export interface IdentityOptions {
    * takes over the origin.
    */
   readonly cluster?: ClusterLogName | undefined;
-  /** The restored checkpoint, if the directory was restored from an archive. */
-  readonly restored?: string | undefined;
+  /** Accepts a log key other than the stored one, because the data is about to be replaced. */
+  readonly isRebuilt?: boolean | undefined;
 }
 
 export interface ClusterLogName {
@@ -93,30 +94,28 @@ export function openIdentity(options: IdentityOptions): Identity {
       },
     );
   }
-  const filePath = join(path, 'node.json');
-  const known = existsSync(filePath) ? readNodeFile(filePath) : undefined;
-  const restoredOrigin = options.restored?.split('\n')[0];
-  const logKeyPath = options.logKeyPath ?? ensureOwnKeyFile(options, known);
+  const known = readIdentity(path);
+  const state = readState(path);
+  const stored = known?.vkey ?? (state?.state === 'joining' ? undefined : state?.vkey);
+  const logKeyPath = options.logKeyPath ?? ensureOwnKeyFile(options, stored);
   const logKey = readPrivateKey(logKeyPath, passphrase);
+  const publicKey = publicKeyOf(logKey);
   const origin =
     options.origin ??
-    known?.origin ??
+    nameOf(stored === undefined ? undefined : parseVkey(stored), publicKey) ??
     cluster?.origin ??
-    restoredOrigin ??
-    originFromPubFile(logKeyPath, publicKeyOf(logKey)) ??
-    defaultOrigin(publicKeyOf(logKey));
+    originOfKeyFile(logKeyPath, publicKey);
   const signer = createLogSigner(origin, logKey);
-  if (options.restored !== undefined) checkRestoredKey(path, options.restored, signer.verifier);
+  if (stored !== undefined && !options.isRebuilt) checkStoredKey(path, stored, signer.vkey);
   if (cluster) checkLogKey(cluster.vkey, signer.vkey, cluster.url);
   const nodeKeyPath = join(path, 'node_key.pem');
   if (known === undefined && !existsSync(nodeKeyPath)) {
-    const name = (publicKey: Uint8Array): string =>
-      nodeName(origin, options.nodeId ?? defaultNodeId(publicKey));
+    const name = (own: Uint8Array): string => options.nodeId ?? defaultNodeId(own);
     createKeyFiles(nodeKeyPath, { name, type: COSIGNER_KEY, passphrase });
   }
   const nodeKey = readPrivateKey(nodeKeyPath, passphrase);
   const nodeId = options.nodeId ?? known?.nodeId ?? defaultNodeId(publicKeyOf(nodeKey));
-  const cosigner = createCosigner(nodeName(origin, nodeId), nodeKey);
+  const cosigner = createCosigner(nodeId, nodeKey);
   const host = known === undefined ? options.host : known.host;
   const configured = options.keepsEvents ?? known?.keepsEvents;
   const inheritedKeepsEvents = configured === undefined ? cluster?.keepsEvents : undefined;
@@ -136,6 +135,29 @@ export function openIdentity(options: IdentityOptions): Identity {
   };
   if (known !== undefined) checkSame(path, known, fileOf(identity));
   return identity;
+}
+
+/** The verifier of a private key file. If it is the `standby` key, that names its origin. */
+export function readLogKey(
+  keyPath: string,
+  { origin, passphrase }: Pick<IdentityOptions, 'origin' | 'passphrase'>,
+  standby?: Verifier,
+): Verifier {
+  const key = readPrivateKey(keyPath, passphrase);
+  const publicKey = publicKeyOf(key);
+  return createLogSigner(origin ?? nameOf(standby, publicKey) ?? originOfKeyFile(keyPath, publicKey), key).verifier;
+}
+
+export function readIdentity(path: string): NodeFile | undefined {
+  return hasIdentity(path) ? readNodeFile(join(path, 'node.json')) : undefined;
+}
+
+/** Only for recover and rebuild. Also empties the outbox, which is valid for one key only. */
+export async function changeLogKey(path: string, log: Verifier): Promise<void> {
+  const [known, vkey] = [readIdentity(path), formatVkey(log)];
+  if (!known || known.vkey === vkey) return;
+  await rm(join(path, 'outbox'), { recursive: true, force: true });
+  writeNodeFile(join(path, 'node.json'), { ...known, origin: log.name, vkey });
 }
 
 /** True if the data directory already belongs to a node. */
@@ -182,44 +204,29 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
 }
 
 /** Another key would sign the history of one log under the name of another. */
-function checkRestoredKey(path: string, restored: string, log: Verifier): void {
-  try {
-    openCheckpoint(restored, log, nativeVerify);
-  } catch (cause) {
-    const origin = restored.split('\n')[0]!;
-    throw new QedError(
-      'node-mismatch',
-      `the log ${origin} restored into ${path} is not signed by ${formatVkey(log)}`,
-      { hint: "Pass that log's key file as --private-key, and omit --origin.", cause },
-    );
-  }
+function checkStoredKey(path: string, stored: string, given: string): void {
+  if (stored === given) return;
+  throw new QedError('node-mismatch', `the data in ${path} has the origin and log key ${stored}, not ${given}`, {
+    hint: 'Check --private-key and --origin. To change them, run qed recover on one node, then qed rebuild on the others.',
+  });
 }
 
 /** Returns the path of the key in the data directory. Only a new log may create it. */
 function ensureOwnKeyFile(
-  { path, passphrase, origin, cluster, restored }: IdentityOptions,
-  known: NodeFile | undefined,
+  { path, passphrase, origin, cluster }: IdentityOptions,
+  stored: string | undefined,
 ): string {
   const ownPath = join(path, LOG_KEY_FILE);
   if (existsSync(ownPath)) return ownPath;
-  if (cluster !== undefined && known === undefined) {
+  if (cluster !== undefined && stored === undefined) {
     throw new QedError('key-missing', `the cluster at ${cluster.url} serves the log ${cluster.vkey}`, {
       hint: "Pass that log's key file as --private-key: all nodes of a cluster sign with the same key.",
     });
   }
-  if (known !== undefined) {
-    throw new QedError('key-missing', `cannot open ${path}: missing the private key for ${known.vkey}`, {
-      hint: 'Pass the key file as --private-key. If it is lost, see docs/guides/keys.md.',
+  if (stored !== undefined) {
+    throw new QedError('key-missing', `cannot open ${path}: missing the private key for ${stored}`, {
+      hint: 'Pass the key file as --private-key. If it is lost, see docs/guides/recovery.md.',
     });
-  }
-  if (restored !== undefined) {
-    throw new QedError(
-      'key-missing',
-      `cannot open ${path}: missing the private key for the restored log ${restored.split('\n')[0]!}`,
-      {
-        hint: 'Pass the key file as --private-key. If it is lost, see docs/guides/keys.md.',
-      },
-    );
   }
   createKeyFiles(ownPath, { name: origin ?? defaultOrigin, type: LOG_KEY, passphrase });
   return ownPath;
@@ -228,15 +235,18 @@ function ensureOwnKeyFile(
 /**
  * Reads the origin from the .pub file of `qed generate keypair`, since verifiers receive that vkey.
  */
-function originFromPubFile(keyPath: string, publicKey: Uint8Array): string | undefined {
-  if (!existsSync(`${keyPath}.pub`)) return undefined;
+function originOfKeyFile(keyPath: string, publicKey: Uint8Array): string {
   try {
     const beside = parseVkey(readFileSync(`${keyPath}.pub`, 'utf8').split('\n')[0]!);
-    return beside.type === LOG_KEY && equalBytes(beside.publicKey, publicKey) ? beside.name : undefined;
+    return nameOf(beside, publicKey) ?? defaultOrigin(publicKey);
   } catch {
-    // ssh-keygen uses a different .pub format.
-    return undefined;
+    // The file is optional, and ssh-keygen uses a different format.
+    return defaultOrigin(publicKey);
   }
+}
+
+function nameOf(log: Verifier | undefined, publicKey: Uint8Array): string | undefined {
+  return log?.type === LOG_KEY && equalBytes(log.publicKey, publicKey) ? log.name : undefined;
 }
 
 export function defaultOrigin(publicKey: Uint8Array): string {
@@ -247,15 +257,8 @@ function defaultNodeId(publicKey: Uint8Array): string {
   return `node-${encodeHex(publicKey.subarray(0, 4))}`;
 }
 
-/** The name under which a node cosigns. */
-export function nodeName(origin: string, nodeId: string): string {
-  return `${origin}/${nodeId}`;
-}
-
 function checkSame(path: string, known: NodeFile, found: NodeFile): void {
   const rows = [
-    ['origin', known.origin, found.origin],
-    ['log key', known.vkey, found.vkey],
     ['node id', known.nodeId, found.nodeId],
     ['node key', known.nodeVkey, found.nodeVkey],
   ] as const;

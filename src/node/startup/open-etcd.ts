@@ -84,9 +84,6 @@ async function register(
       const life = await findEpoch(target);
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== state.position) throw restoredCannotJoin(path, 'in etcd');
-      // Each recovery appends its own suspension of keys, so two recovered histories conflict.
-      const isRecovered = before?.id === 0 && state.position > 0;
-      if (life && isRecovered && life.id !== before.life.id) throw recoveryReplaced();
       if (canBootstrap && !life && state.position === 0) context.checkBootstrap();
       const entered = await registerInEtcd({ ...target, node, appliedIndex: state.position, canBootstrap });
       if (entered) {
@@ -103,14 +100,8 @@ async function register(
   }
 }
 
-function recoveryReplaced(): QedError {
-  return new QedError('engine-mismatch', 'cannot start: another node was recovered after this one', {
-    hint: 'Start that node, then run qed rebuild on this one.',
-  });
-}
-
 /** Undefined unless this is an append record. */
-export function idOf(record: Uint8Array): string | undefined {
+function idOf(record: Uint8Array): string | undefined {
   const item = decodeLogItem(record);
   return 'front' in item ? recordId(nativeHash, item.front) : undefined;
 }
@@ -131,12 +122,12 @@ async function lastRecordOf(
   return undefined;
 }
 
-/** Removes a stopped node from its cluster, so that it may discard its data. */
+/** Removes a stopped node from its cluster, so that it may discard its data and re-register. */
 export async function leaveForRebuild(
   etcd: EtcdConfig,
   identity: Identity,
   { path, readPosition }: { readonly path: string; readonly readPosition: () => Promise<number> },
-): Promise<void> {
+): Promise<Registration> {
   const target = etcdTarget(etcd, identity);
   const view = await inspectEtcd(target);
   if (!view?.life || view.members.every(({ nodeId }) => nodeId === identity.nodeId))
@@ -147,10 +138,5 @@ export async function leaveForRebuild(
   const position = (await readRegistration(path))?.life.id === view.life.id ? await readPosition() : 0;
   if (position > end) throw dataLossError(`it ends at record ${end}, and this node has applied ${position}`);
   await deregister(target, view, identity.nodeKey);
-}
-
-/** Makes the next start re-register the node. */
-export async function resetRegistration(path: string): Promise<void> {
-  const before = await readRegistration(path);
-  if (before) await writeRegistration(path, { ...before, id: 0 });
+  return { life: view.life, id: 0 };
 }

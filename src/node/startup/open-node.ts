@@ -3,13 +3,13 @@
 // block a retry.
 import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
-import { type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
+import { type EtcdConfig, type Registration } from '../../consensus/etcd/etcd-engine.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { VERIFIED_ROWS } from '../../state/state-machine.ts';
@@ -17,7 +17,7 @@ import { openStateMachine, storedPosition } from '../../state/open-state-machine
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
-import { openIdentity, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
+import { changeLogKey, openIdentity, readIdentity, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
 import {
   findCluster,
   findClusterOrBootstrap,
@@ -35,18 +35,18 @@ import {
   type Address,
   type ReservedPort,
 } from '../../http/listen.ts';
-import { clearMarkers, hasMarker, readOnlyError } from '../safety/marker-files.ts';
+import { checkRestoreFinished, clearState, readOnlyError, stateOf } from './directory-state.ts';
 import { openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
 import { composeNode } from '../compose-node.ts';
 import { type Node, type NodeOptions } from '../node.ts';
 import {
   checkEngine,
   checkOnlyWal,
-  checkRestoreFinished,
+  checkOwner,
   engineOf,
+  etcdFolder,
   isRestored,
-  readRestored,
-  RESTORED_FILE,
+  writeRegistration,
   restoredCannotJoin,
   type StartupContext,
   type EngineName,
@@ -104,19 +104,17 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
   try {
     await makeDataDirectory(path);
     checkRestoreFinished(path);
-    checkEngine(path, engine);
-    if (options.isRebuilt) await checkOnlyWal(raftPath);
     const rejoined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
-    checkMarkers(options);
+    checkState(options);
+    checkEngine(path, engine);
+    const isReadOnly = stateOf(path) === 'read-only';
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = rejoined?.cluster ?? (await discoverCluster(raftPath, options));
-    const restored = await readRestored(path);
     const identity = openIdentity({
       ...options,
       keepsEvents: options.storeEvents,
       host: detectedHost(cluster),
       cluster,
-      restored,
     });
     // On etcd, no join confirms the setting, and a forged one would discard payloads.
     if (engine === 'etcd' && identity.inheritedKeepsEvents === false)
@@ -157,7 +155,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     async function openLog(hooks: NodeHooks): Promise<ClusterEngine> {
       const log = await opener.openLog(hooks);
       saveIdentity(path, identity);
-      await rm(join(path, RESTORED_FILE), { force: true });
+      if (!isReadOnly) await clearState(path);
       return log;
     }
     const storageBytes = async () => ({
@@ -190,7 +188,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       hash: nativeHash,
       storageBytes,
       handshakes,
-      isReadOnly: hasMarker(path, 'read-only'),
+      isReadOnly,
     };
     const node = await composeNode(parts, options);
     store.verifyDeferred().catch((error: unknown) => {
@@ -212,9 +210,11 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
 async function discardData(
   raftPath: string,
   options: OpenNodeOptions,
-): Promise<{ readonly joined: JoinResponse; readonly cluster: FoundCluster | undefined } | undefined> {
-  const { path, join, now, engine, etcd, onEvent = () => undefined } = options;
-  const { leaveForRebuild, resetRegistration } = await loadEtcd();
+): Promise<{ readonly joined: JoinResponse | undefined; readonly cluster: FoundCluster | undefined }> {
+  const { path, join, now, engine = 'embedded', etcd, onEvent = () => undefined } = options;
+  checkOwner(path);
+  await checkOnlyWal(raftPath);
+  const { leaveForRebuild } = await loadEtcd();
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
     throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
@@ -225,19 +225,23 @@ async function discardData(
     host: detectedHost(cluster),
     cluster,
   });
+  // The engine changes only together with the key.
+  if (readIdentity(path)?.vkey === identity.signer.vkey) checkEngine(path, engine);
   await checkStopped({ path, raftPath });
   let joined: JoinResponse | undefined;
-  if (isOnEtcd) await leaveForRebuild(etcd, identity, { path, readPosition: () => readPosition(path) });
+  let registration: Registration | undefined;
+  if (isOnEtcd) registration = await leaveForRebuild(etcd, identity, { path, readPosition: () => readPosition(path) });
   else if (join) {
     const { nodeId, nodeKey } = identity;
     const record = { nodeId, nodeKey: publicKeyOf(nodeKey), ...addressesOf(identity, options) };
     joined = await joinCluster(join, record, identity, createJoinContext(options));
   }
   onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
-  await resetRegistration(path);
-  await rm(resolve(path, RESTORED_FILE), { force: true });
-  await clearMarkers(path);
-  return joined && { joined, cluster };
+  if (registration) await writeRegistration(path, registration);
+  else await rm(etcdFolder(path), { recursive: true, force: true });
+  await clearState(path);
+  await changeLogKey(path, identity.signer.verifier);
+  return { joined, cluster };
 }
 
 /** The applied index, or 0 without a database. A corrupt one may have records that etcd lost. */
@@ -327,13 +331,13 @@ async function sizeOf(directory: string): Promise<number> {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-function checkMarkers({ path, engine }: OpenNodeOptions): void {
-  if (hasMarker(path, 'recovering'))
+function checkState({ path, engine }: OpenNodeOptions): void {
+  if (stateOf(path) === 'recovering')
     throw new QedError('node-mismatch', `cannot open ${path}: the recovery is incomplete`, {
       hint: 'Run qed recover again. If another node was recovered instead, run qed rebuild.',
     });
   // On etcd, any other node could register itself and append.
-  if (engine === 'etcd' && hasMarker(path, 'read-only')) throw readOnlyError('start with --engine etcd');
+  if (engine === 'etcd' && stateOf(path) === 'read-only') throw readOnlyError('start with --engine etcd');
 }
 
 function checkBootstrap({ isExistingLog }: OpenNodeOptions): void {
@@ -342,7 +346,7 @@ function checkBootstrap({ isExistingLog }: OpenNodeOptions): void {
     'option-malformed',
     'cannot create a cluster with --bootstrap-from: it would fork the archived log',
     {
-      hint: 'Join a running cluster with --join-addr. If no node is left, use qed archive restore; see docs/guides/recovery.md.',
+      hint: 'Join a running cluster with --join-addr. If no node is left, use qed recover --from; see docs/guides/recovery.md.',
     },
   );
 }

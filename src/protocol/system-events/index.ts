@@ -5,6 +5,7 @@ import { accessEvent, membershipEvent } from './activity.ts';
 import { credentialEvent } from './credential.ts';
 import { erasureEvent } from './erasure.ts';
 import { gatewayClaimEvent } from './gateway-claim.ts';
+import { recoveryEvent } from './recovery.ts';
 import { retentionEvent } from './retention.ts';
 import { rulesEvent } from './label-rules.ts';
 import { type LoggedSystemEvent, type SystemEvent } from './system-event.ts';
@@ -17,6 +18,7 @@ export { EMPTY_VIEW, type LogView } from './log-view.ts';
 
 export const SYSTEM_EVENTS: readonly SystemEvent[] = [
   erasureEvent,
+  recoveryEvent,
   retentionEvent,
   rulesEvent,
   tenantSecretEvent,

@@ -17,6 +17,7 @@ const ADMINISTRATIVE = [
   ['qed:rules', 'Label rules'],
   ['qed:access', 'Reads'],
   ['qed:membership', 'Cluster members'],
+  ['qed:recovery', 'Recoveries'],
   ['qed:gateway-claim', 'Gateway claims'],
 ] as const;
 

@@ -1,0 +1,77 @@
+// state.json: what must happen before a data directory is an ordinary member of a cluster. It keeps
+// a node from signing a second history under one key. An ordinary directory has no such file.
+import { existsSync, readFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
+import { QedError } from '../../base/errors.ts';
+
+const recoveryPlan = z.strictObject({
+  previousVkey: z.string(),
+  vkey: z.string(),
+  cut: z.int().min(0),
+  acceptsDataLoss: z.boolean(),
+  isRevoked: z.boolean(),
+  /** The new trust file. */
+  trust: z.string(),
+  warnings: z.array(z.string()),
+});
+export type RecoveryPlan = z.output<typeof recoveryPlan>;
+
+const directoryState = z.strictObject({
+  state: z.enum([
+    // Has asked to join a cluster, so it must never bootstrap one.
+    'joining',
+    'restoring',
+    // Restored from an archive, which may lack acknowledged events.
+    'read-only',
+    'recovering',
+    // Bootstraps a cluster at its next start, on either engine.
+    'recovered',
+  ]),
+  /** The log key that the data belongs to. */
+  vkey: z.string(),
+  /** Set once a recovery has passed its checks. An interrupted run resumes from it. */
+  plan: recoveryPlan.optional(),
+});
+export type DirectoryState = z.output<typeof directoryState>;
+
+const fileIn = (path: string): string => join(path, 'state.json');
+
+export function readState(path: string): DirectoryState | undefined {
+  if (!existsSync(fileIn(path))) return undefined;
+  const text = readFileSync(fileIn(path), 'utf8');
+  try {
+    return directoryState.parse(JSON.parse(text));
+  } catch (cause) {
+    throw new QedError('store-corrupt', `cannot parse ${fileIn(path)}: the file is corrupt`, { cause });
+  }
+}
+
+export const stateOf = (path: string): DirectoryState['state'] | undefined => readState(path)?.state;
+
+export function writeState(path: string, state: DirectoryState): Promise<void> {
+  return writeFileAtomic(fileIn(path), `${JSON.stringify(state, undefined, 2)}\n`);
+}
+
+export async function clearState(path: string): Promise<void> {
+  if (!existsSync(fileIn(path))) return;
+  await rm(fileIn(path));
+  await syncDirectory(path);
+}
+
+export function checkRestoreFinished(path: string): void {
+  if (stateOf(path) !== 'restoring') return;
+  throw new QedError('node-mismatch', `cannot open ${path}: the restore is incomplete`, {
+    hint: 'Repeat the interrupted qed archive restore or qed recover --from to resume it.',
+  });
+}
+
+export function readOnlyError(operation: string): QedError {
+  return new QedError(
+    'read-only',
+    `cannot ${operation}: the log was restored from an archive that may lack acknowledged events`,
+    { hint: 'Continue it under a new key with qed recover. See docs/guides/recovery.md.' },
+  );
+}

@@ -1,0 +1,144 @@
+// The checks of `qed recover`. A check throws if the data must not be continued. Otherwise it
+// returns the reasons why acknowledged events may be missing, which need the operator's consent.
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { CHECKPOINT, NEXT, readNote } from '../archive/signed-notes.ts';
+import { QedError, reasonOf } from '../base/errors.ts';
+import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
+import { inspectEpoch } from '../consensus/etcd/registration.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { formatVkey } from '../crypto/vkey.ts';
+import { lastPublishedHead } from '../node/publish/outbox.ts';
+import { type Mirror } from '../node/publish/publishing.ts';
+import { payloadMatches } from '../node/read/payload-matches.ts';
+import { isOwed } from '../node/read/withheld-payloads.ts';
+import { relationOf, type LocalTree, type TreeHead } from '../node/safety/fork-guard.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
+import { decodeHeader } from '../protocol/header.ts';
+import { SKEW_MS } from '../protocol/limits.ts';
+import { type StateMachine } from '../state/state-machine.ts';
+import { type Files } from '../storage/archive-files.ts';
+import { openLevelStore } from '../storage/level.ts';
+import { openHead } from '../verify/head.ts';
+import { type PastKey, type TrustRoot } from '../verify/trust.ts';
+
+const TIMEOUT_MS = 30_000;
+const SCAN_BYTES = 4 * 1024 * 1024;
+
+/** The `past` line of the key that the data belongs to, or undefined for the `log` line. */
+export function lineOf({ log, past }: TrustRoot, vkey: string): PastKey | undefined {
+  const line = past.find(({ verifier }) => formatVkey(verifier) === vkey);
+  if (line || formatVkey(log) === vkey) return line;
+  throw new QedError('node-mismatch', `cannot recover: --trust has no log or past line for ${vkey}`, {
+    hint: 'Pass the newest trust file of this log. A recovery saves it as trust.txt in the data directory.',
+  });
+}
+
+export function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTree): string[] {
+  const line = lineOf(trust, vkey);
+  const conflict = trust.past.find((past) => relationOf(past, tree) === 'other');
+  if (conflict) throw otherHistory(`the past line of ${conflict.verifier.name}`);
+  if (!line) return [];
+  if (tree.size > line.size) throw otherHistory(`the cut of ${line.verifier.name} at size ${line.size}`);
+  return [`the data is from ${line.verifier.name}, and lacks all events of ${trust.log.name}`];
+}
+
+export interface HeadSources {
+  readonly path: string;
+  readonly archive?: Files | undefined;
+  readonly mirrors?: readonly Mirror[] | undefined;
+  /** A checkpoint from the operator's own auditor. */
+  readonly head?: string | undefined;
+  readonly isRevoked?: boolean | undefined;
+}
+
+interface KnownHead {
+  readonly source: string;
+  readonly head?: TreeHead | undefined;
+  readonly error?: string;
+  /** A thief could have signed it, so it must not be able to prevent the recovery. */
+  readonly isForgeable?: boolean | undefined;
+}
+
+export async function fetchHeads(trust: TrustRoot, sources: HeadSources): Promise<readonly KnownHead[]> {
+  const { path, archive, mirrors = [], head, isRevoked } = sources;
+  const open = (note?: string) => (note === undefined ? undefined : openHead(trust, note, 'stored'));
+  const read = (source: string, fetched: Promise<TreeHead | undefined>): Promise<KnownHead> =>
+    fetched.then(
+      (found) => ({ source, head: found, isForgeable: isRevoked }),
+      (error: unknown) => ({ source, error: reasonOf(error) }),
+    );
+  const own = { source: '--head', head: open(head) };
+  const reads = [read('the outbox', readOutbox(join(path, 'outbox')))];
+  for (const { name, checkpoint } of mirrors)
+    reads.push(read(name, checkpoint(AbortSignal.timeout(TIMEOUT_MS)).then(open)));
+  if (archive)
+    for (const file of [CHECKPOINT, NEXT])
+      reads.push(read(`the archive ${archive.name}`, readNote(archive, file).then(open)));
+  return [own, ...(await Promise.all(reads))];
+}
+
+/** Publications are durable before the database is, so after a crash on etcd they can be ahead. */
+async function readOutbox(directory: string): Promise<TreeHead | undefined> {
+  if (!existsSync(directory)) return undefined;
+  const store = await openLevelStore(directory);
+  return lastPublishedHead(store).finally(() => store.close());
+}
+
+export function checkHeads(heads: readonly KnownHead[], tree: LocalTree): string[] {
+  return heads.flatMap(({ source, head, error, isForgeable }) => {
+    if (error !== undefined) return `${source} cannot be checked: ${error}`;
+    if (!head || relationOf(head, tree) === 'ours') return [];
+    if (head.size > tree.size) return `${source} shows ${head.size} entries, but the data has ${tree.size}`;
+    if (isForgeable) return `${source} shows a different history`;
+    throw otherHistory(`the checkpoint of ${source}`);
+  });
+}
+
+function otherHistory(what: string): QedError {
+  return new QedError('consistency-mismatch', `cannot recover: the data contradicts ${what}`, {
+    hint: 'Recover another node, or use --from with an archive.',
+  });
+}
+
+export async function checkEtcd(
+  etcd: EtcdConfig | undefined,
+  origin: string,
+  { life, id }: Registration,
+  position: number,
+): Promise<string[]> {
+  if (!etcd) return ['etcd cannot be checked without --etcd-endpoints'];
+  try {
+    const { memberIds, end } = await inspectEpoch({ etcd, origin }, life);
+    if (!memberIds.includes(id)) return ['etcd does not list this node as a member'];
+    const risks = memberIds.length > 1 ? ['the cluster has other members'] : [];
+    if (end !== position) risks.push(`etcd ends at index ${end}, but this node at index ${position}`);
+    return risks;
+  } catch (error) {
+    return [`etcd cannot be checked: ${reasonOf(error)}`];
+  }
+}
+
+/** Reads all data, because the other nodes will copy it from this one. */
+export async function scanData(state: StateMachine, now: number): Promise<string[]> {
+  const { balloon, entries, payloads } = state;
+  // The list of withheld payloads would miss those that were deleted while the clock was ahead.
+  const isRequired = (version: number): boolean =>
+    entries.kind(version) === KIND.client &&
+    decodeHeader(entries.header(version))!.stored &&
+    payloads.erasedBy(version) === undefined &&
+    isOwed(state, version, now - SKEW_MS);
+  let missing = 0;
+  for (let from = 0; from < balloon.size; ) {
+    const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
+    entries.headerBytes(from, next);
+    const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
+    if (wrong)
+      throw new QedError('store-corrupt', `the payload of version ${wrong.version} does not match its digest`, {
+        hint: 'Recover another node, or use --from with an archive.',
+      });
+    const present = new Set(rows.map(({ version }) => version));
+    for (; from < next; from++) if (!present.has(from) && isRequired(from)) missing += 1;
+  }
+  return missing > 0 ? [`missing payloads that are neither erased nor expired: ${missing}`] : [];
+}

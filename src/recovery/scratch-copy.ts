@@ -1,0 +1,65 @@
+// A temporary copy of a stopped node for dry runs, because even opening its data writes to it.
+// The bulk of the data is linked instead of copied.
+import { constants, existsSync, lstatSync } from 'node:fs';
+import { copyFile, mkdir, mkdtemp, readdir, realpath, rm, stat, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { QedError } from '../base/errors.ts';
+import { type NodeData } from '../node/startup/rebuild.ts';
+import { nodeDisk, type Disk } from '../storage/disk.ts';
+
+/** Replaces a link with a copy before the first write. */
+const copyOnWrite: Disk = {
+  ...nodeDisk,
+  async open(path) {
+    if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()) {
+      const original = await realpath(path);
+      await rm(path);
+      await copyFile(original, path, constants.COPYFILE_FICLONE);
+    }
+    return nodeDisk.open(path);
+  },
+};
+
+/** `work` must write segments only through `disk`. */
+export async function withScratchCopy<Result>(
+  { path, raftPath }: NodeData,
+  work: (copy: NodeData & { readonly disk: Disk }) => Promise<Result>,
+): Promise<Result> {
+  const scratch = await mkdtemp(join(tmpdir(), 'qed-dry-run-'));
+  let unlock: (() => Promise<void>) | undefined;
+  try {
+    unlock = await lockThroughLink(path, join(scratch, 'lock'));
+    // LevelDB never modifies a table file.
+    for (const name of ['node.json', 'state.json', 'db', 'hyper', 'outbox', 'etcd'])
+      await copyTree(join(path, name), join(scratch, name), (file) => file.endsWith('.ldb'));
+    await copyTree(join(path, 'segments'), join(scratch, 'segments'), () => true);
+    await copyTree(raftPath, join(scratch, 'raft'), (file) => file.endsWith('.wal'));
+    return await work({ path: scratch, raftPath: join(scratch, 'raft'), disk: copyOnWrite });
+  } catch (error) {
+    if (error instanceof QedError) error.message = error.message.replaceAll(scratch, path);
+    throw error;
+  } finally {
+    await unlock?.();
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
+
+/** Takes the lock of the original database without opening it. */
+async function lockThroughLink(path: string, lock: string): Promise<() => Promise<void>> {
+  const original = resolve(path, 'db', 'LOCK');
+  await mkdir(lock);
+  if (existsSync(original)) await symlink(original, join(lock, 'LOCK'));
+  return nodeDisk.lock(lock);
+}
+
+async function copyTree(from: string, to: string, isLinked: (file: string) => boolean): Promise<void> {
+  if (!existsSync(from)) return;
+  if (!(await stat(from)).isDirectory())
+    return isLinked(from) ? symlink(resolve(from), to) : copyFile(from, to, constants.COPYFILE_FICLONE);
+  await mkdir(to);
+  for (const name of await readdir(from)) {
+    // Reading a lock file would release the lock.
+    if (name !== 'LOCK' && name !== 'lost+found') await copyTree(join(from, name), join(to, name), isLinked);
+  }
+}
