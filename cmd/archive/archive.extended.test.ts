@@ -43,15 +43,15 @@ const json = { 'content-type': 'application/json' };
 async function logAt(directory: string, env: Readonly<Record<string, string>> = {}) {
   const url = `http://127.0.0.1:${await freePort()}`;
   const data = join(directory, 'data');
-  const keys = `-y ${join(directory, 'log.pem')} --origin example.org/log`;
+  const firstKey = join(directory, 'log.pem');
   const ports = '--mgmt-addr 127.0.0.1:0 --metrics-addr 127.0.0.1:0 --gossip-addr off -l warn';
   createKeyFiles(join(directory, 'log.pem'), { name: 'example.org/log', type: LOG_KEY });
   return {
     url,
     data,
     vkeyPath: join(directory, 'log.pem.pub'),
-    async start(more = '') {
-      const line = `start -p ${data} ${keys} --http-addr ${url.slice(7)} ${ports} ${more}`;
+    async start(more = '', key = firstKey) {
+      const line = `start -p ${data} -y ${key} --http-addr ${url.slice(7)} ${ports} ${more}`;
       const started = processes.start(line, { env });
       await waitForResponse(`${url}/healthcheck`);
       return started;
@@ -135,12 +135,15 @@ async function survive(
 
   await node.kill('SIGKILL');
   await rm(log.data, { recursive: true });
+  const key = join(directory, 'new.pem');
+  createKeyFiles(key, { name: 'example.org/log/2', type: LOG_KEY });
   await killUntilDone(
-    `archive restore --from ${target} --vkey ${log.vkeyPath} -p ${log.data} --accept-data-loss`,
+    `recover -y ${key} --from ${target} --vkey ${log.vkeyPath} -p ${log.data} --accept-data-loss`,
     env,
   );
-  await log.start(`--archive ${target}`);
-  expect((await log.info()).version).toBe(added - 1);
+  await log.start(`--archive ${target}-2`, key);
+  // The recovery event follows.
+  expect((await log.info()).version).toBe(added);
   const body = JSON.stringify({ event: `event ${added - 1}` });
   const proof = await fetch(`${log.url}/proofs/membership`, { method: 'POST', headers: json, body });
   expect(await proof.json()).toMatchObject({ exists: true, version: added - 1 });

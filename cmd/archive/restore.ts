@@ -32,9 +32,7 @@ export const restoreCommand: Command<typeof options> = {
         'An archive can lag behind its log, so the directory is read-only. To continue the log, use qed recover.\n\n' +
         'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
     ),
-  examples: [
-    ['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup'],
-  ],
+  examples: [['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup']],
   async run(flags, context) {
     context.hideArguments('qed archive restore');
     if (flags.from === undefined) throw usage('--from is missing: a directory, s3://bucket/prefix or a URL');
@@ -66,7 +64,9 @@ export const restoreCommand: Command<typeof options> = {
               `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}.`,
               'Look for a node, disk or archive that has them. See docs/guides/recovery.md.',
             ]
-          : ['The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.'];
+          : [
+              'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
+            ];
       const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
       const checks: CheckResult[] = [];
       if (missing > 0) checks.push({ name: 'newest', status: 'incomplete', code: 'head-rollback', message });

@@ -14,14 +14,10 @@ import { addMember } from './member.ts';
 import { serverOptions } from '../../testutils/fixtures/servers.ts';
 
 const log = createLogSigner('example.org/log', keyOfSeed(1));
-const cosigners = ['a', 'b', 'longer-name'].map((nodeId, at) =>
-  witness(40 + at, `example.org/log/${nodeId}`),
-);
+const cosigners = ['a', 'b', 'longer-name'].map((nodeId, at) => witness(40 + at, nodeId));
 const member = (nodeId: string, more: Record<string, unknown>) => ({
   nodeId,
-  nodeKey: encodeHex(
-    cosigners.find(({ verifier }) => verifier.name.endsWith(`/${nodeId}`))!.verifier.publicKey,
-  ),
+  nodeKey: encodeHex(cosigners.find(({ verifier }) => verifier.name === nodeId)!.verifier.publicKey),
   raftAddr: `${nodeId}:8500`,
   httpAddr: `${nodeId}:8800`,
   mgmtAddr: `${nodeId}:8700`,

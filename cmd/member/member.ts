@@ -42,7 +42,7 @@ const membersResponse = z.object({
     }),
   ),
 });
-const infoResponse = z.object({ origin: z.string(), vkey: z.string() });
+const infoResponse = z.object({ vkey: z.string() });
 const leaveResponse = z.object({ left: z.string() });
 const leaderResponse = z.object({ leaderId: z.string().nullable() });
 type MembersResponse = z.output<typeof membersResponse>;
@@ -163,7 +163,7 @@ function nodeBody(node: string | undefined): unknown {
 /** Excludes learners. */
 async function policyOf(
   { members: list }: MembersResponse,
-  { origin, vkey }: z.output<typeof infoResponse>,
+  { vkey }: z.output<typeof infoResponse>,
   maxFaulty: number | undefined,
 ): Promise<string> {
   const { formatNodesPolicy } = await import('../../src/crypto/policy.ts');

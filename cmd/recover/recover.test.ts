@@ -1,3 +1,4 @@
+import { newKey } from '../../testutils/fixtures/recovery.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { add, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { addRecover } from './recover.ts';
@@ -10,20 +11,27 @@ afterAll(() => {
   process.umask(umask);
 });
 
-it('recovers only if data loss is accepted and every check has passed', () =>
-  withTestCluster(async ({ path, start, stop }) => {
-    const server = await start('a');
+it('prints only the trust file on stdout, and the remaining steps on stderr', () =>
+  withTestCluster(async (cluster) => {
+    const server = await cluster.start('a');
     await add(server, 'one');
-    await stop(server);
-    for (const [flags, code, text] of [
-      ['--json', 64, '--accept-data-loss is required'],
-      ['--dry-run', 0, 'Dry run.'],
-      [`--accept-data-loss --archive ${path}/missing`, 2, 'Not recovered'],
-      ['--accept-data-loss', 0, 'Recovered.'],
+    await cluster.stop(server);
+    const key = `-y ${newKey(cluster).logKeyPath}`;
+    for (const [flags, code, stdout, stderr] of [
+      ['--dry-run', 64, /^$/, /--private-key is required/],
+      [`${key} --origin log`, 64, /^$/, /cannot be reused/],
+      [`${key} --dry-run`, 0, /^$/, /Cut: size 1.*nothing was changed/s],
+      [
+        `${key} --revoke --accept-data-loss`,
+        0,
+        /^log log\/2\+\S+\npast log\+\S+ 1 \S+ revoked\nquorum none\n$/,
+        /qed key confirm.*Delete the old archive/s,
+      ],
     ] as const) {
-      const line = `recover -p ${path}/a -y ${path}/log_key.pem ${flags}`;
+      const line = `recover -p ${cluster.path}/a --trust ${cluster.path}/log_key.pem.pub ${flags}`;
       const { out, err, exitCode } = await runCommand(addRecover, line.split(' '));
-      expect(out + err).toContain(text);
+      expect(err).toMatch(stderr);
+      expect(out).toMatch(stdout);
       expect(exitCode).toBe(code);
     }
   }));

@@ -58,8 +58,10 @@ const recoverCommand: Command<typeof options> = {
     const { readLogKey } = await import('../../src/node/startup/identity.ts');
     const node = await readNodeOptions(flags);
     const key = readLogKey(keyPath, node, readTrust(flags.trust).next);
-    const head = flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
-    const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context.network);
+    const head =
+      flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
+    const from =
+      flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context.network);
     const bar = await openProgressBar(context, 'events');
     const report = await recover({
       ...node,

@@ -129,14 +129,18 @@ export async function scanData(state: StateMachine, now: number): Promise<string
     payloads.erasedBy(version) === undefined &&
     isOwed(state, version, now - SKEW_MS);
   let missing = 0;
-  for (let from = 0; from < balloon.size; ) {
+  for (let from = 0; from < balloon.size;) {
     const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
     entries.headerBytes(from, next);
     const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
     if (wrong)
-      throw new QedError('store-corrupt', `the payload of version ${wrong.version} does not match its digest`, {
-        hint: 'Recover another node, or use --from with an archive.',
-      });
+      throw new QedError(
+        'store-corrupt',
+        `the payload of version ${wrong.version} does not match its digest`,
+        {
+          hint: 'Recover another node, or use --from with an archive.',
+        },
+      );
     const present = new Set(rows.map(({ version }) => version));
     for (; from < next; from++) if (!present.has(from) && isRequired(from)) missing += 1;
   }

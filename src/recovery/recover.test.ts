@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
@@ -9,25 +9,28 @@ import {
   has,
   isReady,
   joining,
+  OPERATOR_KEY,
   withTestCluster,
   type TestCluster,
 } from '../../testutils/fixtures/servers.ts';
-import { witness } from '../../testutils/fixtures/signed-log.ts';
+import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { restore } from './restore.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { parsePolicy } from '../crypto/policy.ts';
 import { nodeDisk } from '../storage/disk.ts';
 import { openWal } from '../consensus/wal/wal.ts';
 import { preparedOnce } from '../server/cluster.suite.ts';
-import { recover, type RecoverOptions } from './recover.ts';
 import { type Server, type ServerOptions } from '../server/server.ts';
 import { TABLES } from '../features/tables.ts';
 import { setRetention } from '../features/retention/service.ts';
+import { createClient } from '../client/client.ts';
+import { logChange } from '../features/credentials/service.ts';
+import { eraseEvents } from '../features/erasure/service.ts';
+import { credentialStatus } from '../protocol/system-events/credential.ts';
+import { parseTrust } from '../verify/trust.ts';
 
-const recoverIn = ({ path }: TestCluster, name: string, more: Partial<RecoverOptions> = {}) =>
-  recover({ path: join(path, name), logKeyPath: join(path, 'log_key.pem'), ...more });
+const consent = { acceptsDataLoss: true };
 const mirrorWith = (note: string | undefined) => ({
   mirrors: [{ name: 'mirror', checkpoint: () => Promise.resolve(note) }],
 });
@@ -64,215 +67,136 @@ async function appendToWalOnly(cluster: TestCluster, event: string): Promise<str
   return checkpoint;
 }
 
-describe('quorum loss', () => {
-  const oneEvent = preparedOnce((cluster) => appendOnce(cluster, 'one', { storeEvents: true }));
-  const pendingRecord = preparedOnce(async (cluster) => ({
-    first: await oneEvent(cluster),
-    second: await appendToWalOnly(cluster, 'two'),
-  }));
+async function filesIn(directory: string): Promise<unknown> {
+  const names = (await readdir(directory, { recursive: true })).sort();
+  return Promise.all(names.map(async (name) => [name, (await stat(join(directory, name))).mtimeMs]));
+}
 
-  it('continues from a survivor, and fences an old member until it is rebuilt', () =>
+const clientOf = ({ addresses }: Server, trust: string) =>
+  createClient({ endpoints: [`http://${addresses.httpAddr}`], apiKey: OPERATOR_KEY, trust });
+const createKey = ({ node }: Server) =>
+  logChange(node, { action: 'create', name: 'app', scopes: ['read'], keyHash: new Uint8Array(32) }, '');
+const keyStatus = ({ node: { reader } }: Server) =>
+  credentialStatus(reader.view, reader.view.credentials.get('app')!);
+
+describe('from a node', () => {
+  const oneEvent = preparedOnce((cluster) => appendOnce(cluster, 'one'));
+
+  it('continues from a survivor with consent, and admits an old member only after a rebuild', () =>
     withTestCluster(async (cluster) => {
       const a = await cluster.start('a');
       const b = await cluster.start('b', joining(a));
       await until('b votes', () => b.node.cluster.members().filter(({ isVoter }) => isVoter).length === 2);
       await append(b, 'one');
+      await createKey(b);
       expect(await codeOfPromise(recoverIn(cluster, 'b'))).toBe('store-locked');
-      await cluster.stop(b);
-      expect((await recoverIn(cluster, 'b')).checks).toContainEqual(
-        expect.objectContaining({ name: 'a', code: 'busy' }),
-      );
-      await cluster.stop(a);
-      expect(await recoverIn(cluster, 'b')).toMatchObject({ isRecovered: true, size: 1, oldMembers: ['a'] });
+      await cluster.stop(a, b);
+      await expect(recoverIn(cluster, 'b')).rejects.toThrow('--accept-data-loss is required');
+      expect(await recoverIn(cluster, 'b', consent)).toMatchObject({ cut: 2 });
 
-      const survivor = await cluster.start('b');
+      expect(await codeOfPromise(cluster.start('b'))).toBe('node-mismatch');
+      const survivor = await cluster.start('b', newKey(cluster));
       await append(survivor, 'two');
-      const old = await cluster.start('a');
-      await until('a is fenced', () => codeOf(old) === 'node-removed');
-      await cluster.stop(old);
-      const rebuilt = await cluster.start('a', { ...joining(survivor), isRebuilt: true });
+      expect(await codeOfPromise(cluster.start('a', newKey(cluster)))).toBe('node-mismatch');
+      const rebuild = { ...joining(survivor), isRebuilt: true };
+      expect(await codeOfPromise(cluster.start('a', rebuild))).toBe('node-mismatch');
+      const rebuilt = await cluster.start('a', { ...rebuild, ...newKey(cluster) });
       await append(rebuilt, 'three');
-      // Three events and the join.
-      expect(rebuilt.node.reader.version).toBe(3);
+      expect([has(rebuilt, 'one'), keyStatus(rebuilt)]).toEqual([true, 'suspended']);
+      expect(rebuilt.node.identity.cosigner.vkey).toBe(a.node.identity.cosigner.vkey);
     }));
 
-  it('keeps records beyond the commit index, and does not apply them in a dry run', () =>
+  it('changes the key of the last member without consent, and logs that once if interrupted', () =>
     withTestCluster(async (cluster) => {
-      const sources = mirrorWith((await pendingRecord(cluster)).second);
-      expect(await recoverIn(cluster, 'a', { ...sources, isDryRun: true })).toMatchObject({
-        status: 'incomplete',
-        checks: expect.arrayContaining([
-          expect.objectContaining({ name: 'mirror', isDeferred: true }),
-        ]) as unknown,
-        isRecovered: false,
-        size: 1,
-        pending: 1,
-      });
-      for (let run = 0; run < 2; run++)
-        expect(await recoverIn(cluster, 'a', sources)).toMatchObject({ isRecovered: true, size: 2 });
-      expect(has(await cluster.start('a'), 'two')).toBe(true);
+      const a = await cluster.start('a');
+      const b = await cluster.start('b', joining(a));
+      await until('b votes', () => b.node.cluster.members().filter(({ isVoter }) => isVoter).length === 2);
+      await a.node.cluster.admin.remove('b');
+      await createKey(a);
+      await cluster.stop(a, b);
+      await mkdir(join(cluster.path, 'a/trust.txt'));
+      await expect(recoverIn(cluster, 'a')).rejects.toThrow('trust.txt');
+      await rm(join(cluster.path, 'a/trust.txt'), { recursive: true });
+      await expect(cluster.start('a')).rejects.toThrow('the recovery is incomplete');
+      await expect(recoverIn(cluster, 'a', {}, 3)).rejects.toThrow('other options');
+      const report = await recoverIn(cluster, 'a');
+      expect(await recoverIn(cluster, 'a')).toEqual(report);
+
+      const server = await cluster.start('a', newKey(cluster));
+      expect([server.node.reader.version, keyStatus(server)]).toEqual([1, 'active']);
+      const events: unknown[] = [];
+      for await (const { text } of clientOf(server, report.trust).find('qed:recovery'))
+        events.push(JSON.parse(text!));
+      expect(events).toMatchObject([{ cut: 1, acceptsDataLoss: false, vkey: report.vkey }]);
     }));
 
-  it('does not start if those records contradict a checkpoint', () =>
+  it('keeps records beyond the commit index, and changes no file in a dry run', () =>
+    withTestCluster(async (cluster) => {
+      await oneEvent(cluster);
+      const sources = mirrorWith(await appendToWalOnly(cluster, 'two'));
+      const before = await filesIn(join(cluster.path, 'a'));
+      const report = await recoverIn(cluster, 'a', { ...sources, isDryRun: true });
+      expect(report).toMatchObject({ cut: 2, warnings: [] });
+      expect(await filesIn(join(cluster.path, 'a'))).toEqual(before);
+      expect(await recoverIn(cluster, 'a', sources)).toEqual(report);
+      expect(has(await cluster.start('a', newKey(cluster)), 'two')).toBe(true);
+    }));
+
+  it('rejects data that contradicts a checkpoint, unless a thief could have signed that', () =>
     withTestCluster(async (cluster) => {
       await oneEvent(cluster);
       await cluster.copy('a');
-      const sources = mirrorWith(await appendOnce(cluster, 'committed'));
+      const head = await appendOnce(cluster, 'committed');
       await cluster.restore('a');
       await rm(join(cluster.path, 'a.copy'), { recursive: true });
       await appendToWalOnly(cluster, 'overwritten by a later leader');
-      expect(await recoverIn(cluster, 'a', sources)).toMatchObject({ status: 'failed', isRecovered: false });
-      expect(await codeOfPromise(cluster.start('a'))).toBe('node-mismatch');
+      const attempt = (more: object) => codeOfPromise(recoverIn(cluster, 'a', { ...consent, ...more }));
+      expect(await attempt(mirrorWith(head))).toBe('consistency-mismatch');
+      expect(await attempt({ head, isRevoked: true })).toBe('consistency-mismatch');
+      expect(await attempt({ ...mirrorWith(head), isRevoked: true })).toBe('accepted');
     }));
 
-  it('queries a witness again once those records are applied', () =>
-    withTestCluster(async (cluster) => {
-      await pendingRecord(cluster);
-      const witnesses = {
-        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
-        isOpen: true,
-        // It has cosigned another tree of size 2.
-        post: (_url: string, body: Uint8Array) =>
-          Promise.resolve({
-            status: Buffer.from(body).toString().startsWith('old 2') ? 422 : 409,
-            bytes: encodeUtf8('2\n'),
-          }),
-      };
-      expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ status: 'failed', size: 2 });
-    }));
-
-  it('signs no checkpoint inside a batch for a witness', () =>
-    withTestCluster(async (cluster) => {
-      const server = await cluster.start('a');
-      await until('the node is ready', () => isReady(server));
-      await server.node.writer.add({ key: undefined, eventDigests: randomBytes(3 * 32) });
-      await cluster.stop(server);
-      const sizes = new Set<string | undefined>();
-      const witnesses = {
-        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
-        isOpen: true,
-        post(_url: string, body: Uint8Array) {
-          sizes.add(Buffer.from(body).toString().split('\n')[3]);
-          return Promise.resolve({ status: 409, bytes: encodeUtf8('1\n') });
-        },
-      };
-      expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ status: 'failed' });
-      expect([...sizes]).toEqual(['0']);
-    }));
-
-  it('lets no witness cosign those records', () =>
-    withTestCluster(async (cluster) => {
-      const { first } = await pendingRecord(cluster);
-      const sizes: string[] = [];
-      const witnesses = {
-        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
-        isOpen: true,
-        post(_url: string, body: Uint8Array) {
-          const [old, , origin, size] = Buffer.from(body).toString().split('\n');
-          sizes.push(size!);
-          const head = { origin: origin!, size: 1, root: Buffer.from(first.split('\n')[2]!, 'base64') };
-          const [status, text] = old === 'old 1' ? [200, witness(3).cosign(head, 1)] : [409, '1\n'];
-          return Promise.resolve({ status, bytes: encodeUtf8(text) });
-        },
-      };
-      const mirrors = [{ name: 'mirror', checkpoint: () => Promise.reject(new Error('down')) }];
-      expect(await recoverIn(cluster, 'a', { witnesses, mirrors })).toMatchObject({ isRecovered: false });
-      expect(sizes).toEqual([]);
-      expect(await recoverIn(cluster, 'a', { witnesses })).toMatchObject({ isRecovered: true, size: 2 });
-      expect(new Set(sizes)).toEqual(new Set(['0', '1']));
-    }));
-
-  it('rejects a survivor that is behind the archive, a mirror or a witness', () =>
-    withTestCluster(async (cluster) => {
-      const archive = { files: memoryFiles(), everyMs: 50 };
-      await oneEvent(cluster);
-      await cluster.copy('a');
-      const checkpoint = await appendOnce(cluster, 'two', { archive });
-      const witnesses = {
-        policy: parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum none\n`),
-        isOpen: true,
-        post: () => Promise.resolve({ status: 409, bytes: encodeUtf8('2\n') }),
-      };
-      for (const sources of [{ archive }, mirrorWith(checkpoint), { witnesses }])
-        expect(await recoverIn(cluster, 'a.copy', sources)).toMatchObject({
-          isRecovered: false,
-          checks: [
-            { name: 'data' },
-            { name: 'checksums' },
-            { name: 'payloads' },
-            { name: 'outbox' },
-            { status: 'failed', code: 'head-rollback' },
-          ],
-        });
-      const next = archive.files.content.get('next')!;
-      archive.files.content.set('next', new Uint8Array(0));
-      expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ status: 'incomplete' });
-      archive.files.content.set('next', next);
-      expect(await recoverIn(cluster, 'a', { archive })).toMatchObject({ isRecovered: true });
-    }));
-
-  it('rejects a survivor that lacks what it has published, and starts it after a skip', () =>
+  it('requires consent if the archive, a mirror or the outbox is ahead or unreadable', () =>
     withTestCluster(async (cluster) => {
       await oneEvent(cluster);
       await cluster.copy('a');
       const files = memoryFiles();
       const a = await cluster.start('a', { archive: { files, everyMs: 50 } });
-      await append(a, 'two');
+      const checkpoint = await append(a, 'two');
       await until('it is published', () => Buffer.from(files.content.get('next') ?? []).includes('\n2\n'));
       await cluster.stop(a);
+      files.content.delete('checkpoint');
+      for (const sources of [{ archive: files }, mirrorWith(checkpoint), mirrorWith('corrupt')])
+        await expect(recoverIn(cluster, 'a.copy', sources)).rejects.toThrow('--accept-data-loss');
       // As after a crash on etcd, where only the outbox is written durably.
       await rm(join(cluster.path, 'a.copy/outbox'), { recursive: true });
       await rename(join(cluster.path, 'a/outbox'), join(cluster.path, 'a.copy/outbox'));
       await cluster.restore('a');
-      expect(await recoverIn(cluster, 'a')).toMatchObject({
-        isRecovered: false,
-        checks: [
-          { name: 'data' },
-          { name: 'checksums' },
-          { name: 'payloads' },
-          { name: 'outbox', status: 'failed', code: 'head-rollback' },
-        ],
-      });
-      expect(await recoverIn(cluster, 'a', { skippedChecks: ['outbox'] })).toMatchObject({
-        isRecovered: true,
-      });
-      await append(await cluster.start('a'), 'three');
+      await expect(recoverIn(cluster, 'a')).rejects.toThrow('the outbox shows 2 entries');
+      await recoverIn(cluster, 'a', consent);
+      await append(await cluster.start('a', newKey(cluster)), 'three');
     }));
 
-  it('rejects a survivor with a corrupt payload, unless the check is skipped', () =>
+  it('accepts only an unused key, and data that the trust file covers', () =>
     withTestCluster(async (cluster) => {
       await oneEvent(cluster);
-      expect(await recoverIn(cluster, 'a', { isDryRun: true })).toMatchObject({ status: 'verified' });
-      const segments = join(cluster.path, 'a/segments');
-      const file = join(
-        segments,
-        (await readdir(segments)).find((name) => name.endsWith('.payloads'))!,
-      );
-      const bytes = await readFile(file);
-      bytes[bytes.length - 1]! ^= 1;
-      await writeFile(file, bytes);
-      expect(await recoverIn(cluster, 'a')).toMatchObject({
-        isRecovered: false,
-        checks: [
-          { name: 'data' },
-          { name: 'checksums', code: 'store-corrupt' },
-          { name: 'payloads' },
-          { name: 'outbox' },
-        ],
-      });
-      expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums'] })).toMatchObject({
-        isRecovered: false,
-      });
-      expect(await recoverIn(cluster, 'a', { skippedChecks: ['checksums', 'payloads'] })).toMatchObject({
-        isRecovered: true,
-      });
+      await cluster.copy('a');
+      await appendOnce(cluster, 'lost');
+      const { trust, vkey } = await recoverIn(cluster, 'a.copy');
+      await expect(recoverIn(cluster, 'a', { trust })).rejects.toThrow('cannot be reused');
+      await expect(recoverIn(cluster, 'a', { trust: vkey }, 3)).rejects.toThrow('no log or past line');
+      await expect(recoverIn(cluster, 'a', { trust, ...consent }, 3)).rejects.toThrow('contradicts the cut');
+      const otherRoot = trust.replace(/ 1 \S+/, ` 1 ${'A'.repeat(43)}=`);
+      await expect(recoverIn(cluster, 'a.copy', { trust: otherRoot }, 3)).rejects.toThrow('the past line');
+      const again = await recoverIn(cluster, 'a.copy', { trust }, 3);
+      expect(parseTrust(again.trust).past.map(({ size }) => size)).toEqual([2, 1]);
     }));
 
   it('rejects a survivor with the payloads of another log', () =>
     withTestCluster(async (cluster) => {
       const paths: string[] = [];
       for (const name of ['a', 'b']) {
-        const server = await cluster.start(name, { storeEvents: true });
+        const server = await cluster.start(name);
         await append(server, `payload ${name}`);
         await cluster.stop(server);
         const segments = join(cluster.path, name, 'segments');
@@ -284,29 +208,22 @@ describe('quorum loss', () => {
         );
       }
       await writeFile(paths[0]!, await readFile(paths[1]!));
-      expect((await recoverIn(cluster, 'a')).checks[1]).toMatchObject({
-        code: 'store-corrupt',
-        message: expect.stringContaining('digest') as string,
-      });
+      await expect(recoverIn(cluster, 'a', consent)).rejects.toThrow('does not match its digest');
     }));
 
-  it('requires an explicit skip of an unreachable or empty source', () =>
+  it("refuses another user's directory", () =>
     withTestCluster(async (cluster) => {
       await oneEvent(cluster);
-      const mirrors = [{ name: 'mirror', checkpoint: () => Promise.reject(new Error('down')) }];
-      for (const sources of [{ mirrors }, mirrorWith(undefined)])
-        expect(await recoverIn(cluster, 'a', sources)).toMatchObject({
-          status: 'incomplete',
-          isRecovered: false,
-        });
-      expect(await recoverIn(cluster, 'a', { mirrors, skippedChecks: ['mirror'] })).toMatchObject({
-        isRecovered: true,
-        hasExternalCheck: false,
-      });
+      const user = process as { geteuid: () => number };
+      const { geteuid } = user;
+      user.geteuid = () => geteuid() + 1;
+      const attempt = recoverIn(cluster, 'a');
+      user.geteuid = geteuid;
+      await expect(attempt).rejects.toThrow('belongs to another user');
     }));
 });
 
-describe('total loss', () => {
+describe('from an archive', () => {
   const archivedEvent = preparedOnce(async (cluster) => {
     const archive = { files: memoryFiles(), everyMs: 50 };
     const a = await cluster.start('a', { archive, storeEvents: true });
@@ -328,7 +245,7 @@ describe('total loss', () => {
   it('keeps a restored log read-only across restarts, until data loss is accepted', () =>
     withTestCluster(async (cluster) => {
       const { options } = await archived(cluster);
-      expect(await restore(options)).toMatchObject({ mode: 'read-only' });
+      await restore(options);
       expect(await codeOfPromise(cluster.start('new', { engine: 'etcd' }))).toBe('read-only');
       await cluster.stop(await cluster.start('new'));
       const server = await cluster.start('new');
@@ -341,41 +258,61 @@ describe('total loss', () => {
         await codeOfPromise(node.cluster.admin.join({ ...node.cluster.members()[0]!, isFresh: true })),
       ).toBe('read-only');
       await cluster.stop(server);
-      await recoverIn(cluster, 'new');
-      await append(await cluster.start('new'), 'two');
+      await expect(recoverIn(cluster, 'new')).rejects.toThrow('--accept-data-loss');
+      await expect(recoverIn(cluster, 'new', { ...consent, isRevoked: true })).rejects.toThrow('revoked');
+      await recoverIn(cluster, 'new', consent);
+      await append(await cluster.start('new', newKey(cluster)), 'two');
     }));
 
-  it('rejects a node that lacks payloads, unless the check is skipped', () =>
+  it('reports missing payloads and signed entries', () =>
     withTestCluster(async (cluster) => {
-      await restore({ ...(await archived(cluster)).options, skipsPayloads: true });
-      expect(await recoverIn(cluster, 'new')).toMatchObject({
-        status: 'incomplete',
-        checks: expect.arrayContaining([
-          expect.objectContaining({ name: 'payloads', code: 'payload-withheld' }),
-        ]) as unknown,
-      });
-      expect(await recoverIn(cluster, 'new', { skippedChecks: ['payloads'] })).toMatchObject({
-        isRecovered: true,
-      });
+      const from = (await archived(cluster)).archive.files;
+      for (const name of from.content.keys()) if (name.includes('payloads')) from.content.delete(name);
+      from.content.set('next', encodeUtf8(await appendOnce(cluster, 'two')));
+      const { warnings } = await recoverIn(cluster, 'new', { from, isDryRun: true });
+      expect(warnings.join()).toMatch(/shows 2 entries.*missing payloads/);
+      await expect(recoverIn(cluster, 'new', { from })).rejects.toThrow('--accept-data-loss');
+      expect(await readdir(cluster.path)).not.toContain('new');
     }));
 
-  it('never makes a restore writable that lacks signed entries', () =>
+  it("stops at the auditor's head after a theft, and keeps a tenant's events erasable", () =>
     withTestCluster(async (cluster) => {
-      const { archive, options } = await archived(cluster);
-      const accepted = { ...options, acceptsDataLoss: true };
-      expect(await restore(accepted)).toMatchObject({ mode: 'writable' });
-      archive.files.content.set('next', encodeUtf8(await appendOnce(cluster, 'two')));
-      expect(await restore(accepted)).toMatchObject({ mode: 'superseded' });
-      expect(codeOf(await cluster.start('new'))).toBe('read-only');
-    }));
-
-  it('starts a restored node with --join-addr only if no cluster responds there', () =>
-    withTestCluster(async (cluster) => {
-      await restore({ ...(await archived(cluster)).options, acceptsDataLoss: true });
-      const a = await cluster.start('a');
-      expect(await codeOfPromise(cluster.start('new', joining(a)))).toBe('node-mismatch');
+      const archive = { files: memoryFiles(), everyMs: 50 };
+      const a = await cluster.start('a', { archive });
+      await append(a, 'one');
+      const tenant = 'acme';
+      const { version } = await clientOf(a, 'none').add('old', { tenant, labels: ['alice'] });
+      const head = a.node.reader.latest().signedSnapshot.checkpoint;
+      await append(a, 'forged');
       await cluster.stop(a);
-      await append(await cluster.start('new', joining(a)), 'two');
+      const options = { ...consent, from: archive.files, isRevoked: true };
+      await expect(recoverIn(cluster, 'new', options)).rejects.toThrow('revoked');
+      const { trust } = await recoverIn(cluster, 'new', { ...options, head });
+      expect(parseTrust(trust).past).toMatchObject([{ size: version + 1, isRevoked: true }]);
+
+      expect(await codeOfPromise(cluster.start('new', { ...newKey(cluster), archive }))).toBe(
+        'archive-foreign',
+      );
+      const server = await cluster.start('new', newKey(cluster));
+      await append(server, 'two');
+      async function texts(): Promise<unknown[]> {
+        const found = [];
+        for await (const { text } of clientOf(server, trust).find('alice', { tenant })) found.push(text);
+        return found;
+      }
+      expect([has(server, 'forged'), await texts()]).toEqual([false, ['old']]);
+      await eraseEvents(server.node, { ranges: [[version, version]], reason: 'request', tenant });
+      expect(await texts()).toEqual([undefined]);
+    }));
+
+  it('starts a recovered node with --join-addr only if no cluster responds there', () =>
+    withTestCluster(async (cluster) => {
+      await recoverIn(cluster, 'new', { ...consent, from: (await archived(cluster)).archive.files });
+      const a = await cluster.start('a');
+      const options = { ...newKey(cluster), ...joining(a) };
+      expect(await codeOfPromise(cluster.start('new', options))).toBe('node-mismatch');
+      await cluster.stop(a);
+      await append(await cluster.start('new', options), 'two');
     }));
 
   it('uses --bootstrap-from to join a cluster, never to create one', () =>

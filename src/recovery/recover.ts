@@ -15,8 +15,21 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { TABLES } from '../features/tables.ts';
 import { type LocalTree } from '../node/safety/fork-guard.ts';
-import { checkOwner, engineOf, etcdFolder, hasWal, readRegistration, removeWal } from '../node/startup/data-directory.ts';
-import { checkRestoreFinished, readState, stateOf, writeState, type RecoveryPlan } from '../node/startup/directory-state.ts';
+import {
+  checkOwner,
+  engineOf,
+  etcdFolder,
+  hasWal,
+  readRegistration,
+  removeWal,
+} from '../node/startup/data-directory.ts';
+import {
+  checkRestoreFinished,
+  readState,
+  stateOf,
+  writeState,
+  type RecoveryPlan,
+} from '../node/startup/directory-state.ts';
 import { changeLogKey, readIdentity } from '../node/startup/identity.ts';
 import { credentialEvent, suspensionOf } from '../protocol/system-events/credential.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
@@ -32,7 +45,15 @@ import { diskFiles } from '../storage/segments/disk-files.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { openHead } from '../verify/head.ts';
 import { continueTrust, parseTrust, type TrustRoot } from '../verify/trust.ts';
-import { checkEtcd, checkHeads, checkLineage, fetchHeads, lineOf, scanData, type HeadSources } from './checks.ts';
+import {
+  checkEtcd,
+  checkHeads,
+  checkLineage,
+  fetchHeads,
+  lineOf,
+  scanData,
+  type HeadSources,
+} from './checks.ts';
 import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
 import { withScratchCopy } from './scratch-copy.ts';
 
@@ -91,7 +112,9 @@ async function run(context: Context): Promise<RecoveryReport> {
     const files = diskFiles(disk, join(path, 'segments'));
     state = await openStateMachine({ tables: TABLES, store, files, hash, openHyper, durable: false });
     const saved = savedPlan(context);
-    const { plan, term } = saved ? { plan: saved, term: undefined } : await planRecovery(state, vkey, context);
+    const { plan, term } = saved
+      ? { plan: saved, term: undefined }
+      : await planRecovery(state, vkey, context);
     if (!context.isDryRun) await carryOut(plan, state, context);
     return { ...plan, term, time: plan.cut > 0 ? state.entries.time(plan.cut - 1) : undefined };
   } finally {
@@ -204,7 +227,8 @@ async function drainEngine(
 ): Promise<{ readonly risks: string[]; readonly term?: number }> {
   const { path, raftPath, disk, etcd } = context;
   const registration = await readRegistration(path);
-  if (registration) return { risks: await checkEtcd(etcd, parseVkey(vkey).name, registration, state.position) };
+  if (registration)
+    return { risks: await checkEtcd(etcd, parseVkey(vkey).name, registration, state.position) };
   if (engineOf(path) === undefined) return { risks: [] };
   const wal = await openWal({ directory: raftPath, disk, random: randomBytes });
   try {
@@ -224,7 +248,7 @@ async function drainEngine(
 
 async function applyWal(wal: StoppedWal, state: StateMachine): Promise<void> {
   for (const records of wal.records(state.position, wal.last.index)) {
-    for (let at = 0; at < records.length; ) at += await state.applyAll(records.slice(at));
+    for (let at = 0; at < records.length;) at += await state.applyAll(records.slice(at));
     await state.flush();
   }
   state.skipTo(wal.last.index);
@@ -252,7 +276,10 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
 
 async function append(state: StateMachine, request: AppendRequest, time: number): Promise<void> {
   const { size } = state.balloon;
-  const { payload } = encodeRecord({ time, requests: [request] }, { since: state.count, nonce: randomSeed() });
+  const { payload } = encodeRecord(
+    { time, requests: [request] },
+    { since: state.count, nonce: randomSeed() },
+  );
   await state.applyAll([{ index: state.position + 1, payload }]);
   assert(state.balloon.size > size, 'cannot recover: a system event was not appended');
 }

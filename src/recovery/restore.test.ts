@@ -1,5 +1,4 @@
-import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf as codeOfCall } from '../../testutils/fixtures/error-code.ts';
 import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-files.ts';
@@ -17,7 +16,7 @@ import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
 import { createArchiver } from '../archive/archiver.ts';
 import { cleanUp } from '../archive/clean-up.ts';
 import { restore, type RestoreOptions } from './restore.ts';
-import { archiveCheck } from './recover-preconditions.ts';
+import { stateOf } from '../node/startup/directory-state.ts';
 import { TABLES } from '../features/tables.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
 import { nodeDisk } from '../storage/disk.ts';
@@ -98,7 +97,7 @@ describe(`restoring, seed ${seed}`, () => {
         const get: MemoryFiles['get'] = (path) =>
           left-- > 0 ? files.get(path) : Promise.reject(new QedError('unreachable', 'the store is gone'));
         isDone = (await codeOf(restore({ ...options, files: { ...files, get } }))) === 'accepted';
-        expect(existsSync(join(options.path, 'restored.json'))).toBe(isDone);
+        expect(stateOf(options.path) === 'read-only').toBe(isDone);
       }
       expect(runs).toBeGreaterThan(1);
       expect(await rootsIn(options.path)).toMatchObject(log.snapshots.at(-1)!);
@@ -148,9 +147,7 @@ describe(`restoring, seed ${seed}`, () => {
     inDirectory(async (options) => {
       const files = await archived(1);
       await restore({ ...options, files });
-      await mkdir(join(options.path, 'raft'));
-      expect(await codeOf(restore({ ...options, files }))).toBe('node-mismatch');
-      await writeFile(join(options.path, 'restoring.json'), '{}');
+      await writeFile(join(options.path, 'node.json'), '{}');
       expect(await codeOf(restore({ ...options, files }))).toBe('node-mismatch');
     }));
 
@@ -159,7 +156,7 @@ describe(`restoring, seed ${seed}`, () => {
       const files = await archived();
       files.content.get('tile/entries/004')![1_000]! ^= 4;
       expect(await codeOf(restore({ ...options, files }))).toBe('archive-damaged');
-      expect(existsSync(join(options.path, 'restored.json'))).toBe(false);
+      expect(stateOf(options.path) === 'read-only').toBe(false);
     }));
 });
 
@@ -178,12 +175,11 @@ it('reports a corrupt pending checkpoint, but not a stale one', () =>
       expect(await isCorrupt(bytes)).toBe(true);
   }));
 
-it('makes qed recover require a next that is newer than the checkpoint', async () => {
-  const files = await archived(1);
-  files.content.set('next', encodeUtf8(log.signedSnapshot(302).checkpoint));
-  const heads = await archiveCheck(files, trust.log).run(new AbortController().signal);
-  expect(heads.at(-1)).toMatchObject({ size: 303 });
-});
+it('stops at a given head, although the archive has no tiles of that size', () =>
+  inDirectory(async (options) => {
+    await restore({ ...options, files: await archived(3), head: log.signedSnapshot(302).checkpoint });
+    expect(await rootsIn(options.path)).toMatchObject(log.snapshots[1]!);
+  }));
 
 it('counts a payload as withheld, and not also as erased, if its erasure is not restored', () =>
   inDirectory(async (options) => {

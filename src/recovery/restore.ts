@@ -163,7 +163,11 @@ export async function readCheckpoint(files: Files): Promise<string> {
   return note;
 }
 
-async function readTarget({ files, log, head }: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
+async function readTarget({
+  files,
+  log,
+  head,
+}: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
   const note = head ?? (await readCheckpoint(files));
   const checkpoint = openCheckpoint(note, log, nativeVerify);
   if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);

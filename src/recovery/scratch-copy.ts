@@ -1,6 +1,6 @@
 // A temporary copy of a stopped node for dry runs, because even opening its data writes to it.
 // The bulk of the data is linked instead of copied.
-import { constants, existsSync, lstatSync } from 'node:fs';
+import { constants, existsSync, lstatSync, statSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, readdir, realpath, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -19,9 +19,22 @@ const copyOnWrite: Disk = {
     }
     return nodeDisk.open(path);
   },
+  // Keeps no descriptor, which would still refer to the original after a write.
+  openReader: (path) => ({
+    readSync(position, length) {
+      const reader = nodeDisk.openReader(path);
+      try {
+        return reader.readSync(position, length);
+      } finally {
+        reader.close();
+      }
+    },
+    size: () => statSync(path).size,
+    close: () => undefined,
+  }),
 };
 
-/** `work` must write segments only through `disk`. */
+/** `work` must write segments and the WAL only through `disk`. */
 export async function withScratchCopy<Result>(
   { path, raftPath }: NodeData,
   work: (copy: NodeData & { readonly disk: Disk }) => Promise<Result>,

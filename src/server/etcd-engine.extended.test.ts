@@ -1,5 +1,5 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
-import { cpSync, renameSync, writeFileSync } from 'node:fs';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import {
@@ -8,7 +8,6 @@ import {
   probes,
   has,
   isReady,
-  OPERATOR_KEY,
   joining,
   withTestCluster,
   type TestCluster,
@@ -17,14 +16,11 @@ import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harnes
 import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { restore } from '../recovery/restore.ts';
-import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { openLevelStore } from '../storage/level.ts';
-import { inspectEtcd, replaceEpoch } from '../consensus/etcd/registration.ts';
+import { base64, formatEpoch, LogKeys } from '../consensus/etcd/key-layout.ts';
 import { etcdTarget } from '../node/startup/open-etcd.ts';
-import { recover } from '../recovery/recover.ts';
+import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { type Server, type ServerOptions } from './server.ts';
-import { TABLES } from '../features/tables.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
 
 function withEtcd(work: (cluster: TestCluster, etcd: TestEtcd, on: Partial<ServerOptions>) => Promise<void>) {
@@ -42,6 +38,7 @@ async function untilAdded(server: Server, event: string): Promise<void> {
   await until(`${event} is added`, async () => (await add(server, event)).status === 201);
 }
 
+const consent = { acceptsDataLoss: true };
 const itHere = itUnless(etcdMissing);
 
 itHere(`resumes from node state on request after etcd loses all data`, () =>
@@ -65,76 +62,55 @@ itHere(`resumes from node state on request after etcd loses all data`, () =>
     expect(await codeOfPromise(cluster.start('a', on))).toBe('etcd-lost');
     expect(await codeOfPromise(cluster.start('b', on))).toBe('etcd-lost');
 
-    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
-    const again = await cluster.start('a', on);
+    await expect(recoverIn(cluster, 'a', { etcd: on.etcd })).rejects.toThrow('etcd does not list');
+    await recoverIn(cluster, 'a', consent);
+    const next = { ...on, ...newKey(cluster) };
+    const again = await cluster.start('a', next);
     await untilAdded(again, 'four');
-    const other = await cluster.start('b', { ...on, isRebuilt: true });
+    const other = await cluster.start('b', { ...next, isRebuilt: true });
     await until('b catches up', () => isReady(other) && has(other, 'three') && has(other, 'four'));
     await untilAdded(other, 'five');
     await until(
       'both nodes converge',
-      () => again.node.reader.version === 4 && other.node.reader.version === 4,
+      () => again.node.reader.version === 5 && other.node.reader.version === 5,
     );
     const roots = [again, other].map(
       ({ node }) => node.reader.latest().signedSnapshot.snapshot.historyDigest,
     );
     expect(roots[0]).toEqual(roots[1]);
     await cluster.stop(other);
-    const last = await cluster.start('b', on);
+    const last = await cluster.start('b', next);
     await until('a normal start', () => isReady(last));
   }),
 );
 
-itHere('does not recover a node that lacks a record from after a restore of etcd', () =>
-  withEtcd(async (cluster, etcd, on) => {
-    async function run(work: (server: Server) => Promise<void>): Promise<void> {
-      const server = await cluster.start('a', { ...on, storeEvents: true });
-      await work(server);
-      await cluster.stop(server);
+itHere('changes the engine in both directions without consent', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    let a = await cluster.start('a');
+    let b = await cluster.start('b', joining(a));
+    let trust = a.node.identity.signer.vkey;
+    for (const [at, engine] of [on, {}].entries()) {
+      await until('b votes', () => a.node.cluster.members().filter(({ isVoter }) => isVoter).length === 2);
+      await untilAdded(a, `event ${at}`);
+      await a.node.cluster.admin.remove('b');
+      await cluster.stop(a, b);
+      ({ trust } = await recoverIn(cluster, 'a', { trust, etcd: on.etcd }, at + 2));
+      const next = { ...engine, ...newKey(cluster, at + 2) };
+      a = await cluster.start('a', next);
+      b = await cluster.start('b', { ...next, ...joining(a), isRebuilt: true });
+      await until('b catches up', () => isReady(b) && has(b, 'event 0') && has(b, `event ${at}`));
     }
-    const [path, logKeyPath] = [join(cluster.path, 'ahead'), join(cluster.path, 'log_key.pem')];
-    const etcdCheck = async () =>
-      (await recover({ ...on, path, logKeyPath, isDryRun: true })).checks.find(({ name }) => name === 'etcd');
-    await run((server) => untilAdded(server, 'one'));
-    await cluster.copy('a');
-    const restoreSnapshot = etcd.snapshot();
-    await run(async (server) => {
-      for (let i = 0; i < 100; i++) await untilAdded(server, `lost ${i}`);
-    });
-    cpSync(join(cluster.path, 'a'), path, { recursive: true });
-    await restoreSnapshot();
-    expect(await etcdCheck()).toMatchObject({ status: 'verified' });
-
-    await cluster.restore('a');
-    await run((server) => untilAdded(server, 'two'));
-    expect(await etcdCheck()).toMatchObject({ status: 'failed', code: 'head-rollback' });
-    await run(async (server) => {
-      await untilAdded(server, 'three');
-      await fetch(`http://${server.addresses.httpAddr}/erasures`, {
-        method: 'POST',
-        headers: {
-          'api-key': OPERATOR_KEY,
-          'content-type': 'application/json',
-          'qed-origin': server.node.identity.origin,
-        },
-        body: JSON.stringify({ ranges: [[1, 1]], reason: 'test' }),
-      });
-      await until('the records are purged', async () => (await etcdCheck())?.status === 'incomplete', 60_000);
-    });
   }),
 );
 
 itHere('keeps a stale node from appending to a restored etcd, and fences it after recovery', () =>
   withEtcd(async (cluster, etcd, on) => {
-    const recoverNode = (name: string) =>
-      recover({ ...on, path: join(cluster.path, name), logKeyPath: join(cluster.path, 'log_key.pem') });
-    const rejectedByEtcd: unknown = expect.objectContaining({ name: 'etcd', code: 'head-rollback' });
     const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
     await untilAdded(b, 'one');
     await cluster.stop(b);
     const restoreSnapshot = etcd.snapshot();
     await untilAdded(a, 'two');
-    expect((await recoverNode('b')).checks).toContainEqual(rejectedByEtcd);
+    await expect(recoverIn(cluster, 'b', { etcd: on.etcd })).rejects.toThrow('other members; etcd ends');
     await restoreSnapshot();
 
     const withPeer = await cluster.start('b', on);
@@ -154,21 +130,22 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
     expect(alone.node.cluster.status().routeId).toBeUndefined();
     await cluster.stop(alone);
 
-    expect(await recoverNode('a')).toMatchObject({ isRecovered: true, size: 2 });
-    await untilAdded(await cluster.start('a', on), 'three');
-    expect(await codeOfPromise(cluster.start('b', on))).toBe('engine-mismatch');
-    expect((await recoverNode('b')).checks).toContainEqual(rejectedByEtcd);
-    const rebuilt = await cluster.start('b', { ...on, isRebuilt: true });
-    await until('b has caught up', () => rebuilt.node.reader.version === 2);
+    expect(await recoverIn(cluster, 'a', consent)).toMatchObject({ cut: 2 });
+    const next = { ...on, ...newKey(cluster) };
+    await untilAdded(await cluster.start('a', next), 'three');
+    expect(await codeOfPromise(cluster.start('b', next))).toBe('node-mismatch');
+    const rebuilt = await cluster.start('b', { ...next, isRebuilt: true });
+    await until('b has caught up', () => rebuilt.node.reader.version === 3);
   }),
 );
 
 itHere('neither removes nor rebuilds the only reachable node with the records that etcd lacks', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const first = await cluster.start('a', on);
+  withEtcd(async (cluster, _etcd, before) => {
+    const first = await cluster.start('a', before);
     await untilAdded(first, 'one');
     await cluster.stop(first);
-    await recover({ ...on, path: join(cluster.path, 'a'), logKeyPath: join(cluster.path, 'log_key.pem') });
+    await recoverIn(cluster, 'a', { etcd: before.etcd });
+    const on = { ...before, ...newKey(cluster) };
     const a = await cluster.start('a', on);
     const b = await cluster.start('b', on);
     await until('b catches up', () => isReady(b) && has(b, 'one'));
@@ -178,7 +155,7 @@ itHere('neither removes nor rebuilds the only reachable node with the records th
       method: 'POST',
       headers: { 'api-key': 'key-of-the-operator' },
     });
-    expect([leave.status, a.node.reader.version]).toEqual([400, 0]);
+    expect([leave.status, a.node.reader.version]).toEqual([400, 1]);
     await cluster.stop(a);
     const rebuild = () => cluster.start('a', { ...on, isRebuilt: true });
     await expect(rebuild()).rejects.toThrow('only 0 of 1 remaining nodes');
@@ -227,7 +204,7 @@ itHere('removes a member that has registered since the last poll', () =>
 );
 
 itHere('stops serving reads on a removed node, and on one of a replaced cluster', () =>
-  withEtcd(async (cluster, _etcd, on) => {
+  withEtcd(async (cluster, etcd, on) => {
     const [a, b, c] = [
       await cluster.start('a', on),
       await cluster.start('b', on),
@@ -242,14 +219,15 @@ itHere('stops serving reads on a removed node, and on one of a replaced cluster'
     await a.node.cluster.admin.remove('b');
     await expectNoReads(b, 'node-removed');
     await cluster.stop(a);
-    // As a recovery does that cannot reach c.
-    const target = etcdTarget(on.etcd!, a.node.identity);
-    await replaceEpoch(target, await inspectEtcd(target), a.node.cluster.status().committed);
+    // As an empty node does after etcd has lost its data.
+    const { origin, mac } = etcdTarget(on.etcd!, a.node.identity);
+    const value = base64(formatEpoch({ id: '0'.repeat(16), base: 0 }, mac));
+    await etcd.call('kv/put', { key: base64(new LogKeys('qed', origin).log), value });
     await expectNoReads(c, 'engine-mismatch');
   }),
 );
 
-itHere('continues on an empty etcd after a recovery or a restore, but not with --bootstrap-from', () =>
+itHere('continues on an empty etcd after a recovery, but not with --bootstrap-from', () =>
   withEtcd(async (cluster, etcd, on) => {
     const under = (prefix: string) => ({ ...on, etcd: { endpoints: [etcd.url], prefix } });
     const files = memoryFiles();
@@ -261,22 +239,16 @@ itHere('continues on an empty etcd after a recovery or a restore, but not with -
       'option-malformed',
     );
 
-    await recover({
-      ...under('a'),
-      path: join(cluster.path, 'a'),
-      logKeyPath: join(cluster.path, 'log_key.pem'),
+    await recoverIn(cluster, 'c', { ...consent, from: files });
+    await cluster.start('empty', { ...on, ...newKey(cluster) });
+    expect(await codeOfPromise(cluster.start('c', { ...on, ...newKey(cluster) }))).toBe('node-mismatch');
+    const server = await cluster.start('c', {
+      ...under('c'),
+      ...newKey(cluster),
+      join: { addresses: ['127.0.0.1:1'], isTls: false },
     });
-    const log = a.node.identity.signer.verifier;
-    await restore({ tables: TABLES, files, log, hash, path: join(cluster.path, 'c'), acceptsDataLoss: true });
-    expect(await codeOfPromise(cluster.start('c', on))).toBe('node-mismatch');
-    for (const name of ['a', 'c']) {
-      const server = await cluster.start(name, {
-        ...under(name),
-        join: { addresses: ['127.0.0.1:1'], isTls: false },
-      });
-      await untilAdded(server, 'two');
-      expect(server.node.reader.version).toBe(1);
-    }
+    await untilAdded(server, 'two');
+    expect(server.node.reader.version).toBe(2);
   }),
 );
 
@@ -293,24 +265,6 @@ itHere('creates no second log when it joins a cluster that is not on its etcd', 
       },
     });
     await expect(starting).rejects.toThrow('aborted');
-  }),
-);
-
-itHere('rejects a recovered node once the recovery of another has replaced its cluster', () =>
-  withEtcd(async (cluster, _etcd, on) => {
-    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
-    await untilAdded(a, 'one');
-    await until('both have it', () => has(b, 'one'));
-    await cluster.stop(b, a);
-    const logKeyPath = join(cluster.path, 'log_key.pem');
-    const lost = { ...on, etcd: { ...on.etcd!, prefix: 'empty' } };
-    for (const name of ['b', 'a'])
-      expect(await recover({ ...lost, path: join(cluster.path, name), logKeyPath })).toMatchObject({
-        isRecovered: true,
-      });
-    expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
-    await untilAdded(await cluster.start('a', lost), 'two');
-    expect(await codeOfPromise(cluster.start('b', lost))).toBe('engine-mismatch');
   }),
 );
 

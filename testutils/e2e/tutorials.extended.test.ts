@@ -1,4 +1,4 @@
-// Runs the gateway tutorial as written, apart from the ports, and the object storage commands.
+// Runs the gateway and recovery tutorials on free ports, and the object storage commands.
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { findProgram } from './harness/find-program.ts';
@@ -11,6 +11,14 @@ itWithCurl('appends through gateways (needs curl)', async () => {
   const stdout = await runOnFreePorts(readTutorial('gateways.md'));
   expect(stdout.match(/"offset":0/g)).toHaveLength(2);
   expect(stdout).toMatch(/alice pays bob 10\n1 event, complete/);
+});
+
+it('continues a log after losing its node and key', async () => {
+  const stdout = await runOnFreePorts(`${readTutorial('recovery.md')}\ncat trust.txt`);
+  expect(stdout.match(/Exists: true/g)!.length).toBeGreaterThanOrEqual(2);
+  expect(stdout).toMatch(
+    /\nlog example.org\/audit\/2\+\S+\npast example.org\/audit\+\S+ 1 \S+\nquorum none\n$/,
+  );
 });
 
 itUnless(noObjectStore)('archives to object storage, and starts a new node from there', () =>

@@ -76,8 +76,7 @@ async function play(context: Context, rounds: number): Promise<void> {
   for (const name of NODES) await list(context, deployment.client(name));
   for (const name of NODES) await deployment.untilPublished(name, context.model.events.length);
   await deployment.untilArchived(model.events.length);
-  for (const target of [deployment.url(random.pick(NODES)), deployment.path('archive')])
-    await audit(context, target);
+  for (const target of [deployment.url(random.pick(NODES)), deployment.archive]) await audit(context, target);
 }
 
 async function step(context: Context, run: Operation['run']): Promise<void> {
@@ -115,8 +114,8 @@ async function settle({ model, deployment }: Context): Promise<void> {
 async function audit({ model, deployment, trace }: Context, target: string): Promise<void> {
   trace(`audit ${target}`);
   const flags = [
-    '--vkey',
-    deployment.vkey,
+    '--trust',
+    deployment.path('trust.txt'),
     '--api-key',
     OPERATOR_KEY,
     '--evidence',

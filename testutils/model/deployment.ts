@@ -1,10 +1,12 @@
 // The system under test: three in-process nodes with real disks, sockets and a shared archive.
 import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { type Server } from '../../src/server/server.ts';
 import { isReady, joining, OPERATOR_KEY, type TestCluster } from '../fixtures/servers.ts';
+import { newKey, recoverIn } from '../fixtures/recovery.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
 import { until } from '../fixtures/wait-until.ts';
 
@@ -32,9 +34,10 @@ export class Deployment {
   readonly #etcdUrl: string | undefined;
   readonly #servers = new Map<NodeName, Server>();
   readonly #clients = new Map<string, Client>();
-  /** A restore creates a new cluster, with its own directories and etcd prefix. */
+  /** A recovery creates a new cluster, with its own key, directories and archive. */
   #generation = 0;
-  vkey = '';
+  /** The text of the trust file. */
+  trust = '';
 
   constructor(cluster: TestCluster, etcdUrl: string | undefined) {
     this.#cluster = cluster;
@@ -47,6 +50,10 @@ export class Deployment {
 
   path(name: string): string {
     return join(this.#cluster.path, name);
+  }
+
+  get archive(): string {
+    return this.path(`archive${this.#generation}`);
   }
 
   get isEmbedded(): boolean {
@@ -69,7 +76,7 @@ export class Deployment {
       createClient({
         endpoints: [this.url(name)],
         discover: false,
-        trust: this.vkey,
+        trust: this.trust,
         allowIncomplete: true,
         apiKey,
         primitives: NATIVE,
@@ -78,14 +85,19 @@ export class Deployment {
     return client;
   }
 
-  /** Replaces all nodes. `prepare` may fill the directory of the first; the others catch up. */
-  async bootstrap(prepare?: (path: string) => Promise<void>): Promise<void> {
+  /** Replaces all nodes. The first recovers the previous archive, if any; the others catch up. */
+  async bootstrap(): Promise<void> {
     await this.stop(...this.running);
-    this.#generation++;
-    await prepare?.(this.path(`a${this.#generation}`));
+    const from = openDirectory(this.archive);
+    const generation = ++this.#generation;
+    if (generation > 1) {
+      const options = { from, trust: this.trust, acceptsDataLoss: true };
+      this.trust = (await recoverIn(this.#cluster, `a${generation}`, options, generation)).trust;
+    }
     await this.start('a');
     const { identity, cluster } = this.server('a').node;
-    this.vkey = identity.signer.vkey;
+    this.trust ||= identity.signer.vkey;
+    await writeFile(this.path('trust.txt'), this.trust);
     await this.start('b', 'c');
     await until(
       'all nodes vote',
@@ -96,11 +108,11 @@ export class Deployment {
 
   async start(...names: NodeName[]): Promise<void> {
     const peers = [...this.#servers.values()];
-    const etcd = this.#etcdUrl && { endpoints: [this.#etcdUrl], prefix: `qed${this.#generation}` };
+    const etcd = this.#etcdUrl && { endpoints: [this.#etcdUrl], prefix: 'qed' };
     for (const name of names) {
       const server = await this.#cluster.start(`${name}${this.#generation}`, {
-        logKeyPath: this.path('log_key.pem'),
-        archive: { files: openDirectory(this.path('archive')), everyMs: 50 },
+        ...newKey(this.#cluster, this.#generation),
+        archive: { files: openDirectory(this.archive), everyMs: 50 },
         ...(etcd ? { engine: 'etcd', etcd } : peers.length > 0 && joining(...peers)),
       });
       this.#servers.set(name, server);
@@ -121,7 +133,7 @@ export class Deployment {
   }
 
   async untilArchived(size: number): Promise<void> {
-    const files = openDirectory(this.path('archive'));
+    const files = openDirectory(this.archive);
     await until(
       'the archive has all events',
       async () => sizeOf(Buffer.from((await files.get('checkpoint'))?.bytes ?? []).toString()) >= size,

@@ -1,11 +1,9 @@
 // Each operation changes the deployment and the model, and compares their results.
 import assert from 'node:assert/strict';
 import { addErase } from '../../cmd/erase/erase.ts';
-import { addArchive } from '../../cmd/archive/archive.ts';
 import { addRetention } from '../../cmd/retention/retention.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { digestOf } from '../../src/ingest/http/append-bodies.ts';
-import { runCommand } from '../fixtures/run-client.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
@@ -136,7 +134,7 @@ async function deliver(context: Context): Promise<void> {
     spool: deployment.path(`spool${range}`),
     range,
     apiKey: OPERATOR_KEY,
-    trust: deployment.vkey,
+    trust: deployment.trust,
   });
   try {
     for (const { text, labels, tenant } of events) await gateway.add(text, { labels, tenant });
@@ -174,21 +172,8 @@ async function restart(context: Context): Promise<void> {
 /** Replaces the cluster from its archive. That suspends the keys, and two nodes join. */
 async function restore({ deployment, model }: Context): Promise<void> {
   await deployment.untilArchived(model.events.length);
-  await deployment.bootstrap(async (path) => {
-    const args = [
-      'archive',
-      'restore',
-      '--from',
-      deployment.path('archive'),
-      '--path',
-      path,
-      '--vkey',
-      deployment.vkey,
-      '--accept-data-loss',
-    ];
-    const { exitCode, out, err } = await runCommand(addArchive, args);
-    assert.equal(exitCode, 0, out + err);
-  });
+  await deployment.bootstrap();
+  model.appendSystem('recovery', '');
   if (model.keys.change('active', 'suspended')) model.appendSystem('credential', '');
   if (deployment.isEmbedded) for (let i = 1; i < NODES.length; i++) model.appendSystem('membership', WRITER);
 }

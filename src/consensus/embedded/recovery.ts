@@ -27,9 +27,10 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
   const { floor, membership } = memberState;
 
   function* read(from: number, to: number) {
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const entries = storage.entries(at + 1, to + 1, GROUP_BYTES);
-      if (!entries) throw new QedError('store-corrupt', `cannot recover ${nodeId}: record ${at + 1} is missing`);
+      if (!entries)
+        throw new QedError('store-corrupt', `cannot recover ${nodeId}: record ${at + 1} is missing`);
       at += entries.length;
       yield entries;
     }

@@ -7,7 +7,7 @@ import { type CommittedRecord } from '../engine.ts';
 import { nodeClock } from '../../base/clock.ts';
 import { openEtcdClient } from './client.ts';
 import { compact } from './compaction.ts';
-import { inspectEtcd, replaceEpoch } from './registration.ts';
+import { inspectEtcd } from './registration.ts';
 import { removeMember } from './removal.ts';
 import { base64, idOf, LogKeys, put, under } from './key-layout.ts';
 
@@ -245,14 +245,6 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await a.log.remove('b');
     await empty.log.compact(b.records[0]!.index);
     expect((await readView()).durable.has('b')).toBe(false);
-  });
-
-  it('does not replace a log that has grown since a recovery inspected it', async () => {
-    const a = await openOne('a');
-    await addSome(a, 'inspected', 1);
-    const found = await readView();
-    await addSome(a, 'later', 1);
-    await expect(replaceEpoch(nodes.target, found, found.last)).rejects.toMatchObject({ code: 'busy' });
   });
 
   it('ignores unauthenticated records and members', async () => {

@@ -204,8 +204,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
         hint: 'Check --private-key and --etcd-prefix, and review write access to this prefix.',
       });
     if (next.life.id !== epoch.id)
-      return new QedError('engine-mismatch', 'the log was recovered without this node', {
-        hint: 'Run qed rebuild on this node.',
+      return new QedError('engine-mismatch', 'etcd holds another cluster with the same log key', {
+        hint: 'Check --etcd-prefix. If etcd lost its data, see docs/guides/recovery.md.',
       });
     const seen = Math.max(view?.last ?? 0, appliedIndex - epoch.base);
     if (next.last < seen)

@@ -55,7 +55,11 @@ export function registerInEtcd(options: RegistrationOptions): Promise<Registrati
       }
       if (!canBootstrap) return undefined;
       const created = formatEpoch({ id: randomBytes(8).toString('hex'), base: appliedIndex }, mac);
-      await client.call('kv/txn', { compare: [isAbsent(keys.log)], success: [put(keys.log, created)] }, txnResponse);
+      await client.call(
+        'kv/txn',
+        { compare: [isAbsent(keys.log)], success: [put(keys.log, created)] },
+        txnResponse,
+      );
     }
   });
 }

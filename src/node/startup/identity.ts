@@ -145,7 +145,8 @@ export function readLogKey(
 ): Verifier {
   const key = readPrivateKey(keyPath, passphrase);
   const publicKey = publicKeyOf(key);
-  return createLogSigner(origin ?? nameOf(standby, publicKey) ?? originOfKeyFile(keyPath, publicKey), key).verifier;
+  return createLogSigner(origin ?? nameOf(standby, publicKey) ?? originOfKeyFile(keyPath, publicKey), key)
+    .verifier;
 }
 
 export function readIdentity(path: string): NodeFile | undefined {
@@ -206,9 +207,13 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
 /** Another key would sign the history of one log under the name of another. */
 function checkStoredKey(path: string, stored: string, given: string): void {
   if (stored === given) return;
-  throw new QedError('node-mismatch', `the data in ${path} has the origin and log key ${stored}, not ${given}`, {
-    hint: 'Check --private-key and --origin. To change them, run qed recover on one node, then qed rebuild on the others.',
-  });
+  throw new QedError(
+    'node-mismatch',
+    `the data in ${path} has the origin and log key ${stored}, not ${given}`,
+    {
+      hint: 'Check --private-key and --origin. To change them, run qed recover on one node, then qed rebuild on the others.',
+    },
+  );
 }
 
 /** Returns the path of the key in the data directory. Only a new log may create it. */

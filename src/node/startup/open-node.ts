@@ -17,7 +17,14 @@ import { openStateMachine, storedPosition } from '../../state/open-state-machine
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
-import { changeLogKey, openIdentity, readIdentity, saveIdentity, type Identity, type IdentityOptions } from './identity.ts';
+import {
+  changeLogKey,
+  openIdentity,
+  readIdentity,
+  saveIdentity,
+  type Identity,
+  type IdentityOptions,
+} from './identity.ts';
 import {
   findCluster,
   findClusterOrBootstrap,
@@ -230,7 +237,8 @@ async function discardData(
   await checkStopped({ path, raftPath });
   let joined: JoinResponse | undefined;
   let registration: Registration | undefined;
-  if (isOnEtcd) registration = await leaveForRebuild(etcd, identity, { path, readPosition: () => readPosition(path) });
+  if (isOnEtcd)
+    registration = await leaveForRebuild(etcd, identity, { path, readPosition: () => readPosition(path) });
   else if (join) {
     const { nodeId, nodeKey } = identity;
     const record = { nodeId, nodeKey: publicKeyOf(nodeKey), ...addressesOf(identity, options) };

@@ -3,6 +3,7 @@ import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { nativeDigest, nativeHash } from '../../crypto/hash-node.ts';
 import { KIND } from '../entry-kinds.ts';
 import { DEFAULT_TENANT_ID, tenantFromSecret } from '../tenant.ts';
+import { recoveryEvent } from './recovery.ts';
 import { accessEvent, membershipEvent } from './activity.ts';
 import { credentialEvent, credentialOfKey, credentialStatus } from './credential.ts';
 import { erasureEvent } from './erasure.ts';
@@ -17,6 +18,7 @@ const idOf = (name: string | null) =>
   name === null ? DEFAULT_TENANT_ID : tenantFromSecret(nativeHash, secret, name).id;
 const POLICY = { hold: false, lifetimeMs: 0, minimumAgeMs: 0, tenant: null };
 const RULE = { name: 'user', pointer: '/user', type: 'value' };
+const RECOVERY = { previousVkey: 'a', vkey: 'b', cut: 0, acceptsDataLoss: true, isRevoked: false };
 const CLAIM = { follows: { range: 1, why: 'restored' }, offset: 5, owner: salt, range: 2 };
 const NO_KEY = { name: null, keyHash: null, scopes: [], tenant: null };
 const create = (name: string) => ({
@@ -111,6 +113,7 @@ it.each<{ type: SystemEvent; value: object; invalid: object[] }>([
     ],
   },
   { type: gatewayClaimEvent, value: CLAIM, invalid: [{ range: 65_536 }] },
+  { type: recoveryEvent, value: RECOVERY, invalid: [{ cut: -1 }, { isRevoked: 'no' }] },
   { type: membershipEvent, value: { action: 'add', nodeId: 'n1' }, invalid: [{ nodeId: '' }] },
   {
     type: accessEvent,
@@ -207,4 +210,8 @@ it('holds 10,000 keys and leaves earlier views unchanged', () => {
     'active',
     1,
   ]);
+});
+
+it('rejects a recovery event that is not at its cut', () => {
+  expect(new TestLog().add(recoveryEvent, { ...RECOVERY, cut: 123_456 })).toContain('is not at its cut');
 });
