@@ -12,11 +12,10 @@ import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { type Received } from '../../src/gossip/snapshots.ts';
 import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type SizeWatermarks } from './size-watermarks.ts';
+import { type Poll } from '../runtime/log/follower.ts';
 
 export interface HeartbeatOptions extends Omit<WatchContext, 'raise'> {
   readonly policy: Policy | undefined;
-  readonly watermarks: SizeWatermarks;
   readonly readiness: Readiness;
   readonly maxAgeMs: number;
   readonly maxLagMs: number;
@@ -25,22 +24,21 @@ export interface HeartbeatOptions extends Omit<WatchContext, 'raise'> {
 export interface Heartbeat {
   /** Submits a snapshot from gossip. */
   readonly onGossip: (received: Received) => void;
-  /** Records a snapshot fetched from a node. */
-  readonly onPolled: (signed: SignedSnapshot) => void;
   /** `gossips` is true if any node advertises gossip. */
-  readonly watch: (gossips: boolean) => void;
+  readonly watch: (poll: Poll, gossips: boolean) => void;
   /** Time since the last heartbeat, or undefined before the first one. */
   readonly heardMs: () => number | undefined;
 }
 
 export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
-  const { log, conditions, watermarks, maxAgeMs, maxLagMs, now } = options;
+  const { log, conditions, maxAgeMs, maxLagMs, now } = options;
   // A policy without a quorum provides no timestamp.
   const policy = options.policy?.quorum.kind === 'none' ? undefined : options.policy;
   const cosigned = policy && options.readiness.declare('cosignatures', maxAgeMs);
-  const startedAt = now();
+  let startedAt = now();
   let heartbeatAt: number | undefined;
   let size = 0;
+  let expected = 0;
 
   function beat(at: number): void {
     heartbeatAt = Math.max(at, heartbeatAt ?? at);
@@ -49,7 +47,7 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
 
   function onPolled({ checkpoint, snapshot }: SignedSnapshot): void {
     // Cosigning is asynchronous, so the latest cosigned head may lag slightly.
-    if (policy === undefined || snapshot.version + 1 < watermarks.sizeBefore(maxLagMs)) return;
+    if (policy === undefined || snapshot.version + 1 < expected) return;
     const at = quorumMs(checkpoint, policy, options.primitives);
     if (at === undefined) return;
     // A future time would suppress the alert until that time.
@@ -66,18 +64,18 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
       size = reported;
       if (policy === undefined) beat(now());
     },
-    onPolled,
-    watch(gossips) {
+    watch(poll, gossips) {
+      ({ expected } = poll);
+      for (const { head } of poll.nodes) if (head) onPolled(head.signed);
+      // An empty log has no head. That it is empty is an unsigned claim, which a policy rejects.
+      if (policy === undefined && expected === 0) startedAt = now();
       const isExpected = policy !== undefined || gossips || heartbeatAt !== undefined;
       const age = now() - (heartbeatAt ?? startedAt);
-      // An empty log has no head. That it is empty is an unsigned claim, which a policy rejects.
-      const hasHead = policy !== undefined || watermarks.sizeBefore(maxAgeMs) > 0;
-      const isStale = isExpected && age > maxAgeMs && hasHead;
+      const isStale = isExpected && age > maxAgeMs;
       const what = policy === undefined ? 'heartbeat' : 'quorum-cosigned head';
       const stale = `no ${what} from ${log.name} for ${Math.round(age / 1000)} s (expected every 10 s): the log has stalled or its messages are not arriving`;
       conditions.set('stale', 'heads', isStale ? { message: stale, code: 'head-stale' } : undefined, 0);
-      const expected = watermarks.sizeBefore(maxLagMs);
-      const late = `gossip is behind: at ${size} events, expected at least ${expected} (${watermarks.describe(expected - size)})`;
+      const late = `gossip is behind: at ${size} events, expected at least ${expected}`;
       const isLate = (gossips || size > 0) && size < expected;
       // After startup, the first head may take a full heartbeat interval.
       conditions.set('lag', 'gossip', isLate ? { message: late } : undefined, maxLagMs);

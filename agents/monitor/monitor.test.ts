@@ -31,6 +31,7 @@ import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, witness, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/verify/trust.ts';
 
 const log = logOf(40);
 /**
@@ -79,7 +80,7 @@ interface World {
   readiness?: Readiness;
   policy?: Policy;
   keep?: number;
-  isUnknown?: boolean;
+  trust?: TrustRoot;
   /** Delays the responses to proof requests. */
   beforeProof?: () => Promise<void>;
   beforeList?: () => Promise<void>;
@@ -144,7 +145,7 @@ function nodeResponse(
     jsonResponse(200, node.forgeries ? node.forgeries(path, truth) : truth);
   if (path === '/info')
     return listener({
-      vkey: formatVkey(log.trust.log),
+      vkey: formatVkey(node.log.trust.log),
       gossipAddr: node.gossips ? ':8400' : null,
       version: node.size - 1,
     });
@@ -207,7 +208,7 @@ async function agentOf(at: World): Promise<Agent> {
     identity: openAgentIdentity(undefined, 'monitor0'),
     trustResolver: await openTrustResolver({
       store: state,
-      given: at.isUnknown === true ? undefined : log.trust.log,
+      given: at.trust ?? trustKey(log.trust.log, at.policy),
       onLearned: () => undefined,
     }),
     source: createSnapshotSource({ ...clock, urls, transport }),
@@ -240,7 +241,6 @@ async function start(at: World, looks = 3): Promise<Monitor> {
   const monitor = await startMonitor(await agentOf(at), {
     endpoints: [...at.nodes.keys()],
     stores: [...at.stores.keys()],
-    policy: at.policy,
     keep: at.keep ?? 1_000,
     timing: { everyMs: 1 },
     now: () => at.now,
@@ -291,9 +291,9 @@ function checked(at: World, kind = 'tampering') {
 
 const TAMPERING = 'tampering history consistency-mismatch';
 
-describe('readiness', () => {
-  const unmet = (at: World) => at.readiness!.unmet().map(({ check }) => check);
+const unmet = (at: World) => at.readiness!.unmet().map(({ check }) => check);
 
+describe('readiness', () => {
   it('needs every configured node and store, and ends when a poll hangs', async () => {
     const at = world({ a: {}, b: { rejection: { code: 'forbidden' } } }, { store: { isDown: true } });
     await start(at);
@@ -303,7 +303,7 @@ describe('readiness', () => {
     await until('it is ready', () => unmet(at).length === 0);
     // No loop runs between these two lines.
     at.now += 61_000;
-    expect(unmet(at)).toHaveLength(4);
+    expect(unmet(at)).toHaveLength(5);
     await until('an idle log is confirmed', () => unmet(at).length === 0);
   });
 
@@ -517,6 +517,77 @@ describe('a rewritten history', () => {
     at.hear(received(snapshot(11)));
     await isReported(at, 'inconsistent proofs of http://a consistency-mismatch');
     expect(at.alerts.some(({ subject }) => subject === 'history')).toBe(false);
+  });
+});
+
+describe('after a recovery', () => {
+  const CUT = 10;
+  const recoveredFrom = (seed: number) =>
+    signedLog([...lumps(seed, Array<number>(CUT).fill(1)), ...lumps(3, [1, 1, 1, 1])], {
+      origin: 'example.org/log/2',
+      seed: 2,
+    });
+  const [recovered, rewritten] = [recoveredFrom(1), recoveredFrom(7)];
+  function trustOf({ snapshots, trust }: SignedLog): TrustRoot {
+    const cut = { size: CUT, root: snapshots[CUT - 1]!.historyDigest };
+    return parseTrust(continueTrust(formatVkey(log.trust.log), trust.log, cut, false));
+  }
+
+  async function recover(size: number, to: SignedLog): Promise<World> {
+    const at = world({ a: { size } });
+    at.published.push(...range(0, size));
+    await start(at);
+    Object.assign(at.nodes.get('http://a')!, { log: to, size: 14 });
+    at.published.splice(0, size, ...range(CUT, 14, to));
+    return at;
+  }
+
+  async function restart(at: World, trust: TrustRoot): Promise<Monitor> {
+    await open.pop()!.close();
+    at.disk.holder = undefined;
+    at.alerts.length = 0;
+    at.trust = trust;
+    return start(at);
+  }
+
+  it('a stale trust file is outdated, and accuses nobody', async () => {
+    const at = await recover(12, recovered);
+    await isReported(at, 'outage trust trust-outdated');
+    await pass(at, 70);
+    expect(unmet(at)).toContain('log');
+    expect(at.alerts.filter(({ kind, code }) => kind !== 'outage' || code !== 'trust-outdated')).toEqual([]);
+  });
+
+  it.each([7, CUT, 12])('continues from a head of size %i, and reports a loss once', async (size) => {
+    const at = await recover(size, recovered);
+    const lost = { code: 'history-lost', evidence: snapshot(size - 1) };
+    for (const alerts of [size > CUT ? [lost] : [], []]) {
+      const monitor = await restart(at, trustOf(recovered));
+      await until('it is ready', () => unmet(at).length === 0);
+      expect(monitor.status()).toMatchObject({ verified: { version: 13, complete: 13 }, wrong: [] });
+      expect(at.alerts).toMatchObject(alerts);
+    }
+    await expect(restart(at, trustKey(log.trust.log))).rejects.toMatchObject({ code: 'trust-outdated' });
+  });
+
+  it.each([
+    ['its stored head', 7, rewritten],
+    ['the past root', 12, recovered],
+  ])('rejects a log that does not continue %s', async (_name, size, listed) => {
+    const at = await recover(size, rewritten);
+    for (let run = 0; run < 2; run++) {
+      const monitor = await restart(at, trustOf(listed));
+      expect(alertsOf(at)).toEqual(['inconsistent past consistency-mismatch']);
+      expect([monitor.head(), unmet(at).includes('log')]).toEqual([undefined, true]);
+    }
+  });
+
+  it('refuses the store of the old origin', async () => {
+    const at = await recover(CUT, recovered);
+    at.stores.set('http://old', { snapshots: range(0, 12), conflicts: [] });
+    await restart(at, trustOf(recovered));
+    await isReported(at, 'outage store http://old trust-outdated');
+    expect([alertsOf(at).length, unmet(at).includes('store http://old')]).toEqual([1, true]);
   });
 });
 
@@ -760,14 +831,6 @@ describe('no response', () => {
     expect(alertsOf(at)).toEqual(['outage node http://b unauthorized']);
   });
 
-  it('from any source of the vkey is an outage', async () => {
-    const at = world({ a: { rejection: { code: 'forbidden' } } });
-    at.isUnknown = true;
-    await start(at, 0);
-    at.now += 20_000;
-    await isReported(at, 'outage log vkey-unknown');
-  });
-
   it('to proof requests is an outage that persists across a restart', async () => {
     const rejection = { code: 'not-found', path: /incremental/ } as const;
     const at = world({ a: { size: 10 } });
@@ -854,7 +917,7 @@ describe('a snapshot that is not verified', () => {
     await isReported(at, TAMPERING);
   });
 
-  it('raises an outage when slow proofs keep it waiting', async () => {
+  it('is overdue when slow proofs keep it waiting', async () => {
     const at = world({ a: { size: 20 } });
     const monitor = await start(at);
     let release = (): void => undefined;
@@ -862,9 +925,9 @@ describe('a snapshot that is not verified', () => {
     at.beforeProof = () => released;
     at.hear(received(snapshot(12)));
     await until('it waits', () => JSON.stringify(monitor.status()).includes('"snapshots":1'));
-    const isRaised = () => (at.now += 100_000) > 0 && alertsOf(at).includes('outage backlog');
+    const isRaised = () => (at.now += 100_000) > 0 && unmet(at).includes('backlog');
     await until('the alert', isRaised).finally(release);
-    await until('its end', () => at.cleared.includes('outage backlog'));
+    await until('its end', () => unmet(at).length === 0);
   });
 
   it.each([false, true])('is checked while a backfill never ends (restart: %s)', async (restarts) => {
@@ -959,7 +1022,7 @@ describe('a snapshot that is not verified', () => {
     expect(alertsOf(at)).toEqual(['outage verification']);
   });
 
-  it('raises an outage while slow proofs block the polls', async () => {
+  it('is overdue while slow proofs block the polls', async () => {
     const at = world({ a: {} });
     await start(at);
     const waiting: (() => void)[] = [];
@@ -968,12 +1031,12 @@ describe('a snapshot that is not verified', () => {
     await until('the request', () => waiting.length > 0);
     at.now += 70_000;
     try {
-      await isReported(at, 'outage monitor');
+      expect(unmet(at)).toContain('log');
     } finally {
       at.beforeProof = () => Promise.resolve();
       for (const respond of waiting) respond();
     }
-    await until('the end', () => at.cleared.includes('outage monitor'));
+    await until('the end', () => unmet(at).length === 0);
   });
 });
 

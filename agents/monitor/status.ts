@@ -1,30 +1,23 @@
 // The monitor's GET /status fields and metrics.
 import { type Registry } from 'prom-client';
 import { gauge, gauges } from '../../src/base/metrics.ts';
-import { type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
-import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
-import { type SizeWatermarks } from './size-watermarks.ts';
 import { type Nodes } from './node-checks.ts';
 import { type Heartbeat } from './heartbeat.ts';
-import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { type Stores } from './store-checks.ts';
+import { type Subscription } from '../runtime/snapshots/subscription.ts';
 
-export interface MonitorComponents {
-  readonly tracker: HeadTracker;
+export interface MonitorComponents extends Subscription {
   readonly nodes: Nodes;
   readonly stores: Stores;
   readonly heartbeat: Heartbeat;
-  readonly watermarks: SizeWatermarks;
   readonly conditions: Conditions;
   readonly journal: Journal;
-  readonly intake: Ingester;
-  readonly worker: DeliveryWorker;
 }
 
 export function statusOf(parts: MonitorComponents): Readonly<Record<string, unknown>> {
-  const { tracker, nodes, stores, heartbeat, watermarks, journal, worker } = parts;
+  const { tracker, nodes, stores, heartbeat, journal, worker } = parts;
   const version = tracker.head?.snapshot.version ?? -1;
   const heardMs = heartbeat.heardMs();
   return {
@@ -32,13 +25,11 @@ export function statusOf(parts: MonitorComponents): Readonly<Record<string, unkn
       version: version < 0 ? null : version,
       complete: journal.complete < 0 ? null : journal.complete,
     },
-    consistency: tracker.health(),
     behind: {
-      events: Math.max(0, watermarks.sizeBefore(0) - version - 1),
+      events: Math.max(0, tracker.knownSize() - version - 1),
       snapshots: worker.stats().waiting,
       unproven: tracker.unproven(),
       skipped: tracker.drops.total(),
-      eventsPerSecond: Math.round(watermarks.rate()),
       heardSecondsAgo: heardMs === undefined ? null : Math.round(heardMs / 1000),
     },
     intake: parts.intake.stats(),

@@ -10,6 +10,7 @@ import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { conflictsOf } from '../store/conflicts.ts';
 import { watchStore, type StoreWatch } from '../store/cross-check.ts';
+import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 
 export interface StoresOptions extends WatchContext {
   readonly urls: readonly string[];
@@ -17,10 +18,7 @@ export interface StoresOptions extends WatchContext {
   readonly transport: Transport;
   readonly journal: Journal;
   readonly readiness: Readiness;
-  /** Called with snapshots already evicted from the journal. */
-  readonly onOlder: (signed: SignedSnapshot) => Promise<void>;
-  /** Called when too many older snapshots await a proof. */
-  readonly onDropped: () => void;
+  readonly tracker: HeadTracker;
   /** Called on a local disk failure. */
   readonly onFailure: (error: unknown) => void;
   readonly everyMs: number;
@@ -32,8 +30,6 @@ export interface StoresOptions extends WatchContext {
 export interface Stores {
   /** Records a published snapshot that every store should receive. */
   readonly expect: (signed: SignedSnapshot) => void;
-  /** Verifies an old snapshot from gossip, which the journal may no longer accept. */
-  readonly offerOlder: (signed: SignedSnapshot) => void;
   readonly stats: () => readonly ReturnType<StoreWatch['stats']>[];
   readonly close: () => Promise<void>;
 }
@@ -43,31 +39,17 @@ export interface Stores {
  * seconds, after newer ones.
  */
 const STORE_LAG_FACTOR = 3;
-/** Limit on old snapshots awaiting a proof: stores serve them faster than the log proves them. */
-const OLDER_MAX = 4_096;
 
 export function watchStores(options: StoresOptions): Stores {
-  const { log, journal, raise, primitives, now } = options;
-  /** The number of snapshots that wait for a proof. */
-  let older = 0;
+  const { log, journal, tracker, raise, primitives, now } = options;
   const sources = options.urls.map((url) => createSnapshotSource({ ...options, urls: [url] }));
 
   async function take(signed: SignedSnapshot): Promise<void> {
     const { added, contradictions } = await journal.add([signed]);
     added.forEach(expect);
     for (const found of contradictions) raise(conflictAlert(log, found));
-    if (added.length === 0 && contradictions.length === 0) await takeOlder(signed);
-  }
-
-  async function takeOlder(signed: SignedSnapshot): Promise<void> {
-    const { version } = signed.snapshot;
-    if ((await journal.versionBefore(version + 1)) === version) return;
-    if (older >= OLDER_MAX) {
-      options.onDropped();
-      return;
-    }
-    older += 1;
-    await options.onOlder(signed).finally(() => (older -= 1));
+    // The journal rejects versions that it has evicted.
+    if (journal.line(signed.snapshot.version) === undefined) tracker.offer(signed);
   }
 
   const watches = options.urls.map((url, at) => {
@@ -90,7 +72,7 @@ export function watchStores(options: StoresOptions): Stores {
         for (const one of await conflictsOf(sources[at]!, log, primitives, now))
           raise(conflictAlert(log, one));
       },
-      hasRoom: () => older < OLDER_MAX / 4,
+      hasRoom: () => tracker.hasRoom(),
       timing: {
         everyMs: options.everyMs,
         graceMs: STORE_LAG_FACTOR * options.maxLagMs,
@@ -105,7 +87,6 @@ export function watchStores(options: StoresOptions): Stores {
 
   return {
     expect,
-    offerOlder: (signed) => void takeOlder(signed).catch(options.onFailure),
     stats: () => watches.map((one) => one.stats()),
     async close() {
       await Promise.all(watches.map((one) => one.close()));

@@ -3,6 +3,8 @@
 import { open, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { syncDirectory } from '../../src/base/atomic-file.ts';
+import { parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
+import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 import { type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { sinkError, type Sink } from './sink.ts';
 
@@ -14,13 +16,15 @@ const TAIL_BYTES = 4 * 1024 * 1024;
 const NEWLINE = 0x0a;
 const LINE_START = '{"snapshot":';
 
-export function openFileSink(path: string): Sink {
+export function openFileSink(path: string, origin: string): Sink {
   const name = `file:${path}`;
   /** The lines at the end of the existing file. Only the first batch can repeat any of them. */
   let found: ReadonlySet<string> | undefined;
 
   async function write(file: FileHandle, entries: readonly SnapshotLine[]): Promise<void> {
-    const tail = await readTail(file);
+    const tail = await readTail(file, found ? 2 * SNAPSHOT_BYTES_MAX : TAIL_BYTES);
+    const last = tail.lines.findLast((line) => line.startsWith(LINE_START) && !line.includes('\0'));
+    if (last !== undefined) requireOrigin(name, originOf(parseLine(last)), origin);
     const isFirst = !found;
     found ??= new Set(tail.lines);
     const known = found;
@@ -41,25 +45,26 @@ export function openFileSink(path: string): Sink {
     }
   }
 
-  return {
-    name,
-    async send(entries) {
-      try {
-        // In append mode, so that the lines of another writer are not overwritten.
-        const file = await open(path, 'a+', 0o600);
-        await write(file, entries).finally(() => file.close());
-      } catch (error) {
-        throw sinkError(name, error);
-      }
-    },
-    close: () => Promise.resolve(),
-  };
+  async function send(entries: readonly SnapshotLine[]): Promise<void> {
+    try {
+      // In append mode, so that the lines of another writer are not overwritten.
+      const file = await open(path, 'a+', 0o600);
+      await write(file, entries).finally(() => file.close());
+    } catch (error) {
+      throw sinkError(name, error);
+    }
+  }
+
+  return { name, send, probe: () => send([]), close: () => Promise.resolve() };
 }
 
 /** The last complete lines of the file, and the offset where they end. */
-async function readTail(file: FileHandle): Promise<{ lines: readonly string[]; end: number; size: number }> {
+async function readTail(
+  file: FileHandle,
+  length: number,
+): Promise<{ lines: readonly string[]; end: number; size: number }> {
   const { size } = await file.stat();
-  const from = Math.max(0, size - TAIL_BYTES);
+  const from = Math.max(0, size - length);
   const bytes = Buffer.alloc(size - from);
   await file.read(bytes, 0, bytes.length, from);
   const end = bytes.lastIndexOf(NEWLINE) + 1;

@@ -1,26 +1,23 @@
 // The publisher delivers every published snapshot to all sinks, at least once and in order. Sinks
 // do not wait for each other. If a snapshot contradicts another one, even one in a sink, that is an
 // alert with both as evidence.
+import { reasonOf } from '../../src/base/errors.ts';
+import { Mutex } from '../../src/base/mutex.ts';
 import { repeat } from '../../src/base/sleep.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { startFailure } from '../runtime/alerts/alerts.ts';
-import { BACKLOG_MS } from '../runtime/alerts/conditions.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
-import { createLogClient } from '../runtime/log/log-client.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
 import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
 import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
+import { startRole } from '../runtime/role.ts';
 import { openFileSink } from './file-sink.ts';
-import { createLatestCheck } from './latest-check.ts';
 import { type Sink, type SinkName } from './sink.ts';
 import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
-import { createWatchdog } from './watchdog.ts';
 import { openWsServer, type WsServer } from './ws-sink.ts';
 
 export interface PublisherOptions {
@@ -30,86 +27,110 @@ export interface PublisherOptions {
   readonly storeKey?: string | undefined;
   /** How many snapshots are kept for slow sinks and for replays. */
   readonly keep: number;
+  /** Interval of polls and probes. */
+  readonly everyMs?: number;
 }
 
 export interface Publisher {
-  readonly head: () => SignedSnapshot | undefined;
   readonly close: () => Promise<void>;
 }
 
 const BATCH = 256;
-const WATCH_MS = 1_000;
-const LATEST_MS = 2_000;
+const EVERY_MS = 2_000;
+const SINK_OUTAGE_MS = 30_000;
+/** Several polls of the list, and time for witnesses to cosign. */
+const UNLISTED_MS = 120_000;
 
 /**
  * Resolves when the journal and the WebSocket sinks are open. Delivery starts when the log is
  * known.
  */
 export async function startPublisher(agent: Agent, options: PublisherOptions): Promise<Publisher> {
-  const { logger, trustResolver } = agent;
+  const { everyMs = EVERY_MS } = options;
   const journal = await openJournal(agent.state, options.keep);
   const servers: WsServer[] = [];
   for (const sink of options.sinks) {
     if (sink.kind === 'ws') servers.push(await openWsServer({ ...sink, journal }));
   }
-  const sinks: Sink[] = [];
   const workers: DeliveryWorker[] = [];
   let ingester: Ingester | undefined;
   const metrics = registerMetrics(agent, journal, workers);
-  let stopLatestCheck: (() => Promise<void>) | undefined;
-  let isClosed = false;
-  const watchdog = createWatchdog({
-    conditions: agent.conditions,
-    workers,
-    waitedMs: () => ingester?.waitedMs() ?? 0,
-    now: () => performance.now(),
-  });
-  const stopWatchdog = repeat(WATCH_MS, () => Promise.resolve().then(watchdog.watch));
 
-  function start(log: TrustedLog): void {
-    if (isClosed) return;
-    ingester = subscribeToLog({ agent, journal, log, metrics: metrics.follow, onDropped: watchdog.drop });
-    const { latest, failover } = createLogClient(agent.source, Date.now);
-    const onContradiction = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
-    sinks.push(...openSinks(agent, options, log, onContradiction));
-    for (const sink of sinks) workers.push(deliver(agent, journal, sink, metrics));
-    const check = createLatestCheck({
-      ...agent,
-      log: log.verifier,
+  const stop = await startRole(agent, 'publisher', async (log) => {
+    // The list of snapshots is unsigned, so the journal must reach every signed head. An omission
+    // before that head cannot be detected, because a log does not publish every batch.
+    const published = agent.readiness.declare('published', UNLISTED_MS);
+    const subscription = await subscribeToLog({
+      agent,
       journal,
-      latest,
-      failover,
-      // Until then, even an unreachable sink has nothing waiting.
-      onCurrent: declareSinkChecks(agent, workers),
-      onContradiction,
+      log,
+      metrics: metrics.follow,
+      now: () => performance.now(),
+      timing: { everyMs },
+      onPolled(_poll, tracker) {
+        if (tracker.head) published.progress(journal.versionLast + 1, tracker.knownSize());
+      },
     });
-    stopLatestCheck = repeat(LATEST_MS, check);
-    logger.info(
-      `publishing the snapshots of ${log.verifier.name} to ${[...sinks, ...servers].map(({ name }) => name).join(', ')}`,
+    ingester = subscription.intake;
+    const sinks = openSinks(agent, options, log, (found) =>
+      agent.alert(conflictAlert(log.verifier, found)),
+    ).map(serialised);
+    workers.push(...sinks.map((sink) => deliver(agent, journal, sink, metrics)));
+    const all = [...sinks, ...servers];
+    const stopChecks = all.map((sink, at) => repeat(everyMs, sinkCheck(agent, journal, sink, workers[at])));
+    agent.logger.info(
+      `publishing the snapshots of ${log.verifier.name} to ${all.map(({ name }) => name).join(', ')}`,
     );
-  }
+    return async () => {
+      await Promise.all([
+        subscription.close(),
+        ...workers.map((one) => one.close()),
+        ...stopChecks.map((one) => one()),
+      ]);
+      await Promise.all(sinks.map((one) => one.close()));
+    };
+  });
 
-  trustResolver.known.then(start).catch((error: unknown) => agent.alert(startFailure('publisher', error)));
   agent.setStatus(() => statusOf(journal, workers, servers, ingester));
   return {
-    head: () => journal.head,
     async close() {
-      isClosed = true;
-      await Promise.all([stopWatchdog(), stopLatestCheck?.()]);
-      await ingester?.close();
-      await Promise.all(workers.map((one) => one.close()));
-      await Promise.all([...sinks, ...servers].map((one) => one.close()));
+      await stop();
+      await Promise.all(servers.map((one) => one.close()));
     },
   };
 }
 
-/** Returns a function that reports the progress of every sink. */
-function declareSinkChecks({ readiness }: Agent, workers: readonly DeliveryWorker[]): () => void {
-  const sinks = workers.map(({ name, stats }) => ({ stats, check: readiness.declare(name, BACKLOG_MS) }));
-  return () => {
-    for (const { stats, check } of sinks) {
-      const { delivered, lost, waiting } = stats();
-      check.progress(delivered + lost, delivered + lost + waiting);
+/** Keeps probes and deliveries from overlapping. */
+function serialised(sink: Sink): Sink {
+  const mutex = new Mutex();
+  return {
+    ...sink,
+    send: (...args) => mutex.run(() => sink.send(...args)),
+    probe: (...args) => mutex.run(() => sink.probe(...args)),
+  };
+}
+
+/** A sink must keep up with the journal, and pass a probe while it has nothing to receive. */
+function sinkCheck(
+  { readiness, conditions }: Agent,
+  journal: Journal,
+  sink: Pick<Sink, 'name' | 'probe'>,
+  worker: DeliveryWorker | undefined,
+): (signal: AbortSignal) => Promise<void> {
+  const subject = `sink ${sink.name}`;
+  const check = readiness.declare(subject, 2 * SINK_OUTAGE_MS);
+  return async (signal) => {
+    try {
+      const [last] = await journal.queue.read(journal.queue.next - 2, 1);
+      if (last === undefined) return;
+      const { waiting = 0, failure } = worker?.stats() ?? {};
+      if (failure !== undefined) throw new Error(failure);
+      if (waiting > 0) worker?.report(check);
+      else await sink.probe(journal.lineOf(last), signal).then(() => check.pass());
+      conditions.set('outage', subject);
+    } catch (error) {
+      const message = `cannot deliver snapshots to ${sink.name}: ${reasonOf(error)}`;
+      if (!signal.aborted) conditions.set('outage', subject, { message }, SINK_OUTAGE_MS);
     }
   };
 }
@@ -150,7 +171,7 @@ function openSinks(
     openStoreSink({ url, apiKey: storeKey, transport, trust, primitives, onContradiction }),
   );
   const others = sinks.flatMap((sink): readonly Sink[] => {
-    if (sink.kind === 'file') return [openFileSink(sink.path)];
+    if (sink.kind === 'file') return [openFileSink(sink.path, trust.log.name)];
     return sink.kind === 'sqlite'
       ? [openSqliteSink({ path: sink.path, trust, onContradiction, now: Date.now })]
       : [];

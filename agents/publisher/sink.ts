@@ -16,6 +16,8 @@ export interface Sink {
     previous: number | null,
     signal: AbortSignal,
   ) => Promise<void>;
+  /** Checks that the sink still works. `last` was delivered already. */
+  readonly probe: (last: SnapshotLine, signal: AbortSignal) => Promise<void>;
   readonly close: () => Promise<void>;
 }
 

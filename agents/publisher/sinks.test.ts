@@ -39,7 +39,7 @@ describe('a file', () => {
   it('gets a line for each snapshot, and can be checked', () =>
     withTempDir(async (directory) => {
       const path = join(directory, 'a.jsonl');
-      const sink = openFileSink(path);
+      const sink = openFileSink(path, log.trust.log.name);
       await sink.send(entries(0, 3), null, never);
       await sink.send(entries(3, 5), 2, never);
       expect(inFile(path)).toBe(text(entries(0, 5)));
@@ -49,9 +49,9 @@ describe('a file', () => {
   it('has no partial or duplicate lines after a crash mid-batch', () =>
     withTempDir(async (directory) => {
       const path = join(directory, 'a.jsonl');
-      await openFileSink(path).send(entries(0, 3), null, never);
+      await openFileSink(path, log.trust.log.name).send(entries(0, 3), null, never);
       appendFileSync(path, text(entries(3, 5)) + entries(5, 6)[0]!.line.slice(0, 100));
-      const again = openFileSink(path);
+      const again = openFileSink(path, log.trust.log.name);
       await again.send(entries(3, 8), 2, never);
       await again.send(entries(8, 9), 7, never);
       expect(inFile(path)).toBe(text(entries(0, 9)));
@@ -60,7 +60,7 @@ describe('a file', () => {
   it('is recreated after it is moved', () =>
     withTempDir(async (directory) => {
       const path = join(directory, 'a.jsonl');
-      const sink = openFileSink(path);
+      const sink = openFileSink(path, log.trust.log.name);
       await sink.send(entries(0, 2), null, never);
       renameSync(path, `${path}.1`);
       await sink.send(entries(2, 4), 1, never);
@@ -71,19 +71,21 @@ describe('a file', () => {
     withTempDir(async (directory) => {
       const path = join(directory, 'config.json');
       writeFileSync(path, '{"other":1}');
-      expect(await codeOfPromise(openFileSink(path).send(entries(0, 1), null, never))).toBe('store-failed');
+      expect(
+        await codeOfPromise(openFileSink(path, log.trust.log.name).send(entries(0, 1), null, never)),
+      ).toBe('store-failed');
       expect(inFile(path)).toBe('{"other":1}');
     }));
 
   it('reports a write error and recovers', () =>
     withTempDir(async (directory) => {
-      const sink = openFileSink(join(directory, 'not', 'there', 'a.jsonl'));
+      const sink = openFileSink(join(directory, 'not', 'there', 'a.jsonl'), log.trust.log.name);
       expect(await codeOfPromise(sink.send(entries(0, 1), null, never))).toBe('store-failed');
       mkdirSync(join(directory, 'not', 'there'), { recursive: true });
       await sink.send(entries(0, 1), null, never);
-      expect(await codeOfPromise(openFileSink('/dev/full').send(entries(0, 1), null, never))).toMatch(
-        /store-f/,
-      );
+      expect(
+        await codeOfPromise(openFileSink('/dev/full', log.trust.log.name).send(entries(0, 1), null, never)),
+      ).toMatch(/store-f/);
     }));
 });
 
@@ -459,7 +461,9 @@ it('keeps the lines of two file sinks that write to one file', () =>
   withTempDir(async (directory) => {
     const path = join(directory, 'a.jsonl');
     const batches = [entries(0, 5), entries(5, 7)];
-    await Promise.all(batches.map((batch) => openFileSink(path).send(batch, null, never)));
+    await Promise.all(
+      batches.map((batch) => openFileSink(path, log.trust.log.name).send(batch, null, never)),
+    );
     const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
     expect(new Set(lines)).toEqual(new Set(batches.flat().map(({ line }) => line)));
   }));

@@ -21,6 +21,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { sinkError, type Sink } from './sink.ts';
 import { tryLock } from '../../src/archive/untrusted-paths.ts';
+import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 const TABLE = `
   CREATE TABLE IF NOT EXISTS snapshots (
@@ -90,27 +91,27 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
     await closing?.close();
   }
 
-  return {
-    name,
-    async send(entries) {
-      try {
-        // Writes to a deleted file would succeed, and be lost.
-        if (opened && inodeNow() !== inode) await close();
-        if (!opened) {
-          opened = await openDatabase(path);
-          opened.db.exec('PRAGMA synchronous = FULL');
-          opened.db.exec(TABLE);
-          inode = inodeNow();
-        }
-        insert(opened.db, entries);
-      } catch (error) {
-        // Report the original error instead.
-        await close().catch(() => undefined);
-        throw sinkError(name, error);
+  async function send(entries: readonly SnapshotLine[]): Promise<void> {
+    try {
+      // Writes to a deleted file would succeed, and be lost.
+      if (opened && inodeNow() !== inode) await close();
+      if (!opened) {
+        opened = await openDatabase(path);
+        opened.db.exec('PRAGMA synchronous = FULL');
+        opened.db.exec(TABLE);
+        const first = opened.db.get('SELECT payload FROM snapshots LIMIT 1')?.['payload'];
+        if (typeof first === 'string') requireOrigin(name, originOf(parseLine(first)), trust.log.name);
+        inode = inodeNow();
       }
-    },
-    close,
-  };
+      insert(opened.db, entries);
+    } catch (error) {
+      // Report the original error instead.
+      await close().catch(() => undefined);
+      throw sinkError(name, error);
+    }
+  }
+
+  return { name, send, probe: (last) => send([last]), close };
 }
 
 /** The signature lines of the checkpoint. */

@@ -10,6 +10,7 @@ import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { type Sink } from './sink.ts';
+import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 export interface StoreSinkOptions {
   readonly transport: HttpTransport;
@@ -36,6 +37,7 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
       if (response.status === 404) continue;
       requireSuccess(base, response);
       const known = parseSignedSnapshot(JSON.parse(decodeUtf8(response.bytes) ?? ''));
+      requireOrigin(base, originOf(known), trust.log.name);
       checkSignedSnapshot(known, trust, primitives);
       const other = parseLine(line);
       if (!contradict(known, other)) continue;
@@ -45,17 +47,20 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
     return isFound;
   }
 
+  const send: Sink['send'] = async (entries, previous, signal) => {
+    const lines = entries.map(({ line }) => line).join(',');
+    const body = encodeUtf8(`{"previous":${JSON.stringify(previous)},"snapshots":[${lines}]}`);
+    const response = await httpRequest(`${base}/batch`, { transport, apiKey, body, signal });
+    if (response.status === 409 && (await reportConflicts(entries, signal))) return;
+    requireSuccess(base, response);
+    if (!isAcknowledgement(response.bytes))
+      throw new QedError('server-failed', `${base} did not acknowledge the snapshots; is it a store?`);
+  };
+
   return {
     name: base,
-    async send(entries, previous, signal) {
-      const lines = entries.map(({ line }) => line).join(',');
-      const body = encodeUtf8(`{"previous":${JSON.stringify(previous)},"snapshots":[${lines}]}`);
-      const response = await httpRequest(`${base}/batch`, { transport, apiKey, body, signal });
-      if (response.status === 409 && (await reportConflicts(entries, signal))) return;
-      requireSuccess(base, response);
-      if (!isAcknowledgement(response.bytes))
-        throw new QedError('server-failed', `${base} did not acknowledge the snapshots; is it a store?`);
-    },
+    send,
+    probe: (last, signal) => send([last], null, signal),
     close: () => Promise.resolve(),
   };
 }

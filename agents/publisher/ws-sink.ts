@@ -4,12 +4,15 @@
 //
 // Each send waits for the previous one, so slow readers see no gaps. A reader that falls behind the
 // journal's retention is disconnected with a reason and may reconnect.
+import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type WebSocket } from 'ws';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { boundPort } from '../../src/base/address.ts';
+import { formatAddress } from '../../src/http/listen.ts';
+import { type Sink } from './sink.ts';
 
 export interface WsOptions {
   readonly host: string | undefined;
@@ -17,15 +20,14 @@ export interface WsOptions {
   readonly journal: Journal;
 }
 
-export interface WsServer {
-  readonly name: string;
+export interface WsServer extends Omit<Sink, 'send'> {
   readonly port: number;
   readonly stats: () => { readonly readers: number; readonly sent: number };
-  readonly close: () => Promise<void>;
 }
 
 const READERS_MAX = 256;
 const BATCH = 64;
+const PROBE_MS = 5_000;
 // Codes from RFC 6455.
 const NORMAL = 1000;
 const GOING_AWAY = 1001;
@@ -36,7 +38,7 @@ const TOO_SLOW = 4408;
 export async function openWsServer({ host, port, journal }: WsOptions): Promise<WsServer> {
   const name = `ws:${host ?? ''}:${port}`;
   // Loaded lazily: only the WebSocket sink needs it.
-  const { WebSocketServer } = await import('ws');
+  const { WebSocketServer, WebSocket: Client } = await import('ws');
   const http = createServer((_request, response) => response.writeHead(426).end('this is a WebSocket\n'));
   const server = new WebSocketServer({ server: http, maxPayload: 1_024, perMessageDeflate: false });
   const readers = new Set<WebSocket>();
@@ -122,6 +124,15 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
     name,
     port: boundPort(http) ?? 0,
     stats: () => ({ readers: readers.size, sent }),
+    async probe(_last, signal) {
+      const address = formatAddress({ host: host ?? '127.0.0.1', port: boundPort(http) ?? 0 });
+      const socket = new Client(`ws://${address}/?follow=0`, { handshakeTimeout: PROBE_MS });
+      socket.on('error', () => undefined);
+      const [code, reason]: unknown[] = await once(socket, 'close', { signal }).finally(() =>
+        socket.terminate(),
+      );
+      if (code !== NORMAL) throw new QedError('server-failed', `it rejects readers: ${String(reason)}`);
+    },
     async close() {
       stop.abort();
       for (const socket of readers) {

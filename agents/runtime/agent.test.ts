@@ -12,9 +12,9 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { startMembership } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
-import { type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { startPublisher } from '../publisher/publisher.ts';
+import { startPublisher, type PublisherOptions } from '../publisher/publisher.ts';
 import { openJournal } from './snapshots/journal.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -24,8 +24,12 @@ import { openEvidence } from './alerts/evidence-files.ts';
 import { serveStore } from '../store/serve.ts';
 import { addAgent } from '../../cmd/agent/agent.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { trustKey } from '../../src/verify/trust.ts';
+import { trackReadiness } from './readiness.ts';
+import { watchConditions } from './alerts/conditions.ts';
 
 const log = logOf(1).trust.log;
+const trust = trustKey(log);
 const opened: (() => Promise<void> | void)[] = [];
 async function closeAll(): Promise<void> {
   for (const close of opened.splice(0).reverse()) await close();
@@ -72,7 +76,7 @@ it('never sends its API key to a URL from gossip', async () => {
   });
   opened.push(members.close);
 
-  const agent = await agentOf({ join: [`127.0.0.1:${portOf(gossip)}`], apiKey: 'secret', vkey: log });
+  const agent = await agentOf({ join: [`127.0.0.1:${portOf(gossip)}`], apiKey: 'secret', trust });
   await until('the URL is known', () => agent.source.urls.includes(url));
   await agent.source.infos();
   expect(keys.length).toBeGreaterThan(0);
@@ -136,7 +140,7 @@ it("reports an invalid snapshot in the log's list, and a fork beside it", async 
     version === 1 ? { ...real.signedSnapshot(1), audit: [] } : fork.signedSnapshot(version);
   const stub = await serveStubLog({ ...fork, signedSnapshot });
   opened.push(stub.close);
-  const agent = await agentOf({ qedUrls: [stub.url], vkey: log });
+  const agent = await agentOf({ qedUrls: [stub.url], trust });
   await (await openJournal(agent.state, 100)).add([snapshotOf(real, 2)]);
   await publish(agent);
   await until('the fork', () => agent.health() === 'tampering');
@@ -144,11 +148,11 @@ it("reports an invalid snapshot in the log's list, and a fork beside it", async 
 });
 
 it("compares a peer's head with its own snapshots", async () => {
-  const agent = await agentOf({ vkey: log });
+  const agent = await agentOf({ trust });
   await (await openJournal(agent.state, 100)).add([snapshotOf(logOf(3), 2)]);
   await publish(agent);
   const ignore = (): undefined => undefined;
-  const peer = await agentOf({ vkey: log, join: [agent.gossipAddr] });
+  const peer = await agentOf({ trust, join: [agent.gossipAddr] });
   peer.listen(peer.trustResolver.log!, ignore, ignore, () => [snapshotOf(logOf(3, 2), 2)]);
   await until('the fork', () => agent.health() === 'tampering');
 });
@@ -156,9 +160,11 @@ it("compares a peer's head with its own snapshots", async () => {
 it('names a sink that has received nothing, and stays reachable', async () => {
   const stub = await serveStubLog(logOf(1), 0);
   opened.push(stub.close);
-  const agent = await agentOf({ qedUrls: [stub.url], vkey: log });
+  const agent = await agentOf({ qedUrls: [stub.url], trust });
   await (await openJournal(agent.state, 100)).add([snapshotOf(logOf(1), 0)]);
-  opened.push((await startPublisher(agent, { endpoints: [stub.url], sinks: [], keep: 100 })).close);
+  opened.push(
+    (await startPublisher(agent, { endpoints: [stub.url], sinks: [], keep: 100, everyMs: 5 })).close,
+  );
   await until('the log is checked', () => agent.readiness.unmet().length < 2);
   expect(JSON.parse(await textAt(`http://${agent.metricsAddr}/healthcheck`))).toEqual({
     status: 'degraded',
@@ -171,9 +177,68 @@ it('names a sink that has received nothing, and stays reachable', async () => {
   expect((await fetch(`http://${agent.metricsAddr}/readyz`)).status).toBe(200);
 });
 
+describe('a publisher', () => {
+  /** Its checks and alerts run on a clock that advances whenever they are awaited. */
+  async function publisherOf(of: SignedLog, options: Partial<PublisherOptions>, listed = 1) {
+    const stub = await serveStubLog(of, of.snapshots.length - 1);
+    opened.push(stub.close);
+    stub.published.length = listed;
+    const agent = await agentOf({ qedUrls: [stub.url], trust: trustKey(of.trust.log) });
+    const clock = { ms: 0 };
+    const now = () => clock.ms;
+    const readiness = trackReadiness(now);
+    const conditions = watchConditions({ raise: () => undefined, clear: () => undefined, now });
+    const defaults = { endpoints: [], sinks: [], keep: 100, everyMs: 10, storeKey: 'key of the store' };
+    const { close } = await startPublisher({ ...agent, readiness, conditions }, { ...defaults, ...options });
+    opened.push(close);
+    const unmet = () => readiness.unmet().map(({ check }) => check);
+    const reports = (count: number, text: string) =>
+      until(
+        text,
+        () =>
+          (clock.ms += 61_000) > 0 && conditions.open().filter((one) => one.includes(text)).length === count,
+      );
+    return { clock, unmet, reports, close };
+  }
+
+  it('is not ready while the log does not publish its head', async () => {
+    const { unmet } = await publisherOf(logOf(3), {});
+    await until('the other checks', () => unmet().join() === 'published');
+  });
+
+  it('probes idle sinks, and refuses those of another origin', () =>
+    withTempDir(async (directory) => {
+      const store = await storeOf();
+      const folder = join(directory, 'sinks');
+      mkdirSync(folder);
+      const options: Partial<PublisherOptions> = {
+        endpoints: [`http://${store.httpAddr}`],
+        sinks: [
+          { kind: 'file', path: join(folder, 'a.jsonl') },
+          { kind: 'sqlite', path: join(directory, 'a.db') },
+          { kind: 'ws', host: '127.0.0.1', port: 0 },
+        ],
+      };
+      const first = await publisherOf(logOf(1), options);
+      await until('the deliveries', () => first.unmet().length === 0);
+      first.clock.ms += 61_000;
+      expect(first.unmet().filter((name) => name.startsWith('sink'))).toHaveLength(4);
+      await until('the probes', () => first.unmet().length === 0);
+      renameSync(folder, `${folder}.1`);
+      await first.reports(1, 'a.jsonl');
+      await until('only that sink', () => /^sink file:[^,]+$/.test(first.unmet().join()));
+      await first.close();
+      renameSync(`${folder}.1`, folder);
+
+      const recovered = signedLog([[new Uint8Array(32)]], { origin: 'example.org/log/2', seed: 2 });
+      await (await publisherOf(recovered, options)).reports(3, 'a new store or sink for each origin');
+      await closeAll();
+    }));
+});
+
 it('is degraded once a write to its state has failed', () =>
   withTempDir(async (directory) => {
-    const agent = await agentOf({ statePath: directory, vkey: log });
+    const agent = await agentOf({ statePath: directory, trust });
     agent.readiness.declare('log', Infinity).pass();
     const health = async () => (await fetch(`http://${agent.metricsAddr}/healthcheck`)).status;
     expect(await health()).toBe(200);
@@ -202,7 +267,7 @@ async function listener(directory: string): Promise<void> {
   const unknowing = await agentOf({});
   expect([await health(unknowing), await exitCode(unknowing)]).toEqual([503, 2]);
 
-  const first = await agentOf({ statePath: directory, vkey: log });
+  const first = await agentOf({ statePath: directory, trust });
   expect([await health(first), await exitCode(first)]).toEqual([503, 2]);
   first.readiness.declare('log', Infinity).pass();
   expect([await health(first), await exitCode(first)]).toEqual([200, 0]);
@@ -214,7 +279,7 @@ async function listener(directory: string): Promise<void> {
     expect((await fetch(`http://${first.metricsAddr}${path}`)).status).toBe(200);
   await first.close();
 
-  const second = await agentOf({ statePath: directory, vkey: log });
+  const second = await agentOf({ statePath: directory, trust });
   expect([await health(second), await exitCode(second)]).toEqual([409, 1]);
   const [file, ...others] = readdirSync(evidence);
   expect(others).toEqual([]);
@@ -236,9 +301,9 @@ async function listener(directory: string): Promise<void> {
 
 it('advises a new witness key if the state is corrupt', async () => {
   await withTempDir(async (statePath) => {
-    await (await agentOf({ statePath, vkey: log })).close();
+    await (await agentOf({ statePath, trust })).close();
     writeFileSync(join(statePath, 'db', 'CURRENT'), 'junk');
-    await expect(agentOf({ statePath, vkey: log })).rejects.toMatchObject({
+    await expect(agentOf({ statePath, trust })).rejects.toMatchObject({
       code: 'store-corrupt',
       hint: expect.stringContaining('new key') as unknown,
     });

@@ -10,7 +10,7 @@ import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { type Verifier } from '../../src/crypto/vkey.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
 import { startMembership, type Member, type Members } from '../../src/gossip/members.ts';
@@ -30,7 +30,7 @@ import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { trackReadiness, type Readiness } from './readiness.ts';
+import { reportUnmet, trackReadiness, type Readiness } from './readiness.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
@@ -39,7 +39,7 @@ import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
 import { gauge, gauges, counters } from '../../src/base/metrics.ts';
 import { openAgentIdentity, type AgentIdentity } from './identity.ts';
-import { openTrustResolver, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
+import { openTrustResolver, watchVkey, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
 import { createSnapshotSource, gossipAddressOf, type SnapshotSource } from './log/snapshot-source.ts';
 
 export interface AgentOptions {
@@ -56,7 +56,7 @@ export interface AgentOptions {
   readonly storeKey?: string | undefined;
   /** CA certificates in PEM. The public CAs remain trusted, because webhooks need them. */
   readonly ca?: string | undefined;
-  readonly vkey?: Verifier | undefined;
+  readonly trust?: TrustRoot | undefined;
   readonly alertsUrls: readonly string[];
   /** Without a path, state is in memory and lost on exit. */
   readonly statePath?: string | undefined;
@@ -103,7 +103,9 @@ export interface Agent {
   readonly close: () => Promise<void>;
 }
 
-const EVIDENCE_RETRY_MS = 1_000;
+const WATCH_MS = 1_000;
+/** Agents often start before the log. */
+const UNKNOWN_MS = 60_000;
 const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 /** Alert kinds for checks that failed or could not run, without proof of tampering. */
 const DEGRADED_KINDS: readonly AlertKind[] = ['inconsistent', 'stale', 'outage'];
@@ -148,13 +150,12 @@ async function composeAgent(
     logger.warn('no log endpoint is configured, so the API key is unused');
   const trustResolver = await openTrustResolver({
     store: state,
-    given: options.vkey,
+    given: options.trust,
     onLearned: ({ vkey, how }) =>
-      logger.warn(`no --vkey was given: the one ${how} is trusted from now on: ${vkey}`),
+      logger.warn(`no --trust was given: the vkey ${how} is trusted from now on: ${vkey}`),
   });
   const evidence = openEvidence(options.statePath);
   closeLater(evidence.flush);
-  closeLater(repeat(EVIDENCE_RETRY_MS, () => Promise.resolve().then(evidence.flush)));
   const alerts = await openAlerts({
     ...clock,
     store: state,
@@ -194,6 +195,18 @@ async function composeAgent(
   closeLater(members.close);
   let roleStatus: () => Readonly<Record<string, unknown>> = () => ({});
   const readiness = trackReadiness(() => performance.now());
+  function watch(): void {
+    evidence.flush();
+    reportUnmet(readiness.unmet(), conditions);
+    const message = 'cannot identify the log: no node or gossip member has sent a vkey';
+    conditions.set(
+      'outage',
+      'vkey',
+      trustResolver.log ? undefined : { code: 'vkey-unknown', message },
+      UNKNOWN_MS,
+    );
+  }
+  closeLater(repeat(WATCH_MS, () => Promise.resolve().then(watch)));
   function health(): Health {
     if (evidence.tampering().length > 0) return 'tampering';
     const isChecking =
@@ -312,18 +325,9 @@ function joinMembers({
     how: 'first seen at a QED URL' | 'first heard from a joined member',
     who: string,
   ): void {
-    const subject = `vkey of ${who}`;
-    if (trustResolver.observe(vkey, how)) {
-      conditions.set('inconsistent', subject);
-      return;
-    }
-    const { log } = trustResolver;
-    if (log === undefined) {
-      logger.warn(`${who} belongs to another log: ${vkey}`);
-      return;
-    }
-    const message = `${who} reports the vkey ${vkey}, expected ${log.vkey}`;
-    conditions.set('inconsistent', subject, { message });
+    trustResolver.observe(vkey, how);
+    if (trustResolver.log) watchVkey(conditions, who, vkey, trustResolver.log.verifier);
+    else logger.warn(`${who} reports an invalid vkey: ${vkey}`);
   }
 
   async function discover(): Promise<readonly string[]> {

@@ -1,5 +1,6 @@
 // Readiness needs a recent success of every check.
-import { trackReadiness } from './readiness.ts';
+import { reportUnmet, trackReadiness } from './readiness.ts';
+import { BACKLOG_MS, watchConditions } from './alerts/conditions.ts';
 
 function setUp() {
   let now = 0;
@@ -41,4 +42,24 @@ it('accepts work that is idle or slightly behind, but not far behind', () => {
     after(1);
   }
   expect(after(3)).toEqual(['replay overdue']);
+});
+
+it('alerts on an overdue check at once, and on a missing one after a grace period', () => {
+  let now = 0;
+  const open = new Set<string>();
+  const conditions = watchConditions({
+    raise: ({ subject }) => void open.add(subject),
+    clear: (_kind, subject) => void open.delete(subject),
+    now: () => now,
+  });
+  const { declare, unmet } = trackReadiness(() => now);
+  function after(ms: number): readonly string[] {
+    now += ms;
+    reportUnmet(unmet(), conditions);
+    return [...open];
+  }
+  const { pass } = declare('log', 10);
+  expect([after(0), after(BACKLOG_MS)]).toEqual([[], ['missing checks']]);
+  pass();
+  expect([after(10), after(1)]).toEqual([[], ['overdue checks']]);
 });

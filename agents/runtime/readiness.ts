@@ -2,6 +2,9 @@
 // not failures, so a loop that hangs, throws or never starts cannot leave the agent ready.
 //
 // Nothing is persisted: after a restart, every check must succeed again.
+import { type Checkpoint } from '../../src/crypto/checkpoint.ts';
+import { isSameTree, signedSize, verifiedAt, type HeadState } from '../../src/verify/tracker.ts';
+import { BACKLOG_MS, type Conditions } from './alerts/conditions.ts';
 
 /** Time by which a poll may be late. Slow responses can delay it without any request failing. */
 export const POLL_OVERDUE_MS = 60_000;
@@ -43,7 +46,7 @@ export function trackReadiness(now: () => number): Readiness {
         const current = { total, at: now() };
         goal ??= current;
         if (done < goal.total) return false;
-        check.passedAt = done >= total ? current.at : goal.at;
+        check.passedAt = Math.max(check.passedAt, done >= total ? current.at : goal.at);
         goal = current;
         return true;
       },
@@ -61,6 +64,34 @@ export function trackReadiness(now: () => number): Readiness {
   }
 
   return { declare, unmet };
+}
+
+/** Returns a function that takes the tracker's saved state and the heads that nodes just served. */
+export function declareHeadChecks({ declare }: Readiness, maxAgeMs: number, now: () => number) {
+  const [log, proofs] = [declare('log', maxAgeMs), declare('proofs', maxAgeMs)];
+  const startedAt = now();
+  return (state: HeadState<Checkpoint>, served: readonly Checkpoint[]): void => {
+    const sizes = served
+      .filter((head) => isSameTree(head, verifiedAt(state, head.size)))
+      .map(({ size }) => size);
+    if (sizes.length > 0) log.progress(Math.max(...sizes), signedSize(state));
+    const [oldest] = state.pending;
+    if (!oldest) proofs.pass();
+    // The age of a head that an earlier run left is unknown.
+    else if (oldest.since > startedAt) proofs.pass(now() - oldest.since);
+  };
+}
+
+/** Alerts on unmet checks, whatever their cause. Must be called regularly, on its own timer. */
+export function reportUnmet(unmet: readonly UnmetCheck[], conditions: Pick<Conditions, 'set'>): void {
+  for (const [state, afterMs] of [
+    ['overdue', 0],
+    ['missing', BACKLOG_MS],
+  ] as const) {
+    const names = unmet.filter((one) => one.state === state).map(({ check }) => check);
+    const message = `checks are ${state}: ${names.join(', ')}; see qed agent status`;
+    conditions.set('outage', `${state} checks`, names.length > 0 ? { message } : undefined, afterMs);
+  }
 }
 
 function missing(check: string): UnmetCheck {

@@ -137,7 +137,8 @@ function batchRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics
         parseJson(bytesOf(request.body), { ...DEFAULT_JSON_LIMITS, valuesMax: BATCH_VALUES_MAX }),
       );
       const { stored, known, conflicts } = await database.add(snapshots.map(parseBounded), previous);
-      metrics.batches.inc();
+      // An idle publisher probes the store with a duplicate.
+      if (known < snapshots.length) metrics.batches.inc();
       if (conflicts.length === 0) return sendJson(reply, JSON.stringify({ stored, known }));
       const hint = 'GET /conflicts lists both snapshots. The rest of the batch was stored.';
       const message = `conflicting snapshots are stored for versions ${conflicts.slice(0, 10).join(', ')}`;

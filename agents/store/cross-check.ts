@@ -15,6 +15,7 @@ import { type SnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
+import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 export interface StoreTiming {
   readonly everyMs: number;
@@ -158,6 +159,8 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
       const from = versionLast + 1;
       const page = await store.published(from, PAGE, REQUEST_TIMEOUT_MS);
       if (!options.hasRoom()) return false;
+      if (from === 0 && page[0] && page.every((one) => originOf(one) !== log.name))
+        requireOrigin('the store', originOf(page[0]), log.name);
       page.forEach(append);
       await expectJournaled(from);
       if (page.length < PAGE) break;
@@ -261,7 +264,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
         reportInconsistency(code, `${url} returned an invalid snapshot list: ${message}`);
       else {
         const silent = { code, message: `${url} is unavailable: ${message}` };
-        conditions.set('outage', subject, silent, timing.outageMs);
+        conditions.set('outage', subject, silent, code === 'trust-outdated' ? 0 : timing.outageMs);
       }
     }
   });

@@ -28,6 +28,7 @@ import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
 import { provesTampering } from '../runtime/snapshots/fork-alert.ts';
 import { openSnapshotIndex, textOf, type SnapshotIndex } from '../runtime/snapshots/snapshot-index.ts';
+import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 export interface SnapshotDatabaseOptions {
   /** Closed with the database. */
@@ -179,7 +180,12 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
 
   return {
     async add(list, previous) {
-      if (trust) for (const one of list) checkSignedSnapshot(one, { log: trust.log }, primitives);
+      if (trust) {
+        for (const one of list) {
+          requireOrigin('the store', trust.log.name, originOf(one));
+          checkSignedSnapshot(one, { log: trust.log }, primitives);
+        }
+      }
       return mutex.run(() => addAll(list, previous));
     },
     from: index.from,
@@ -247,7 +253,7 @@ async function claim({ store, trust }: SnapshotDatabaseOptions): Promise<void> {
     await store.write([{ type: 'put', key: OWNER, value: owner }]);
   } else if (!equalBytes(before, owner)) {
     throw new QedError('node-mismatch', `the store belongs to another log or key, not ${log.name}`, {
-      hint: 'Pass the original vkey or use another directory.',
+      hint: 'Each origin needs its own store: use another --path. To serve this one, pass its original vkey.',
     });
   }
 }

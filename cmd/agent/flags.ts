@@ -1,14 +1,12 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
 import { type InferredOptionTypes } from 'yargs';
 import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
-import type { SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { readCount, readText, readUrls, readVkey, splitList, usage } from '../cli/flags.ts';
+import { readCount, readText, readUrls, splitList, usage } from '../cli/flags.ts';
 import { software } from '../version/version.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
-import { coversLog, type Policy } from '../../src/crypto/policy.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 
 const list = { type: 'string', array: true, nargs: 1 } as const;
 
@@ -36,10 +34,7 @@ export function agentOptions(port: number) {
       describe: 'API key of the snapshot stores; prefer QED_STORE_KEY',
     },
     'tls-ca': { type: 'string', describe: 'Additional CA certificates for nodes, stores and webhooks, PEM' },
-    vkey: {
-      type: 'string',
-      describe: 'Log verifier key or key file; defaults to trust on first use',
-    },
+    trust: { ...trustOption, defaultDescription: 'trust on first use' },
     state: {
       type: 'string',
       describe: 'Directory for verified state; without it, state is lost on exit',
@@ -79,17 +74,6 @@ export function readKeep({ keep, state }: AgentFlags & { readonly keep: number |
   return readCount(keep, '--keep');
 }
 
-/** A policy that lists logs covers no other, and so rules out trust on first use. */
-export function readLogKey(vkey: string | undefined, policy: Policy | undefined): Verifier | undefined {
-  const logs = policy?.logs.map(({ verifier }) => verifier) ?? [];
-  if (vkey === undefined && logs.length > 1)
-    throw usage('--policy lists several logs: select one with --vkey');
-  if (vkey === undefined) return logs[0];
-  const log = readVkey(vkey);
-  if (!policy || coversLog(policy, log)) return log;
-  throw usage(`--policy: the policy does not cover the log ${formatVkey(log)}`);
-}
-
 /** A slash at the end of a webhook's URL is significant. */
 export function readReceivers(given: AgentFlags['alertsUrls']): readonly string[] {
   return splitList(given).flatMap((text) =>
@@ -109,12 +93,9 @@ export interface RoleOptions {
   readonly role: AgentOptions['role'];
   readonly port: number;
   readonly qedUrls: readonly string[];
-  readonly policy?: Policy | undefined;
 }
 
 export interface Role {
-  /** The latest head, once everything up to it has been processed. */
-  readonly head: () => SignedSnapshot | undefined;
   readonly close: () => Promise<void>;
 }
 
@@ -124,7 +105,7 @@ export async function runAgent(
   options: RoleOptions,
   start: (agent: Agent) => Promise<Role>,
 ): Promise<void> {
-  const { role, port, qedUrls, policy } = options;
+  const { role, port, qedUrls } = options;
   hardenProcess(`qed agent ${role}`);
   const name = flags.node ?? `${role}0`;
   const bind = readListenAddress('--bind', flags.bind, port, { allowPortFallback: true });
@@ -154,7 +135,7 @@ export async function runAgent(
     apiKey: flags['api-key'],
     storeKey: flags['store-key'],
     ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
-    vkey: readLogKey(flags.vkey, policy),
+    trust: flags.trust === undefined ? undefined : readTrust(flags.trust),
     alertsUrls: readReceivers(flags.alertsUrls),
     statePath: state,
     identityPath: flags.identity ?? (state === undefined ? undefined : `${state}/agent_key.pem`),
@@ -163,11 +144,8 @@ export async function runAgent(
     software,
   });
   try {
-    const { watchFirstSnapshot } = await import('../../agents/runtime/log/first-snapshot.ts');
     const running = await start(agent);
-    const stopWatch = watchFirstSnapshot(agent.conditions, running.head);
     await waitForShutdown();
-    await stopWatch();
     await running.close();
   } finally {
     await agent.close();

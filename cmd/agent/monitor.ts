@@ -1,7 +1,7 @@
 // qed agent monitor: checks the log for forks, outages, stalls and publication lag, and checks that
 // snapshot stores serve what it published.
 import { type Argv, type InferredOptionTypes } from 'yargs';
-import { readPolicy, readSeconds, readUrls } from '../cli/flags.ts';
+import { readSeconds, readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { agentOptions, endpointsOption, keepOption, pubUrlsOption, readKeep, runAgent } from './flags.ts';
 import { checkWitnessFlags, withWitness, witnessOptions } from './witness-flags.ts';
@@ -28,10 +28,6 @@ const options = {
     type: 'number',
     default: 15,
     describe: 'Seconds without a response before reporting an outage',
-  },
-  policy: {
-    type: 'string',
-    describe: 'C2SP tlog-policy whose quorum of cosignatures determines the age of a head',
   },
   ...keepOption('Snapshots to retain for comparison with stores'),
   ...witnessOptions,
@@ -62,14 +58,12 @@ async function run(flags: Flags): Promise<void> {
     maxLagMs: readSeconds(flags['max-lag'], '--max-lag', MIN_S),
     maxOutageMs: readSeconds(flags['max-outage'], '--max-outage', MIN_S),
   };
-  const policy = readPolicy(flags.policy, '--policy');
   checkWitnessFlags(flags);
-  return runAgent(flags, { role: 'monitor', port: PORT, qedUrls: endpoints, policy }, async (agent) => {
+  return runAgent(flags, { role: 'monitor', port: PORT, qedUrls: endpoints }, async (agent) => {
     const monitor = await startMonitor(agent, {
       endpoints,
       stores,
       storeKey: flags['store-key'],
-      policy,
       keep: readKeep(flags),
       timing,
       now: Date.now,

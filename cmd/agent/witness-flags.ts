@@ -34,7 +34,8 @@ export function checkWitnessFlags(flags: WitnessFlags): void {
 
 /** Adds a witness to the agent's role if --witness-addr is set. */
 export async function withWitness(
-  role: Role & { readonly status: () => Readonly<Record<string, unknown>> },
+  role: Role &
+    Pick<ServeWitnessOptions, 'head'> & { readonly status: () => Readonly<Record<string, unknown>> },
   flags: WitnessFlags,
   agent: Agent,
   options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays' | 'knownSize'>,
@@ -53,7 +54,6 @@ export async function withWitness(
   });
   agent.setStatus(() => ({ ...role.status(), ...witness.status() }));
   return {
-    head: role.head,
     async close() {
       await witness.close();
       await role.close();

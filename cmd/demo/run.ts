@@ -14,7 +14,7 @@ import { fetchTransport } from '../../src/client/transport/transport.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { parsePolicy } from '../../src/crypto/policy.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
+import { parseTrust } from '../../src/verify/trust.ts';
 import { type Access } from '../../src/http/auth.ts';
 import { type ListenConfig } from '../../src/http/listen.ts';
 import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
@@ -83,7 +83,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
       await openAgent({
         ...{ role: AUDITOR, name: AUDITOR, statePath, identityPath, logger, software },
         ...{ bind: ANY_PORT, metrics: ANY_PORT, join: [], alertsUrls: [] },
-        ...{ qedUrls: [url], apiKey: auditorKey, vkey: parseVkey(vkey) },
+        ...{ qedUrls: [url], apiKey: auditorKey, trust: parseTrust(vkey) },
       }),
     );
     const { approve, observe, head, knownSize } = keep(

@@ -1,12 +1,13 @@
 // qed notifierstore: the demo store for snapshots and alerts, in memory.
 import { type Argv } from 'yargs';
-import { readCount, readVkey } from '../cli/flags.ts';
+import { readCount } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { runStore, serveOptions } from '../store/store.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 
 const options = {
   ...serveOptions,
-  vkey: { type: 'string', describe: 'Accept only snapshots signed by this vkey or key file' },
+  trust: { ...trustOption, defaultDescription: 'accept any snapshot' },
   'snapshots-max': {
     type: 'number',
     default: 100_000,
@@ -34,7 +35,7 @@ export function addNotifierstore(main: Argv): Argv {
       const { openMemoryStore } = await import('../../src/storage/memory.ts');
       await runStore(flags, 'memory', {
         store: openMemoryStore(),
-        trust: flags.vkey === undefined ? undefined : { log: readVkey(flags.vkey) },
+        trust: flags.trust === undefined ? undefined : { log: readTrust(flags.trust).log },
         snapshotsMax: readCount(flags.snapshotsMax, '--snapshots-max'),
         alertsMax: readCount(flags.alertsMax, '--alerts-max'),
       });

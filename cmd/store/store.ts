@@ -4,7 +4,7 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import type { SnapshotDatabaseOptions } from '../../agents/store/database.ts';
 import { singleKey, type ApiKey } from '../../src/http/auth.ts';
 import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { readVkey } from '../cli/flags.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { withSettings } from '../cli/settings.ts';
 import { software } from '../version/version.ts';
 
@@ -20,7 +20,7 @@ export const serveOptions = {
 
 const options = {
   path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
-  vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
+  trust: { ...trustOption, demandOption: true },
   'api-key': {
     alias: 'k',
     type: 'string',
@@ -32,7 +32,7 @@ const options = {
 
 function build(command: Argv) {
   return withSettings(command, options).example(
-    '$0 store -p /var/lib/qed-store --vkey log_key.pem.pub',
+    '$0 store -p /var/lib/qed-store --trust log_key.pem.pub',
     'accept only snapshots signed by this log',
   );
 }
@@ -47,7 +47,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
   const key = flags['api-key'];
   await runStore(flags, resolve(flags.path), {
     store: await openLevelStore(flags.path),
-    trust: { log: readVkey(flags.vkey) },
+    trust: { log: readTrust(flags.trust).log },
     keys: key === undefined ? [] : [singleKey(key)],
     isGuarded: key !== undefined || flags['allow-unauthenticated'] === true,
   });

@@ -4,7 +4,6 @@
 // A pending head leaves only when it is proven consistent or forked. Responses are unsigned, so an
 // invalid proof is not a fork: the head stays pending, and becomes overdue.
 import { assert } from '../base/errors.ts';
-import { decideVerdict, type CheckResult, type Verdict } from '../base/verdict.ts';
 import { type Checkpoint } from '../crypto/checkpoint.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
@@ -27,8 +26,6 @@ interface Offer<Head> {
   readonly head: Head;
   /** When the head was received. */
   readonly at: number;
-  /** Who serves it as the latest head. Only a consistent outcome confirms the source. */
-  readonly source?: string | undefined;
   /** A tree that the caller has already proven the head to extend, as a receipt does. */
   readonly prefix?: Tree | undefined;
 }
@@ -37,12 +34,6 @@ export type Input<Head> =
   | ({ readonly kind: 'head' } & Offer<Head>)
   | ({ readonly kind: 'proof' } & Proof<Head>);
 
-interface Source {
-  readonly confirmedAt: number;
-  /** The size that confirms the source again, so that it may lag but not stall. */
-  readonly target: number;
-}
-
 export interface HeadState<Head> {
   /** The limit on `recent` and on `pending`. */
   readonly capacity: number;
@@ -50,9 +41,6 @@ export interface HeadState<Head> {
   /** Prefixes of the verified head, which need no further proof. */
   readonly recent: readonly Head[];
   readonly pending: readonly { readonly head: Head; readonly since: number }[];
-  readonly sources: ReadonlyMap<string, Source>;
-  /** The first fork. */
-  readonly fork: Proof<Head> | undefined;
 }
 
 export type Step<Head> = { readonly state: HeadState<Head> } & (
@@ -66,7 +54,7 @@ export type Step<Head> = { readonly state: HeadState<Head> } & (
 
 export function initialState<Head extends Checkpoint>(capacity: number, verified?: Head): HeadState<Head> {
   const recent = verified ? [verified] : [];
-  return { capacity, verified, recent, pending: [], sources: new Map(), fork: undefined };
+  return { capacity, verified, recent, pending: [] };
 }
 
 export function step<Head extends Checkpoint>(
@@ -92,6 +80,11 @@ export function verifiedAt<Head extends Checkpoint>(
   return size === verified.size ? verified : recent.findLast((head) => head.size === size);
 }
 
+/** The largest size that is signed and not refuted. */
+export function signedSize({ verified, pending }: HeadState<Checkpoint>): number {
+  return Math.max(verified?.size ?? 0, ...pending.map(({ head }) => head.size));
+}
+
 export function pairOf<Head extends Checkpoint>(one: Head, other: Head): Pair<Head> {
   return one.size <= other.size ? { older: one, newer: other } : { older: other, newer: one };
 }
@@ -108,7 +101,7 @@ function applyHead<Head extends Checkpoint>(state: HeadState<Head>, offer: Offer
   if (rival && !isSameTree(rival, head))
     return forked(state, { older: rival, newer: head, startRoot: head.root, hashes: [] });
   if (known || !verified || (head.size > verified.size && isSameTree(verified, prefix)))
-    return accepted(confirmed(state, offer), head);
+    return accepted(state, head);
   // A repeat must not postpone the deadline.
   if (rival) return { state, outcome: 'pending' };
   if (pending.length >= state.capacity) return { state, outcome: 'refused' };
@@ -142,42 +135,5 @@ function forked<Head extends Checkpoint>(state: HeadState<Head>, fork: Proof<Hea
   const pending = state.pending.filter(
     ({ head }) => !isSameTree(head, fork.older) && !isSameTree(head, fork.newer),
   );
-  return { state: { ...state, pending, fork: state.fork ?? fork }, outcome: 'forked', fork };
-}
-
-function confirmed<Head extends Checkpoint>(
-  state: HeadState<Head>,
-  { head, source, at }: Offer<Head>,
-): HeadState<Head> {
-  if (source === undefined) return state;
-  const target = Math.max(head.size, state.verified?.size ?? 0);
-  const before = state.sources.get(source) ?? { confirmedAt: -Infinity, target };
-  const after =
-    head.size >= before.target ? { confirmedAt: Math.max(at, before.confirmedAt), target } : before;
-  return { ...state, sources: new Map(state.sources).set(source, after) };
-}
-
-/** Verified only if every source was confirmed within `maxAgeMs`, and no proof is overdue. */
-export function health(
-  state: HeadState<Checkpoint>,
-  sources: readonly string[],
-  now: number,
-  maxAgeMs: number,
-): Verdict {
-  const checks = sources.map((name): CheckResult =>
-    now - (state.sources.get(name)?.confirmedAt ?? -Infinity) < maxAgeMs
-      ? { name, status: 'verified', message: `${name} serves the verified history` }
-      : { name, status: 'incomplete', message: `${name} has not recently served the verified history` },
-  );
-  const overdue = state.pending.find(({ since }) => now - since >= maxAgeMs)?.head;
-  if (overdue) {
-    const message = `${overdue.origin} signed version ${overdue.size - 1}, but no node proves its consistency with version ${(state.verified?.size ?? 0) - 1}`;
-    checks.push({ name: 'proofs', status: 'incomplete', message, code: 'version-unknown' });
-  }
-  if (state.fork) {
-    const { older, newer } = state.fork;
-    const message = `${older.origin} signed conflicting trees of sizes ${older.size} and ${newer.size}`;
-    checks.push({ name: 'history', status: 'failed', message, code: 'consistency-mismatch' });
-  }
-  return decideVerdict(sources, checks);
+  return { state: { ...state, pending }, outcome: 'forked', fork };
 }

@@ -1,6 +1,8 @@
 // A stub server for the routes that agents use (`/info`, `/snapshots?from=`), for tests that need
 // many snapshots quickly. A real server publishes at most ten per second.
 import { createServer, type ServerResponse } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { fieldsOf } from '../../src/base/json.ts';
 import { signedLog, type SignedLog } from '../fixtures/signed-log.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
@@ -43,6 +45,13 @@ export async function serveStubLog(log: SignedLog, latest?: number): Promise<Stu
       response.end(JSON.stringify({ vkey, gossipAddr: null, version: published.at(-1) ?? null }));
     else if (url.pathname === '/snapshots') list(url, response);
     else if (url.pathname === '/snapshots/latest' && latest !== undefined) response.end(line(latest));
+    else if (url.pathname === '/proofs/incremental')
+      json(request)
+        .then((body) => {
+          const { start, end } = fieldsOf(body);
+          return response.end(JSON.stringify(log.incremental(Number(start), Number(end))));
+        })
+        .catch(() => response.destroy());
     else response.writeHead(404).end('{}');
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -17,7 +17,7 @@ import { sign } from '../../../src/crypto/ed25519-node.ts';
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { formatNote } from '../../../src/crypto/note.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { QedError, reasonOf, type ErrorCode } from '../../../src/base/errors.ts';
+import { type ErrorCode } from '../../../src/base/errors.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
@@ -195,12 +195,6 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
       await Promise.all(workers.map((one) => one.close()));
     },
   };
-}
-
-/** An agent whose role did not start checks nothing, so it must not be healthy. */
-export function startFailure(role: string, error: unknown): AlertInput {
-  const code = error instanceof QedError ? error.code : 'bug';
-  return { kind: 'outage', subject: role, code, message: `cannot start the ${role}: ${reasonOf(error)}` };
 }
 
 /** The evidence is sent twice, in the alert and in the note, and receivers accept 256 KB. */

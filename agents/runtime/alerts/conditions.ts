@@ -1,6 +1,5 @@
 // Tracks ongoing failures. A condition fires one alert after persisting for a given time, and a new
 // one if it recurs after resolving. Proven tampering is not a condition, because it never resolves.
-import { type ErrorCode } from '../../../src/base/errors.ts';
 import { type AlertInput, type AlertKind } from './alerts.ts';
 
 /** How long the log must serve outdated snapshots before a rollback is reported. */
@@ -15,10 +14,7 @@ export interface ConditionsOptions {
   readonly now: () => number;
 }
 
-export interface Failure {
-  readonly message: string;
-  readonly code?: ErrorCode | undefined;
-}
+export type Failure = Omit<AlertInput, 'kind' | 'subject'>;
 
 export interface Conditions {
   /**

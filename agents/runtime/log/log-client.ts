@@ -105,9 +105,13 @@ function asRemoteError(error: unknown): unknown {
 /** `silent`: no usable response. `false`: the response failed verification. */
 export type FailureKind = 'silent' | 'false';
 
-/** Rethrows local errors: disk failures and bugs. */
+/** Returns a remote error. Rethrows local ones: disk failures and bugs. */
+export function remoteError(error: unknown): QedError {
+  if (!(error instanceof QedError) || error.kind === 'bug' || error.code.startsWith('store-')) throw error;
+  return error;
+}
+
+/** Rethrows local errors. */
 export function classifyFailure(error: unknown): FailureKind {
-  const isLocal = !(error instanceof QedError) || error.kind === 'bug' || error.code.startsWith('store-');
-  if (isLocal) throw error;
-  return error.kind === 'verification' ? 'false' : 'silent';
+  return remoteError(error).kind === 'verification' ? 'false' : 'silent';
 }

@@ -4,16 +4,17 @@ import { createLogSigner } from '../../../src/crypto/signer.ts';
 import { openMemoryStore } from '../../../src/storage/memory.ts';
 import { openTrustResolver } from './resolve-trust.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
+import { trustKey } from '../../../src/verify/trust.ts';
 
 const [own, other] = [1, 2].map((seed) => createLogSigner('example.org/log', keyOfSeed(seed)));
 const onLearned = (): void => undefined;
 
 it.each(['given', 'observed'])('pins the key that was first %s', async (how) => {
   const store = openMemoryStore();
-  const open = (given?: Verifier) => openTrustResolver({ store, given, onLearned });
+  const open = (given?: Verifier) => openTrustResolver({ store, given: given && trustKey(given), onLearned });
   const { observe } = await open(how === 'given' ? own!.verifier : undefined);
   expect([own!, other!].map(({ vkey }) => observe(vkey, 'first seen at a QED URL'))).toEqual([true, false]);
   await store.write([]);
   expect((await open()).log).toMatchObject({ vkey: own!.vkey, how: 'pinned' });
-  expect(await codeOfPromise(open(other!.verifier))).toBe('node-mismatch');
+  expect(await codeOfPromise(open(other!.verifier))).toBe('trust-outdated');
 });

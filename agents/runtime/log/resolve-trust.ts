@@ -1,14 +1,19 @@
-// Resolves the vkey that an agent trusts. In order of precedence: the configured vkey, the one
+// Resolves the vkey that an agent trusts. In order of precedence: the trust file, the key
 // pinned in the agent's state, the first from a QED URL, the first from a --join member. The last
 // two are trust on first use: the key is pinned in the state and a warning is logged.
 import { isSameKey, parseVkey, formatVkey, LOG_KEY, type Verifier } from '../../../src/crypto/vkey.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { type Store } from '../../../src/storage/store.ts';
+import { trustKey, type TrustRoot } from '../../../src/verify/trust.ts';
+import { clearJournal } from '../snapshots/journal.ts';
+import { type Conditions } from '../alerts/conditions.ts';
 
 export type TrustSource = 'given' | 'pinned' | 'first seen at a QED URL' | 'first heard from a joined member';
 
 export interface TrustedLog {
+  /** Without `next`: an agent follows one origin. */
+  readonly trust: TrustRoot;
   readonly verifier: Verifier;
   readonly vkey: string;
   readonly how: TrustSource;
@@ -24,7 +29,7 @@ export interface TrustResolver {
 
 export interface TrustResolverOptions {
   readonly store: Store;
-  readonly given: Verifier | undefined;
+  readonly given: TrustRoot | undefined;
   /** Called when the log has become known. */
   readonly onLearned: (log: TrustedLog) => void;
 }
@@ -40,26 +45,31 @@ export async function openTrustResolver({
     store.write([{ type: 'put', key: PINNED, value: encodeUtf8(vkey) }]);
   const bytes = store.get(PINNED);
   const pinned = bytes && decodeUtf8(bytes);
-  if (pinned !== undefined && given && !isSameKey(given, parseVkey(pinned))) {
-    throw new QedError(
-      'node-mismatch',
-      `the agent's state belongs to the log ${pinned}, not ${formatVkey(given)}`,
-      { hint: 'Use another --state directory, or pass the original vkey.' },
-    );
+  if (pinned !== undefined && given && !isSameKey(given.log, parseVkey(pinned))) {
+    if (!given.past.some(({ verifier }) => isSameKey(verifier, parseVkey(pinned))))
+      throw new QedError(
+        'trust-outdated',
+        `the agent's state belongs to ${pinned}, which is not a log or past key of --trust`,
+        {
+          hint: 'Pass the current trust file of that log, or use another --state directory.',
+        },
+      );
+    // A recovery reuses lost versions. The tracker keeps the heads that the log must continue.
+    await clearJournal(store);
   }
   let log: TrustedLog | undefined;
   let resolveKnown: (log: TrustedLog) => void = () => undefined;
   const known = new Promise<TrustedLog>((resolve) => (resolveKnown = resolve));
 
-  function settle(verifier: Verifier, how: TrustSource): TrustedLog {
-    log = { verifier, vkey: formatVkey(verifier), how };
+  function settle(trust: TrustRoot, how: TrustSource): TrustedLog {
+    log = { trust: { ...trust, next: undefined }, verifier: trust.log, vkey: formatVkey(trust.log), how };
     resolveKnown(log);
     return log;
   }
 
   if (given) settle(given, 'given');
-  else if (pinned !== undefined) settle(parseVkey(pinned), 'pinned');
-  if (given && pinned === undefined) await pin(formatVkey(given));
+  else if (pinned !== undefined) settle(trustKey(parseVkey(pinned)), 'pinned');
+  if (given && pinned !== formatVkey(given.log)) await pin(formatVkey(given.log));
 
   return {
     get log() {
@@ -70,12 +80,22 @@ export async function openTrustResolver({
       const verifier = readLogKey(vkey);
       if (log === undefined) {
         if (verifier === undefined) return false;
-        onLearned(settle(verifier, how));
+        onLearned(settle(trustKey(verifier), how));
         void pin(vkey).catch(() => undefined);
       }
       return verifier !== undefined && isSameKey(log!.verifier, verifier);
     },
   };
+}
+
+/** Reports an advertised vkey that is not the log's. Another origin may be a recovered log. */
+export function watchVkey(conditions: Conditions, who: string, vkey: string, log: Verifier): boolean {
+  const [subject, isOwn] = [`vkey of ${who}`, vkey === formatVkey(log)];
+  const isSameOrigin = vkey.startsWith(`${log.name}+`);
+  const message = `${who} reports the vkey ${vkey}, expected ${formatVkey(log)}`;
+  conditions.set('inconsistent', subject, isSameOrigin && !isOwn ? { message } : undefined);
+  conditions.set('outage', subject, isSameOrigin ? undefined : { message, code: 'trust-outdated' });
+  return isOwn;
 }
 
 function readLogKey(vkey: string): Verifier | undefined {

@@ -10,6 +10,7 @@ import { NATIVE } from '../../../testutils/fixtures/signed-log.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { HeadTracker } from './head-tracker.ts';
+import { trustKey } from '../../../src/verify/trust.ts';
 
 const SIZE = 12;
 const logs = [logOf(SIZE), logOf(SIZE, 7)];
@@ -24,8 +25,9 @@ function createWorld(random: Random) {
   const faults = { rate: 0 };
   const fails = () => random.chance(faults.rate);
   const withheld = () => Promise.reject(new QedError('version-unknown', 'withheld'));
-  const clients = logs.map((log): Pick<LogClient, 'covering' | 'incremental' | 'tile'> => ({
+  const clients = logs.map((log): Pick<LogClient, 'covering' | 'incremental' | 'tile' | 'failover'> => ({
     covering: withheld,
+    failover: () => undefined,
     incremental: (start, end) =>
       fails()
         ? withheld()
@@ -33,10 +35,11 @@ function createWorld(random: Random) {
     tile: (name) => Promise.resolve(tileBytes(log.balloon.view, name)),
   }));
 
-  async function restart(): Promise<HeadTracker> {
+  function restart(): Promise<HeadTracker> {
     crashDisk(disk, random.below(2));
     const store = openMemoryStore(disk);
-    const tracker = new HeadTracker({
+    return HeadTracker.open({
+      trust: trustKey(trust.log),
       log: trust.log,
       primitives: NATIVE,
       state: {
@@ -47,20 +50,16 @@ function createWorld(random: Random) {
       raise: (alert) => void alerts.push(alert),
       conditions: { set: () => undefined, open: () => [] },
       now: () => 0,
-      sources: ['log'],
       provers: () => clients.map((client, at) => ({ url: `node${at}`, client })),
-      before: () => Promise.resolve(undefined),
-      onSize: () => undefined,
-      maxOutageMs: 1,
+      onFailure: () => undefined,
+      signal: new AbortController().signal,
     });
-    await untilSaved(() => tracker.resume());
-    return tracker;
   }
 
   return { faults, restart, forks: () => alerts.filter(({ kind }) => kind === 'tampering') };
 }
 
-async function untilSaved(action: () => Promise<void>): Promise<void> {
+async function untilSaved(action: () => Promise<unknown>): Promise<void> {
   try {
     await action();
   } catch (error) {
@@ -79,7 +78,7 @@ it(`proves every fork that it saw once, and accuses no honest log (seed ${seed})
     faults.rate = 0.4;
     for (let turn = 0; turn < 4; turn++) {
       const one = random.pick(signed[Number(turn === forkAt)]!);
-      await untilSaved(() => (random.chance(0.5) ? tracker.expect(one) : tracker.tryVerify(one)));
+      await untilSaved(() => (random.chance(0.5) ? tracker.save(one) : tracker.verify(one)));
       if (random.chance(0.4)) tracker = await restart();
     }
     faults.rate = 0;
@@ -93,10 +92,7 @@ it(`proves every fork that it saw once, and accuses no honest log (seed ${seed})
 it.each([1, 2, 3, 4, 8])('has conclusive evidence of a fork from size %i', async (size) => {
   const { restart, forks } = createWorld(seededRandom(1));
   const tracker = await restart();
-  expect(tracker.health().status).toBe('incomplete');
-  await tracker.tryVerify(signed[0]![size - 1]!, 'log');
-  expect(tracker.health().status).toBe('verified');
-  await tracker.tryVerify(signed[1]![SIZE - 1]!, 'log');
-  expect(tracker.health().status).toBe('failed');
+  await tracker.verify(signed[0]![size - 1]!);
+  await tracker.verify(signed[1]![SIZE - 1]!);
   expect(verifyEvidence(forks()[0]?.evidence, trust, NATIVE).conclusive).toBe(true);
 });

@@ -4,17 +4,15 @@
 // one is saved and retried, because the log may be withholding the proof until the agent restarts.
 import { QedError } from '../../../src/base/errors.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
-import { type Verdict } from '../../../src/base/verdict.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
-import { headOf, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
+import { headOf, openSnapshot, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
 import {
-  health,
   initialState,
   isSameTree,
   pairOf,
+  signedSize,
   step,
   verifiedAt,
   type HeadState,
@@ -23,69 +21,79 @@ import {
   type Proof,
   type Step,
 } from '../../../src/verify/tracker.ts';
+import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { trackDrops } from '../alerts/conditions.ts';
-import { classifyFailure, type LogClient } from '../log/log-client.ts';
+import { remoteError, type LogClient } from '../log/log-client.ts';
 import { type WatchContext } from '../log/watch-context.ts';
 import { fetchProof } from './check-consistency.ts';
 import { forkAlert } from './fork-alert.ts';
-import { openUnsettled, UNSETTLED_MAX, type Unsettled } from './unsettled.ts';
-import { readVerifiedHead, saveVerifiedHead } from './verified-head.ts';
+import { linkOrigins } from './link-origins.ts';
+import { headWrites, readHeads, type SavedHead } from './saved-heads.ts';
 
 interface Prover {
   readonly url: string;
-  readonly client: Pick<LogClient, 'covering' | 'incremental' | 'tile'>;
+  readonly client: Pick<LogClient, 'covering' | 'incremental' | 'tile' | 'failover'>;
 }
 
 interface HeadTrackerOptions extends WatchContext {
   readonly state: Store;
-  /** The sources that must keep serving the verified history. */
-  readonly sources: readonly string[];
+  readonly trust: TrustRoot;
   /** The nodes that serve proofs, in order of preference. */
   readonly provers: () => readonly Prover[];
   /** The latest previously seen snapshot at or before a version. */
-  readonly before: (version: number) => Promise<SignedSnapshot | undefined>;
-  /** Called with each signed size that is not disputed, even if it is unproven. */
-  readonly onSize: (size: number) => void;
-  readonly maxOutageMs: number;
+  readonly before?: (version: number) => Promise<SignedSnapshot | undefined>;
+  readonly onVerified?: (signed: SignedSnapshot) => void;
+  /** Called on a local failure in the background. */
+  readonly onFailure: (error: unknown) => void;
+  /** Stops further requests. */
+  readonly signal: AbortSignal;
 }
 
 type Outcome = Step<SnapshotHead>['outcome'];
 
-/** Time that the journal has to deliver an expected snapshot. */
-const EXPECTED_MS = 5_000;
+const CAPACITY = 4_096;
+/** Stores serve snapshots faster than the log proves them. */
+const ROOM = 64;
 
 /** The signature of every submitted snapshot must have been checked. */
 export class HeadTracker {
   /** Counts the snapshots that were discarded without verification. */
   readonly drops: ReturnType<typeof trackDrops>;
+  /** What the agent acts on: the last state that was written. */
+  saved: HeadState<SnapshotHead>;
+  /** Runs ahead of the disk, so that forks are still found after a write has failed. */
+  private state: HeadState<SnapshotHead>;
   private readonly options: HeadTrackerOptions;
-  private readonly unsettled: Unsettled;
-  private readonly steps = new Mutex();
+  private readonly writes = new Mutex();
   /** Keeps the verified head fixed during a request, without blocking new snapshots. */
   private readonly requests = new Mutex();
-  /** The pending heads that no longer wait for the journal. */
-  private readonly due = new WeakSet<SnapshotHead>();
-  private state: HeadState<SnapshotHead>;
+  /** The pending heads for which a request has failed. */
+  private readonly failed = new WeakSet<SnapshotHead>();
+  /** The heads of earlier origins. Undefined once the log is proven to continue its past. */
+  private unlinked: readonly SavedHead[] | undefined;
   private sizeMax: number;
 
-  constructor(options: HeadTrackerOptions) {
-    const { log, state, primitives, conditions, now } = options;
-    const saved = readVerifiedHead(state, log, primitives);
+  static async open(options: HeadTrackerOptions): Promise<HeadTracker> {
+    return new HeadTracker(options, await readHeads(options.state, options.trust, options.primitives));
+  }
+
+  private constructor(options: HeadTrackerOptions, heads: readonly SavedHead[]) {
+    const { log, trust, conditions, now } = options;
+    const own = heads.filter(({ head }) => head.origin === log.name);
     this.options = options;
-    this.state = initialState(UNSETTLED_MAX, saved && headOf(log, saved));
-    this.sizeMax = this.state.verified?.size ?? 0;
+    this.state = {
+      ...initialState<SnapshotHead>(CAPACITY, own.find(({ isVerified }) => isVerified)?.head),
+      pending: own.filter(({ isVerified }) => !isVerified).map(({ head }) => ({ head, since: now() })),
+    };
+    this.saved = this.state;
+    if (trust.past.length > 0) this.unlinked = heads.filter(({ head }) => head.origin !== log.name);
+    this.sizeMax = signedSize(this.state);
     this.drops = trackDrops(conditions, now);
-    this.unsettled = openUnsettled(options, { durable: true, onFull: () => this.drops.add(1) });
   }
 
   get head(): SignedSnapshot | undefined {
-    return this.state.verified?.signed;
-  }
-
-  /** The cached verified snapshot at a version, if any. */
-  known(version: number): SignedSnapshot | undefined {
-    return verifiedAt(this.state, version + 1)?.signed;
+    return this.unlinked ? undefined : this.saved.verified?.signed;
   }
 
   /** The largest signed size, even if it is not proven yet. */
@@ -93,103 +101,115 @@ export class HeadTracker {
     return this.sizeMax;
   }
 
+  pending(): readonly SignedSnapshot[] {
+    return this.state.pending.map(({ head }) => head.signed);
+  }
+
   unproven(): number {
-    return this.state.pending.filter(({ head }) => this.due.has(head)).length;
+    return this.state.pending.length;
   }
 
-  /** Forks found by an earlier run are recorded in its alerts, not here. */
-  health(): Verdict {
-    const { sources, now, maxOutageMs } = this.options;
-    return health(this.state, sources, now(), maxOutageMs);
+  /** True if a page of snapshots can be offered. */
+  hasRoom(): boolean {
+    return this.unproven() < ROOM;
   }
 
-  /** Queues the snapshots that an earlier run left unproven. */
-  async resume(): Promise<void> {
-    for (const signed of await this.unsettled.load()) {
-      const head = this.receive(signed);
-      await this.offer(head);
-      await this.keep(head);
-    }
+  /** Saves a snapshot, and verifies it in the background. */
+  offer(signed: SignedSnapshot): void {
+    const before = this.unproven();
+    this.save(signed).catch(this.options.onFailure);
+    if (this.unproven() > before) this.verify(signed).catch(this.options.onFailure);
   }
 
-  /** Saves a snapshot, and verifies it if the journal is late: a log can stall a backfill. */
-  async expect(signed: SignedSnapshot): Promise<void> {
-    const head = this.receive(signed);
-    // Queued even if the write fails, so that it is still checked.
-    await this.save(head).finally(() => this.offer(head));
+  /** Queues a snapshot durably. */
+  save(signed: SignedSnapshot): Promise<void> {
+    this.submit(headOf(this.options.log, signed));
+    return this.flush();
   }
 
-  /** Verifies a snapshot that the caller has saved. Rejects if no node is reachable. */
-  async verify(signed: SignedSnapshot): Promise<void> {
-    const head = this.receive(signed);
-    const result = await this.requests.run(() => this.settle(head));
-    if (result !== 'forked' && result !== 'invalid') this.options.onSize(head.size);
-    if (result !== 'forked' && result !== 'consistent') await this.keep(head);
-    if (result instanceof QedError && result.kind === 'unavailable') throw result;
-  }
-
-  /** Saves and verifies a snapshot, which is the latest of `source`. Ignores remote failures. */
-  async tryVerify(signed: SignedSnapshot, source?: string): Promise<void> {
-    const [head, at] = [this.receive(signed), this.options.now()];
-    await this.expect(signed);
-    await this.verify(signed).catch(classifyFailure);
-    if (this.isVerified(head)) await this.apply({ kind: 'head', head, source, at });
+  /** Tries to prove a snapshot, which otherwise stays queued. Returns why no node responded. */
+  async verify(signed: SignedSnapshot): Promise<QedError | undefined> {
+    const head = headOf(this.options.log, signed);
+    const isKnown = isSameTree(head, verifiedAt(this.state, head.size));
+    const result = isKnown ? 'consistent' : await this.requests.run(() => this.settle(head));
+    const queued = this.state.pending.find((one) => isSameTree(one.head, head));
+    if (queued) this.failed.add(queued.head);
+    await this.flush();
+    return result instanceof QedError && result.kind === 'unavailable' ? result : undefined;
   }
 
   /** Must be called regularly. */
   async retry(): Promise<void> {
+    for (const one of this.state.pending)
+      if (this.state.pending.includes(one)) await this.verify(one.head.signed);
+  }
+
+  /** Must be called after each poll: a recovered log has no `head` until this succeeds. */
+  async link(): Promise<void> {
+    const { trust, primitives, provers, conditions, state } = this.options;
+    const [earlier, verified] = [this.unlinked, this.saved.verified];
+    if (!earlier || !verified) return;
+    const live = openSnapshot(trust, verified.signed, 'live', primitives);
+    for (const { client } of provers()) {
+      const error = await linkOrigins(this.options, client, earlier, live).then(() => undefined, remoteError);
+      if (error?.kind === 'verification')
+        conditions.set('inconsistent', 'past', { code: error.code, message: error.message });
+      if (error) continue;
+      conditions.set('inconsistent', 'past');
+      await state.write(earlier.map(({ key }) => ({ type: 'del', key })));
+      this.unlinked = undefined;
+      return;
+    }
+  }
+
+  /** Reports dropped snapshots, and proofs that are withheld for `maxOutageMs`. */
+  watch(maxOutageMs: number): void {
     const { now, conditions } = this.options;
     this.drops.watch();
-    for (const one of this.state.pending) {
-      const isDue = this.due.has(one.head) || now() - one.since >= EXPECTED_MS;
-      if (isDue && this.state.pending.includes(one)) await this.tryVerify(one.head.signed);
-    }
-    const overdue = this.health().checks.find(({ name }) => name === 'proofs');
-    conditions.set('outage', 'proofs', overdue && { message: overdue.message, code: overdue.code });
+    const late = this.state.pending.find(
+      ({ head, since }) => this.failed.has(head) && now() - since >= maxOutageMs,
+    )?.head;
+    conditions.set(
+      'outage',
+      'proofs',
+      late && {
+        code: 'version-unknown',
+        message: `${late.origin} signed version ${late.size - 1}, but no node proves its consistency with the verified head`,
+      },
+    );
   }
 
-  private receive(signed: SignedSnapshot): SnapshotHead {
-    const head = headOf(this.options.log, signed);
-    this.sizeMax = Math.max(this.sizeMax, head.size);
-    return head;
+  async idle(): Promise<void> {
+    await this.requests.idle();
+    await this.flush().catch(this.options.onFailure);
   }
 
-  private isVerified(head: SnapshotHead): boolean {
-    return isSameTree(head, verifiedAt(this.state, head.size));
-  }
-
-  private async save(head: SnapshotHead): Promise<void> {
-    if (!this.isVerified(head)) await this.unsettled.add(head.signed);
-  }
-
-  private async keep(head: SnapshotHead): Promise<void> {
-    const queued = this.state.pending.find((one) => isSameTree(one.head, head));
-    if (!queued) return;
-    this.due.add(queued.head);
-    await this.save(head);
-  }
-
-  private async offer(head: SnapshotHead): Promise<Outcome> {
-    const outcome = await this.apply({ kind: 'head', head, at: this.options.now() });
-    if (outcome === 'refused') this.drops.add(1);
-    return outcome;
-  }
-
-  /** A saved snapshot is deleted last, so that a failure before then repeats its check. */
-  private apply(input: Input<SnapshotHead>): Promise<Outcome> {
-    return this.steps.run(async () => {
-      const next = step(this.state, input, this.options.primitives.hash);
-      const { verified } = next.state;
-      if (verified && verified !== this.state.verified)
-        await saveVerifiedHead(this.options.state, verified.signed, { durable: true });
-      this.state = next.state;
-      if (next.outcome === 'consistent') await this.unsettled.remove(next.head.signed);
-      if (next.outcome === 'forked') {
-        this.report(next.fork, next.fork.startRoot);
-        for (const { signed } of [next.fork.older, next.fork.newer]) await this.unsettled.remove(signed);
-      }
-      return next.outcome;
+  private flush(): Promise<void> {
+    return this.writes.run(async () => {
+      const { state } = this;
+      const writes = state === this.saved ? [] : headWrites(this.saved, state);
+      if (writes.length > 0) await this.options.state.write(writes);
+      this.saved = state;
     });
+  }
+
+  private submit(head: SnapshotHead): Outcome {
+    this.sizeMax = Math.max(this.sizeMax, head.size);
+    return this.apply({ kind: 'head', head, at: this.options.now() });
+  }
+
+  /** A fork is reported before its heads are deleted, so a crash in between repeats the check. */
+  private apply(input: Input<SnapshotHead>): Outcome {
+    const { primitives, onVerified, onFailure } = this.options;
+    const next = step(this.state, input, primitives.hash);
+    this.state = next.state;
+    if (next.outcome === 'refused') this.drops.add(1);
+    if (next.outcome === 'forked') this.report(next.fork, next.fork.startRoot);
+    if (next.outcome === 'consistent' && onVerified)
+      this.flush()
+        .then(() => onVerified(next.head.signed))
+        .catch(onFailure);
+    return next.outcome;
   }
 
   /** Without a proven `startRoot`, the evidence is inconclusive. */
@@ -204,13 +224,13 @@ export class HeadTracker {
   }
 
   private async settle(head: SnapshotHead): Promise<Outcome | QedError> {
-    const outcome = await this.offer(head);
-    if (outcome === 'consistent' || outcome === 'forked') return outcome;
+    const outcome = this.submit(head);
+    if (outcome === 'consistent' || outcome === 'forked' || this.options.signal.aborted) return outcome;
     const result = await this.prove(pairOf(this.state.verified!, head));
     if (!(result instanceof QedError) || result.kind === 'unavailable') return result;
     // Nodes that are behind the verified head can still prove a fork from an earlier snapshot.
     for (const upTo of [head.size - 1, head.size - 2]) {
-      const earlier = await this.options.before(upTo);
+      const earlier = await this.options.before?.(upTo);
       if (earlier === undefined) break;
       const found = await this.prove(pairOf(headOf(this.options.log, earlier), head));
       if (found === 'forked' || found === 'invalid') return found;
@@ -229,12 +249,14 @@ export class HeadTracker {
       if (proof instanceof QedError) {
         // An error response is more informative than a connection failure.
         if (error.kind === 'unavailable') error = proof;
+        client.failover();
         continue;
       }
-      const outcome = await this.apply({ kind: 'proof', ...proof });
+      const outcome = this.apply({ kind: 'proof', ...proof });
       if (outcome === 'consistent') for (const faulty of invalid.keys()) raise(invalidProofAlert(faulty));
       if (outcome !== 'invalid') return outcome;
       invalid.set(url, proof);
+      client.failover();
     }
     const [first] = invalid.values();
     if (first === undefined) return error;
@@ -244,28 +266,20 @@ export class HeadTracker {
 
   /** An invalid proof is not conclusive, but the snapshots that cover the two versions may be. */
   private async findFork({ older, newer }: Pair<SnapshotHead>): Promise<boolean> {
-    const { log, primitives, provers } = this.options;
+    const { trust, primitives, provers } = this.options;
     for (const { client } of provers()) {
       for (const head of [older, newer]) {
         try {
-          const covering = await client.covering(head.size - 1);
-          checkSignedSnapshot(covering, { log }, primitives);
-          const proof = await fetchProof(this.options, client, pairOf(head, this.receive(covering)));
-          if ((await this.apply({ kind: 'proof', ...proof })) === 'forked') return true;
+          const covering = openSnapshot(trust, await client.covering(head.size - 1), 'live', primitives);
+          const proof = await fetchProof(this.options, client, pairOf(head, covering));
+          if (this.apply({ kind: 'proof', ...proof }) === 'forked') return true;
         } catch (error) {
-          classifyFailure(error);
+          remoteError(error);
         }
       }
     }
     return false;
   }
-}
-
-/** Returns a remote error, and throws a local one. */
-function remoteError(error: unknown): QedError {
-  classifyFailure(error);
-  if (error instanceof QedError) return error;
-  throw error;
 }
 
 function invalidProofAlert(url: string): AlertInput {

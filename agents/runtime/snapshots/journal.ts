@@ -1,7 +1,7 @@
 // An agent's journal of signed snapshots: an index by version and a queue in arrival order. Retains
 // the last `itemsMax`.
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { encodeU64, readU64 } from '../../../src/crypto/encoding.ts';
+import { encodeU64, encodeUtf8, readU64 } from '../../../src/crypto/encoding.ts';
 import { assert } from '../../../src/base/errors.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Row } from '../../../src/storage/numbered-rows.ts';
@@ -37,6 +37,17 @@ const ITEMS = 0x6a; // j
 const VERSIONS = 0x76; // v
 const COMPLETE = Uint8Array.of(0x63); // c
 const EVICTED = Uint8Array.of(0x63, 0x65); // c e
+
+/** Deletes the journal and the cursors of its readers. It must not be open. */
+export async function clearJournal(store: Store): Promise<void> {
+  const writes: Write[] = [];
+  for (const prefix of ['c', 'j', 'v', 'ksink ', 'kverification']) {
+    const from = encodeUtf8(prefix);
+    for await (const [key] of store.range({ from, to: Uint8Array.of(...from, 0xff) }))
+      writes.push({ type: 'del', key });
+  }
+  await store.write(writes);
+}
 
 export async function openJournal(store: Store, itemsMax: number): Promise<Journal> {
   const index = await openSnapshotIndex(store, VERSIONS);

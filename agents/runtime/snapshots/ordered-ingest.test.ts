@@ -9,6 +9,7 @@ import { NATIVE, type SignedLog } from '../../../testutils/fixtures/signed-log.t
 import { logOf } from '../../../testutils/fakes/stub-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { formatSignature } from '../../../src/crypto/note.ts';
+import { trustKey } from '../../../src/verify/trust.ts';
 
 const log = logOf(600);
 const other = logOf(600, 2);
@@ -60,7 +61,7 @@ function start(
         return Promise.resolve(versions.map((version) => snapshotOf(version, at.listed)));
       },
     },
-    trust: log.trust,
+    trust: trustKey(log.trust.log),
     primitives: NATIVE,
     onContradiction: (found) => at.conflicts.push(found),
     onFailure: (error) => at.failures.push(error),
@@ -274,15 +275,6 @@ describe('during a backfill', () => {
     ingester.offer(snapshotOf(2, other));
     release();
     expect(at.conflicts).toHaveLength(1);
-  });
-
-  it('measures the wait of a snapshot until it is in the journal', async () => {
-    const journal = await openJournal(openMemoryStore(), 10_000);
-    const { ingester, release } = await blocked(journal, {});
-    ingester.offer(snapshotOf(5));
-    await until('a wait', () => ingester.waitedMs() > 0).finally(release);
-    await until('its end', () => ingester.waitedMs() === 0);
-    expect(await inJournal(journal)).toEqual([5]);
   });
 });
 

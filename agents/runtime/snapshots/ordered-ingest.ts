@@ -6,7 +6,9 @@
 import { QedError } from '../../../src/base/errors.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../../../src/protocol/proofs/verify.ts';
+import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
+import { openSnapshot } from '../../../src/verify/snapshot-head.ts';
+import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Contradiction } from './snapshot-index.ts';
@@ -17,7 +19,7 @@ import { type SnapshotSource } from '../log/snapshot-source.ts';
 export interface IngesterOptions {
   readonly journal: Journal;
   readonly source: Pick<SnapshotSource, 'published' | 'urls'>;
-  readonly trust: Trust;
+  readonly trust: TrustRoot;
   readonly primitives: Primitives;
   readonly onAdded?: ((added: readonly SignedSnapshot[], from: 'gossip' | 'log') => void) | undefined;
   /** Called when the log has signed two histories. */
@@ -37,8 +39,6 @@ export interface Ingester {
   readonly offer: (signedSnapshot: SignedSnapshot) => void;
   /** Polls the log immediately, for example after discovering a node. */
   readonly recheck: () => void;
-  /** How long the oldest offered snapshot has waited for the journal. */
-  readonly waitedMs: () => number;
   readonly stats: () => { readonly dropped: number; readonly waiting: number };
   readonly close: () => Promise<void>;
 }
@@ -59,9 +59,6 @@ export function startIngester(options: IngesterOptions): Ingester {
   const waiting = new Map<number, SignedSnapshot>();
   let wake = new AbortController();
   let dropped = 0;
-  /** When the oldest snapshot in `waiting`, and the oldest of the current step, were offered. */
-  let waitingSince = Infinity;
-  let stepSince = Infinity;
   let checkedAt = -Infinity;
   let lastFetchFailed = false;
 
@@ -81,7 +78,7 @@ export function startIngester(options: IngesterOptions): Ingester {
     for (;;) {
       const page = await source.published(journal.complete + 1, PAGE, FETCH_TIMEOUT_MS);
       try {
-        for (const one of page) checkSignedSnapshot(one, trust, primitives);
+        for (const one of page) openSnapshot(trust, one, 'live', primitives);
       } catch (error) {
         // An invalid snapshot must not hide a fork beside it.
         const valid = page.filter((one) => isSignedBy(one, trust.log, primitives));
@@ -118,7 +115,6 @@ export function startIngester(options: IngesterOptions): Ingester {
   async function step(): Promise<void> {
     const offered = [...waiting.values()].sort((a, b) => a.snapshot.version - b.snapshot.version);
     waiting.clear();
-    [stepSince, waitingSince] = [waitingSince, Infinity];
     let shouldFetch = offered.length > 0;
     for (const one of offered) {
       const { version } = one.snapshot;
@@ -135,7 +131,6 @@ export function startIngester(options: IngesterOptions): Ingester {
         drop();
       }
     }
-    stepSince = Infinity;
   }
 
   async function run(): Promise<void> {
@@ -167,7 +162,6 @@ export function startIngester(options: IngesterOptions): Ingester {
         }
         if (version <= journal.complete) return;
       }
-      waitingSince = Math.min(waitingSince, performance.now());
       if (waiting.size >= WAITING_MAX && !waiting.has(version)) {
         // The backfill recovers a dropped snapshot only if the log lists it, which a fork is not.
         drop();
@@ -178,7 +172,6 @@ export function startIngester(options: IngesterOptions): Ingester {
       checkedAt = -Infinity;
       wake.abort();
     },
-    waitedMs: () => Math.max(0, performance.now() - Math.min(waitingSince, stepSince)),
     stats: () => ({ dropped, waiting: waiting.size }),
     async close() {
       stop.abort();

@@ -4,7 +4,22 @@ import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { formatLine, SNAPSHOT_BYTES_MAX } from '../../../src/gossip/snapshots.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../../src/protocol/proofs/verify.ts';
+import { QedError } from '../../../src/base/errors.ts';
 import { classifyFailure } from '../log/log-client.ts';
+
+/** The origin that a snapshot claims. */
+export function originOf({ checkpoint }: SignedSnapshot): string {
+  return checkpoint.split('\n', 1)[0]!;
+}
+
+/** A recovery reuses lost versions, so two origins in one place would look like a fork. */
+export function requireOrigin(place: string, held: string, origin: string): void {
+  if (held === origin) return;
+  throw new QedError(
+    'trust-outdated',
+    `${place} belongs to ${held}, not ${origin}; use the current trust file, and a new store or sink for each origin`,
+  );
+}
 
 export function isSignedBy(signed: SignedSnapshot, log: Verifier, primitives: Primitives): boolean {
   try {

@@ -1,35 +1,44 @@
-// Subscribes a journal to published snapshots, using gossip with backfill from the log. Conflicting
-// snapshots raise a tampering alert with both as evidence.
+// Subscribes a journal to published snapshots, using gossip with backfill from the log, and passes
+// every one of them to the head tracker.
 import { Histogram, type Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
+import { equalBytes } from '../../../src/crypto/encoding.ts';
+import { type Head } from '../../../src/verify/head.ts';
+import { verifiedAt } from '../../../src/verify/tracker.ts';
 import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
 import { counter } from '../../../src/base/metrics.ts';
-import { conflictAlert } from './fork-alert.ts';
+import { conflictAlert, splitViewAlert } from './fork-alert.ts';
 import { type Contradiction } from './snapshot-index.ts';
 import { startIngester, type Ingester } from './ordered-ingest.ts';
 import { type Journal } from './journal.ts';
 import { type TrustedLog } from '../log/resolve-trust.ts';
+import { followLog, type Follower, type FollowOptions } from '../log/follower.ts';
+import { BACKLOG_MS } from '../alerts/conditions.ts';
+import { startDeliveryWorker, type DeliveryWorker } from '../delivery/delivery-worker.ts';
 
-export interface SubscriptionOptions {
+export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;
   readonly journal: Journal;
   readonly log: TrustedLog;
   readonly metrics: SubscriptionMetrics;
-  /** A verified snapshot that may be newer than those in the journal. */
-  readonly head?: () => SignedSnapshot | undefined;
   /** Called with the snapshots that are new in the journal. */
   readonly onAdded?: (added: readonly SignedSnapshot[]) => void;
-  /** Called when a snapshot from gossip cannot be saved, or too many are waiting. */
-  readonly onDropped?: () => void;
   /** Called for every snapshot from gossip, including known ones. */
   readonly onGossip?: (received: Received) => void;
-  /** Called for each head that a peer sends, including known ones. */
-  readonly onPeerHead?: (head: SignedSnapshot) => void;
 }
 
-export type SubscriptionMetrics = ReturnType<typeof registerSubscriptionMetrics>;
+export interface Subscription extends Pick<Follower, 'tracker' | 'close'> {
+  readonly intake: Ingester;
+  /** Passes the journal to the tracker. */
+  readonly worker: DeliveryWorker;
+  /** Compares a signed checkpoint with the known snapshot of its size, which needs no node. */
+  readonly observe: (checkpoint: Pick<Head, 'size' | 'root' | 'note'>) => void;
+}
+
+const BATCH = 64;
+
+type SubscriptionMetrics = ReturnType<typeof registerSubscriptionMetrics>;
 
 export function registerSubscriptionMetrics(registry: Registry) {
   return {
@@ -48,14 +57,51 @@ export function registerSubscriptionMetrics(registry: Registry) {
   };
 }
 
-export function subscribeToLog({ agent, journal, log, metrics, ...options }: SubscriptionOptions): Ingester {
+export async function subscribeToLog({
+  agent,
+  journal,
+  log,
+  metrics,
+  ...options
+}: SubscriptionOptions): Promise<Subscription> {
   const { source, primitives, logger } = agent;
   const { onAdded = () => undefined, onGossip = () => undefined } = options;
   const reportTampering = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
+  function journaled(version: number | null): SignedSnapshot | undefined {
+    const line = version === null ? undefined : journal.line(version);
+    return line === undefined ? undefined : parseLine(line);
+  }
+  const backlog = agent.readiness.declare('backlog', BACKLOG_MS + 2 * (options.timing?.everyMs ?? 0));
+  const follower = await followLog(agent, log, {
+    ...options,
+    before: async (version) => journaled(await journal.versionBefore(version + 1)),
+    onPolled(poll) {
+      worker.report(backlog);
+      options.onPolled?.(poll, tracker);
+    },
+  });
+  const { tracker } = follower;
+  const worker = startDeliveryWorker({
+    name: 'verification',
+    queue: journal.queue,
+    store: agent.state,
+    batchMax: BATCH,
+    async send(items, signal) {
+      for (const item of items) {
+        // Throwing keeps the cursor, so the rest waits in the journal and not in the tracker.
+        signal.throwIfAborted();
+        const error = await tracker.verify(parseLine(journal.lineOf(item).line));
+        if (error) throw error;
+      }
+    },
+    onFailure: (error) => logger.debug({ err: error }, 'verification incomplete; retrying'),
+    onGap: tracker.drops.add,
+    jitter: Math.random,
+  });
   const ingester = startIngester({
     journal,
     source,
-    trust: { log: log.verifier },
+    trust: log.trust,
     primitives,
     onAdded(added, from) {
       metrics.snapshots.inc({ from }, added.length);
@@ -63,7 +109,7 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
         for (const { snapshot } of added) metrics.lag.observe(Math.max(0, Date.now() - snapshot.time) / 1000);
       onAdded(added);
     },
-    onDropped: options.onDropped,
+    onDropped: () => tracker.drops.add(1),
     onContradiction: reportTampering,
     onListed(invalid) {
       const message = `cannot verify the list from ${log.verifier.name}: ${invalid?.message ?? ''}`;
@@ -76,15 +122,34 @@ export function subscribeToLog({ agent, journal, log, metrics, ...options }: Sub
     const { kind, signedSnapshot, other } = received;
     onGossip(received);
     if (other) reportTampering({ known: other, other: signedSnapshot });
-    else if (kind === 'new') ingester.offer(signedSnapshot);
+    if (kind !== 'new') return;
+    // Does not wait for the journal, because the log can stall a backfill.
+    tracker.offer(signedSnapshot);
+    ingester.offer(signedSnapshot);
   }
+  const observe: Subscription['observe'] = ({ size, root, note }) => {
+    if (size === 0) return;
+    const known = verifiedAt(tracker.saved, size)?.signed ?? journaled(size - 1);
+    if (known && !equalBytes(known.snapshot.historyDigest, root))
+      agent.alert(splitViewAlert(log.verifier, size - 1, known.checkpoint, note));
+  };
   /** Not added to the journal, which holds only published snapshots. */
-  function receiveHead(other: SignedSnapshot): void {
-    const line = journal.line(other.snapshot.version);
-    const known = line === undefined ? undefined : parseLine(line);
-    if (known && contradict(known, other)) reportTampering({ known, other });
-    else options.onPeerHead?.(other);
+  function receiveHead(signed: SignedSnapshot): void {
+    observe({
+      size: signed.snapshot.version + 1,
+      root: signed.snapshot.historyDigest,
+      note: signed.checkpoint,
+    });
+    tracker.offer(signed);
   }
-  agent.listen(log, receive, receiveHead, () => [journal.head, options.head?.()]);
-  return ingester;
+  agent.listen(log, receive, receiveHead, () => [journal.head, tracker.head]);
+  return {
+    tracker,
+    intake: ingester,
+    worker,
+    observe,
+    async close() {
+      await Promise.all([ingester.close(), worker.close(), follower.close()]);
+    },
+  };
 }

@@ -1,17 +1,25 @@
 // Simulates forks, withheld and forged proofs, lagging sources, failed writes and restarts. The
-// oracle knows each head's branch, and mutants of the tracker show that each property can fail.
-import { seededRandom, testSeed, type Random } from '../../testutils/fixtures/random.ts';
-import { referenceHistory, testEntry } from '../../testutils/reference/history.ts';
-import { type Checkpoint } from '../crypto/checkpoint.ts';
-import { nativeHash } from '../crypto/hash-node.ts';
-import { health, initialState, pairOf, step, type HeadState, type Input, type Step } from './tracker.ts';
+// oracle knows each head's branch, and mutants of the tracker and of the agents' readiness checks
+// show that each property can fail.
+import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
+import { referenceHistory, testEntry } from '../../../testutils/reference/history.ts';
+import { type Checkpoint } from '../../../src/crypto/checkpoint.ts';
+import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import {
+  initialState,
+  pairOf,
+  step,
+  type HeadState,
+  type Input,
+  type Step,
+} from '../../../src/verify/tracker.ts';
+import { declareHeadChecks, trackReadiness } from '../readiness.ts';
 
 interface Head extends Checkpoint {
   readonly branch: number;
 }
 
 const [COMMON, SIZE_MAX, CAPACITY, MAX_AGE] = [6, 24, 4, 12];
-const SOURCES = ['a', 'b'];
 const branches = [0n, 100n].map((shift) =>
   referenceHistory((version) => testEntry(version < COMMON ? version : version + shift)),
 );
@@ -37,11 +45,10 @@ function proofOf(one: Head, other: Head) {
 const next = (state: HeadState<Head>, input: Input<Head>): Step<Head> => step(state, input, nativeHash);
 const real = {
   next,
-  health,
+  declare: declareHeadChecks,
   restart: (state: HeadState<Head>): HeadState<Head> => ({
     ...initialState(CAPACITY, state.verified),
     pending: state.pending,
-    fork: state.fork,
   }),
 };
 
@@ -49,32 +56,54 @@ function check(holds: boolean, violation: string): void {
   if (!holds) throw new Error(violation);
 }
 
+function checksOf({ declare }: typeof real, now: () => number) {
+  const readiness = trackReadiness(now);
+  return { confirm: declare(readiness, MAX_AGE, now), isReady: () => readiness.unmet().length === 0 };
+}
+
 class Simulation {
   private state = initialState(CAPACITY, headAt(1));
   private now = 0;
   private readonly seen = new Set([headAt(1)]);
   private readonly waitingSince = new Map<Head, number>();
-  private readonly servedAt = new Map<string, number>();
+  private servedAt = -Infinity;
+  /** Stands for the evidence file, which survives restarts. */
+  private hasEvidence = false;
+  private checks: ReturnType<typeof checksOf>;
   private readonly tracker: typeof real;
   private readonly random: Random;
 
   constructor(tracker: typeof real, seed: number) {
     this.tracker = tracker;
     this.random = seededRandom(seed);
+    this.checks = checksOf(tracker, () => this.now);
   }
 
   run(): void {
     const { random } = this;
     const [forkRate, proofRate] = [random.pick([0, 0.04, 0.4]), random.pick([0.1, 0.7])];
+    const pollRate = random.pick([0.1, 0.9]);
     for (; this.now < 4 * SIZE_MAX; this.now++) {
       const size = Math.max(1, (this.now >> 2) - random.pick([0, 0, 1, 7]));
       const head = headAt(size, Number(random.chance(forkRate)));
-      this.submit({ kind: 'head', head, source: random.pick(SOURCES), at: this.now }, random.chance(0.1));
+      this.submit({ kind: 'head', head, at: this.now }, random.chance(0.1));
       if (random.chance(proofRate)) this.respond();
-      if (random.chance(0.03)) this.state = this.tracker.restart(this.state);
+      if (random.chance(0.03)) this.restart();
+      this.poll(random.chance(pollRate) ? [head] : []);
       this.checkHealth();
     }
     this.finish();
+  }
+
+  private restart(): void {
+    const state = this.tracker.restart(this.state);
+    this.state = { ...state, pending: state.pending.map(({ head }) => ({ head, since: this.now })) };
+    this.checks = checksOf(this.tracker, () => this.now);
+  }
+
+  private poll(served: readonly Head[]): void {
+    if (served.some((head) => isPrefix(head, this.state.verified!))) this.servedAt = this.now;
+    this.checks.confirm(this.state, served);
   }
 
   private respond(): void {
@@ -101,35 +130,32 @@ class Simulation {
     if (input.kind === 'head') {
       this.seen.add(input.head);
       this.waitingSince.set(input.head, this.waitingSince.get(input.head) ?? this.now);
-      if (input.source && result.outcome === 'consistent') this.servedAt.set(input.source, this.now);
     }
     if (result.outcome === 'consistent') {
       check(isPrefix(result.head, this.state.verified!), 'fork accepted');
       this.waitingSince.delete(result.head);
     }
+    this.hasEvidence ||= result.outcome === 'forked';
     if (result.outcome === 'forked')
       check(!isPrefix(result.fork.older, result.fork.newer), 'honest log accused');
   }
 
   private status(): string {
-    return this.tracker.health(this.state, SOURCES, this.now, MAX_AGE).status;
+    if (this.hasEvidence) return 'failed';
+    return this.checks.isReady() ? 'verified' : 'incomplete';
   }
 
   private checkHealth(): void {
     if (this.status() !== 'verified') return;
-    const isRecent = (at = -Infinity): boolean => this.now - at < MAX_AGE;
+    const isRecent = (at = -Infinity): boolean => this.now - at <= MAX_AGE;
     check([...this.waitingSince.values()].every(isRecent), 'healthy with an overdue proof');
-    check(
-      SOURCES.every((name) => isRecent(this.servedAt.get(name))),
-      'healthy with a silent source',
-    );
+    check(isRecent(this.servedAt), 'healthy with a silent source');
   }
 
   /** The log stops withholding proofs. */
   private finish(): void {
     for (const { head } of this.state.pending) this.submit(proofOf(head, this.state.verified!));
-    const head = this.state.verified!;
-    for (const source of SOURCES) this.submit({ kind: 'head', head, source, at: this.now });
+    this.poll([this.state.verified!]);
     const isForked =
       new Set([...this.seen].filter(({ size }) => size > COMMON).map(({ branch }) => branch)).size > 1;
     if (isForked) check(this.status() === 'failed', 'fork missed');
@@ -145,6 +171,17 @@ it(`misses no fork, accuses no honest log and is never healthy while overdue (se
 /** Replaces the steps that have one outcome. */
 function replacing(outcome: Step<Head>['outcome'], mutate: typeof next): Partial<typeof real> {
   return { next: (state, input) => (next(state, input).outcome === outcome ? mutate : next)(state, input) };
+}
+
+type Confirmation = Parameters<ReturnType<typeof declareHeadChecks>>;
+
+function confirming(mutate: (...given: Confirmation) => Confirmation): Partial<typeof real> {
+  return {
+    declare(...options) {
+      const confirm = declareHeadChecks(...options);
+      return (...given) => confirm(...mutate(...given));
+    },
+  };
 }
 
 it.each<[string, RegExp, Partial<typeof real>]>([
@@ -186,19 +223,9 @@ it.each<[string, RegExp, Partial<typeof real>]>([
     ),
   ],
   ['loses pending heads in a restart', /overdue|missed/, { restart: (state) => ({ ...state, pending: [] }) }],
-  [
-    'ignores forks',
-    /missed/,
-    {
-      health: (state, ...rest) =>
-        state.fork ? { status: 'incomplete', checks: [] } : health(state, ...rest),
-    },
-  ],
-  [
-    'ignores a source',
-    /silent/,
-    { health: (state, sources, ...rest) => health(state, sources.slice(1), ...rest) },
-  ],
+  ['ignores forks', /missed/, replacing('forked', (state) => ({ state, outcome: 'invalid' }))],
+  ['confirms a head that no node serves', /silent/, confirming((state) => [state, [state.verified!]])],
+  ['ignores pending heads', /overdue/, confirming((state, served) => [{ ...state, pending: [] }, served])],
 ])('detects a mutant that %s', (_name, violation, mutant) => {
   expect(() => {
     for (let run = 0; run < 200; run++) new Simulation({ ...real, ...mutant }, run).run();
@@ -206,15 +233,17 @@ it.each<[string, RegExp, Partial<typeof real>]>([
 });
 
 it.each([
-  ['lags', 'verified', (size: number) => size - 2],
-  ['stalls', 'incomplete', (size: number) => Math.min(size, 5)],
-])('reports a source that %s as %s', (_name, status, served) => {
+  ['lags', true, (size: number) => size - 2],
+  ['stalls', false, (size: number) => Math.min(size, 5)],
+])('reports a source that %s as ready: %s', (_name, expected, served) => {
   let state = initialState(SIZE_MAX, headAt(2));
-  for (let at = 3; at <= SIZE_MAX; at++) {
+  let at = 3;
+  const { confirm, isReady } = checksOf(real, () => at);
+  for (; at <= SIZE_MAX; at++) {
     state = next(state, proofOf(state.verified!, headAt(at))).state;
-    if (at > 3) state = next(state, { kind: 'head', head: headAt(served(at)), source: 'a', at }).state;
+    if (at > 3) confirm(state, [headAt(served(at))]);
   }
-  expect(health(state, ['a'], SIZE_MAX, MAX_AGE).status).toBe(status);
+  expect(isReady()).toBe(expected);
 });
 
 it('skips the proof only if the proven prefix is the verified head', () => {
