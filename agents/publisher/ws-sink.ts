@@ -128,9 +128,8 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
       const address = formatAddress({ host: host ?? '127.0.0.1', port: boundPort(http) ?? 0 });
       const socket = new Client(`ws://${address}/?follow=0`, { handshakeTimeout: PROBE_MS });
       socket.on('error', () => undefined);
-      const [code, reason]: unknown[] = await once(socket, 'close', { signal }).finally(() =>
-        socket.terminate(),
-      );
+      const closed: unknown[] = await once(socket, 'close', { signal }).finally(() => socket.terminate());
+      const [code, reason] = closed;
       if (code !== NORMAL) throw new QedError('server-failed', `it rejects readers: ${String(reason)}`);
     },
     async close() {
