@@ -1,6 +1,5 @@
 // Executes the runbooks of docs/guides/recovery.md with the shipped configuration. Each host is a
 // directory, and `systemctl` starts and stops a process.
-import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -21,8 +20,8 @@ import { readSettings } from '../cli/settings.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const HOSTS = ['node1', 'node2', 'node3'];
-/** A runbook adds node2 and node3 again, which logs two membership events. */
-const JOINS = 2;
+/** The recovery event, and the membership events of node2 and node3. */
+const SYSTEM_EVENTS = 3;
 const keyList = z.object({ kvs: z.array(z.object({ key: z.string() })) });
 const added = z.object({ version: z.number() });
 
@@ -53,6 +52,7 @@ async function deploy(processes: Processes, directory: string, settings: object 
 
   mkdirSync(join(directory, 'keys'));
   createKeyFiles(join(directory, 'keys/log_key.pem'), { name: 'example.org/audit', type: LOG_KEY });
+  createKeyFiles(join(directory, 'keys/log_key_2.pem'), { name: 'example.org/audit/2', type: LOG_KEY });
   const shipped = Object.entries(readSettings(join(ROOT, 'deploy/qed.json')));
   for (const host of HOSTS) {
     cpSync(join(directory, 'keys'), localize(host, '/etc/qed'), { recursive: true });
@@ -78,10 +78,11 @@ async function deploy(processes: Processes, directory: string, settings: object 
   }
 
   async function run(host: string, line: string): Promise<void> {
-    const [program, ...args] = localize(host, line).split(' ');
+    const [, ...args] = localize(host, line.replace(/ > .*/, '')).split(' ');
     if (line === 'systemctl stop qed') await services.get(host)?.kill('SIGTERM');
-    else if (program === 'qed') expect([line, await processes.start(args).ended]).toEqual([line, 0]);
-    else execFileSync('sh', ['-c', localize(host, line)]);
+    else if (line === 'systemctl start qed') await start(host);
+    else if (args[0] === 'rebuild') await start(host, 'qed', 'rebuild');
+    else expect([line, await processes.start(args).ended]).toEqual([line, 0]);
   }
 
   await start('node1', 'bootstrap');
@@ -92,17 +93,20 @@ async function deploy(processes: Processes, directory: string, settings: object 
       rmSync(localize(host, '/var/lib/qed'), { recursive: true });
     },
     async follow(heading: string) {
-      for (const [host, line] of commandsOf(heading))
-        await (line === 'systemctl start qed' ? start(host) : run(host, line));
+      const changes = {
+        'private-key': '/etc/qed/log_key_2.pem',
+        origin: 'example.org/audit/2',
+        archive: '/mnt/archive-2',
+      };
+      for (const host of HOSTS) {
+        const file = localize(host, '/etc/qed/qed.json');
+        const local = JSON.parse(localize(host, JSON.stringify(changes))) as object;
+        writeFileSync(file, JSON.stringify({ ...readSettings(file), ...local }));
+      }
+      for (const [host, line] of [heading, 'Restart the cluster'].flatMap(commandsOf)) await run(host, line);
     },
     run,
     start,
-    configure(changes: object) {
-      for (const host of HOSTS) {
-        const file = localize(host, '/etc/qed/qed.json');
-        writeFileSync(file, JSON.stringify({ ...readSettings(file), ...changes }));
-      }
-    },
     /** Returns the error output of a rebuild that must be refused. */
     async failToRebuild(host: string) {
       const rebuild = processes.start(localize(host, 'rebuild --config /etc/qed/qed.json'));
@@ -135,7 +139,7 @@ it('quorum loss: keeps the events that only the survivor has', () =>
     const last = await cluster.append('node1');
     await Promise.all(['node2', 'node3'].map((host) => cluster.destroy(host, 'SIGKILL')));
     await cluster.follow('Quorum loss');
-    expect(await cluster.append('node3')).toBe(last + JOINS + 1);
+    expect(await cluster.append('node3')).toBe(last + SYSTEM_EVENTS + 1);
   }));
 
 it('total loss: continues the same log', () =>
@@ -143,8 +147,8 @@ it('total loss: continues the same log', () =>
     const cluster = await deploy(processes, directory);
     const last = await cluster.append('node1');
     await cluster.destroy('node1', 'SIGTERM');
-    await cluster.follow('Continue the same log');
-    expect(await cluster.append('node3')).toBe(last + JOINS + 1);
+    await cluster.follow('Total loss');
+    expect(await cluster.append('node3')).toBe(last + SYSTEM_EVENTS + 1);
   }));
 
 type Deployment = Awaited<ReturnType<typeof deploy>>;
@@ -169,31 +173,19 @@ async function eraseFirst(cluster: Deployment): Promise<number> {
   return cluster.append('node1');
 }
 
-async function expectRecovered(cluster: Deployment, last: number): Promise<void> {
-  expect(await cluster.append('node3')).toBe(last + 1);
+async function expectRecovered(cluster: Deployment, last: number, systemEvents = 0): Promise<void> {
+  expect(await cluster.append('node3')).toBe(last + systemEvents + 1);
   expect([await cluster.hasPayload('node3', 0), await cluster.hasPayload('node3', last)]).toEqual([
     false,
     true,
   ]);
 }
 
-onEtcd('etcd loss: keeps the events and the erasure that the snapshot lacks', async (cluster, etcd) => {
-  await cluster.append('node1');
-  await Promise.all([cluster.startOthers(), cluster.archived()]);
-  const restoreSnapshot = etcd.snapshot();
-  const last = await eraseFirst(cluster);
-  await restoreSnapshot();
-  await cluster.follow('Etcd loss');
-  await expectRecovered(cluster, last);
-});
-
-onEtcd('total loss on etcd: continues the same log', async (cluster) => {
+onEtcd('planned change: keeps the events and the erasure', async (cluster) => {
   await cluster.append('node1');
   const last = await eraseFirst(cluster);
-  await cluster.destroy('node1', 'SIGTERM');
-  cluster.configure({ 'etcd-prefix': 'recovered' });
-  await cluster.follow('Continue the same log');
-  await expectRecovered(cluster, last);
+  await cluster.follow('Planned change');
+  await expectRecovered(cluster, last, 1);
 });
 
 onEtcd(

@@ -1,18 +1,15 @@
 // A running gateway whose log loses its disk while the archive lags.
 import { join } from 'node:path';
-import { joining, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../archive/directory.ts';
 import { type WritableFiles } from '../storage/archive-files.ts';
-import { restore } from '../recovery/restore.ts';
+import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { createClient } from '../client/client.ts';
 import { fetchTransport, type Transport } from '../client/transport/transport.ts';
-import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type Server } from '../server/server.ts';
 import { createGateway, type Gateway, type GatewayOptions } from './gateway.ts';
-import { TABLES } from '../features/tables.ts';
 
 const TIMEOUT_MS = 60_000;
 const labels = ['payments'];
@@ -37,11 +34,9 @@ interface Scenario {
 
 interface Loss {
   readonly restart: () => Promise<Gateway>;
-  readonly cluster: TestCluster;
   readonly gateway: Gateway;
-  readonly log: Verifier;
-  /** The archive. It has the event "archived". */
-  readonly files: WritableFiles;
+  /** Continues from the archive, which has "archived", and updates the gateway's trust file. */
+  readonly recover: () => Promise<Server>;
   /** The gateway's endpoints, by host name. */
   readonly hosts: Map<string, Transport>;
 }
@@ -63,10 +58,14 @@ function afterLoss({ isProven = true }: Scenario, work: (loss: Loss) => Promise<
       const response = await direct(...request);
       return !isProven && /bulk|receipt/.test(request[1]) ? rejected() : response;
     });
-    const log = server.node.identity.signer.verifier;
+    let trust = server.node.identity.signer.vkey;
+    async function recover(): Promise<Server> {
+      ({ trust } = await recoverIn(cluster, 'new', { from: files, acceptsDataLoss: true }));
+      return cluster.start('new', { ...open, ...newKey(cluster) });
+    }
     const settings: GatewayOptions = {
       to: ['http://log'],
-      trust: server.node.identity.signer.vkey,
+      trust: () => trust,
       spool: join(cluster.path, 'spool'),
       transport: (...request) => hosts.get(new URL(request[1]).host)?.(...request) ?? rejected(),
     };
@@ -85,7 +84,7 @@ function afterLoss({ isProven = true }: Scenario, work: (loss: Loss) => Promise<
       if (isProven) await until('only the archived event is released', isRetained, TIMEOUT_MS);
       hosts.clear();
       await cluster.stop(server);
-      await work({ cluster, gateway, restart, log, files, hosts });
+      await work({ gateway, restart, recover, hosts });
       expect(gateway.status()).toMatchObject({ lostAt: null, refused: 0 });
     } finally {
       await gateway.close();
@@ -99,16 +98,8 @@ async function archivedSize(server: Server): Promise<unknown> {
 }
 
 it('redelivers exactly once to a restored log that has since grown by 50 events', () =>
-  afterLoss({}, async ({ cluster, gateway, log, files, hosts }) => {
-    await restore({
-      tables: TABLES,
-      files,
-      log,
-      hash,
-      path: join(cluster.path, 'new'),
-      acceptsDataLoss: true,
-    });
-    const server = await cluster.start('new', open);
+  afterLoss({}, async ({ gateway, recover, hosts }) => {
+    const server = await recover();
     const others = Array.from({ length: 50 }, (_, i) => `other ${i}`);
     await createClient({ endpoints: [urlOf(server)], trust: 'none' }).addBulk(others);
     hosts.set('log', transportTo(server));
@@ -117,16 +108,8 @@ it('redelivers exactly once to a restored log that has since grown by 50 events'
   }));
 
 it('keeps a range and its receipts for the owner after a restore', () =>
-  afterLoss({ isProven: false }, async ({ cluster, restart, log, files, hosts }) => {
-    await restore({
-      tables: TABLES,
-      files,
-      log,
-      hash,
-      path: join(cluster.path, 'new'),
-      acceptsDataLoss: true,
-    });
-    const server = await cluster.start('new', open);
+  afterLoss({ isProven: false }, async ({ restart, recover, hosts }) => {
+    const server = await recover();
     const secret = 'b'.repeat(32);
     const headers = {
       'content-type': 'application/json',

@@ -5,26 +5,27 @@ import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { createKeyFiles, formatPrivateKey } from '../../crypto/keys.ts';
-import { LOG_KEY } from '../../crypto/vkey.ts';
+import { formatVkey, LOG_KEY } from '../../crypto/vkey.ts';
+import { writeState } from './directory-state.ts';
 import { openIdentity } from './identity.ts';
 
 const log = signedLog([[new Uint8Array(32)]]);
 const { name } = log.trust.log;
-const restored = log.signedSnapshot(0).checkpoint;
 
 it('requires the original key and origin for a restored log', () =>
   withTempDir(async (path) => {
+    await writeState(path, { state: 'read-only', vkey: formatVkey(log.trust.log) });
     const keyPath = async (seed: number): Promise<string> => {
       const file = join(path, `key${seed}.pem`);
       await writeFile(file, formatPrivateKey(keyOfSeed(seed)), { mode: 0o600 });
       return file;
     };
-    expect(codeOf(() => openIdentity({ path, restored }))).toBe('key-missing');
+    expect(codeOf(() => openIdentity({ path }))).toBe('key-missing');
     const otherPath = await keyPath(2);
-    expect(codeOf(() => openIdentity({ path, restored, logKeyPath: otherPath }))).toBe('node-mismatch');
+    expect(codeOf(() => openIdentity({ path, logKeyPath: otherPath }))).toBe('node-mismatch');
     const logKeyPath = await keyPath(1);
-    expect(codeOf(() => openIdentity({ path, restored, logKeyPath, origin: 'other' }))).toBe('node-mismatch');
-    expect(openIdentity({ path, restored, logKeyPath }).origin).toBe(name);
+    expect(codeOf(() => openIdentity({ path, logKeyPath, origin: 'other' }))).toBe('node-mismatch');
+    expect(openIdentity({ path, logKeyPath }).origin).toBe(name);
   }));
 
 it('reads the origin from the .pub file of its key', () =>
