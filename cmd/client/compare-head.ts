@@ -1,6 +1,6 @@
 // Compares a verified file with the stored head of its log, as far as that needs no proof.
 import { QedError } from '../../src/base/errors.ts';
-import { parseTlogProof } from '../../src/client/tlog-proof.ts';
+import { parseTlogProof } from '../../src/verify/saved/tlog-proof.ts';
 import { type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
 import { parseCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { type Verify } from '../../src/crypto/ed25519.ts';

@@ -3,7 +3,7 @@
 import { type Options } from 'yargs';
 import { formatMembershipBundle } from '../../src/client/saved-proof.ts';
 import { type Membership } from '../../src/client/proof-requests.ts';
-import { formatTlogProof, tlogProofOf } from '../../src/client/tlog-proof.ts';
+import { formatTlogProof, tlogProofOf } from '../../src/verify/saved/tlog-proof.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { formatJson } from '../cli/command.ts';
 import { writeOutputFile } from '../cli/output-file.ts';

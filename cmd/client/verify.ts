@@ -2,10 +2,10 @@
 import { closeSync, createReadStream, openSync, readSync, statSync } from 'node:fs';
 import { type Argv } from 'yargs';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { type VerifiedFind } from '../../src/client/saved-label.ts';
+import { type VerifiedFind } from '../../src/verify/queries/label.ts';
 import { declaredVkey } from '../../src/client/saved-proof.ts';
 import { readCredential } from '../../src/client/tenants.ts';
-import { TLOG_PROOF_MARK } from '../../src/client/tlog-proof.ts';
+import { TLOG_PROOF_MARK } from '../../src/verify/saved/tlog-proof.ts';
 import { verifyFile, type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
 import { decodeJson, decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';

@@ -35,7 +35,8 @@ import {
 import { idempotencyKeyFromText } from '../protocol/salt.ts';
 import { type Tenant } from '../protocol/tenant.ts';
 import { rootBefore } from '../trees/history/verify.ts';
-import { formatReceiptBundle } from './saved-receipt.ts';
+import { formatSavedReceipt } from '../verify/queries/receipt.ts';
+import { saveProof } from './save.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 
 export interface AddOptions {
@@ -68,8 +69,8 @@ interface Appended extends Checked {
   readonly writer: string;
   readonly time: number;
   readonly signedSnapshot: SignedSnapshot;
-  /** The receipt as a JSON document that `verifyBundle` checks offline. */
-  readonly proof: () => Promise<unknown>;
+  /** The text of a saved proof for `verifyFile`: of all events, or only of the one at `index`. */
+  readonly save: (index?: number) => Promise<string>;
 }
 
 export interface Added extends Appended {
@@ -100,9 +101,9 @@ export async function add(
   // Rest and spread syntax would take a twentieth of the call.
   const options = { idempotencyKey, labels: labels && [labels], tenant, keyCreatedAt };
   const added = await addBulk(session, [event], options);
-  const { included, writer, time, signedSnapshot, proof, verified, verdict } = added;
+  const { included, writer, time, signedSnapshot, save, verified, verdict } = added;
   const [eventDigest, version] = [added.eventDigests[0]!, added.versionFirst];
-  return { eventDigest, version, included, writer, time, signedSnapshot, proof, verified, verdict };
+  return { eventDigest, version, included, writer, time, signedSnapshot, save, verified, verdict };
 }
 
 export async function addBulk(
@@ -282,7 +283,11 @@ async function acceptReceipt(
     writer: receipt.writer,
     time: receipt.time,
     signedSnapshot,
-    proof: () => formatReceiptBundle(session, query, receipt, accepted),
+    async save(index) {
+      const sent = events.map((event, i) => ({ ...event, ...query.events[i]! }));
+      const { request, ...input } = formatSavedReceipt(hash, response, sent, index);
+      return saveProof(session, [{ kind: 'receipt', request, pinned: accepted, inputs: [input] }]);
+    },
     ...conclude(session, ['append'], [...accepted.checks, appendCheck({ from, to }), ...open]),
   };
 }

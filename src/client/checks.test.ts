@@ -17,7 +17,7 @@ import {
   verifyBundle,
 } from './saved-proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { formatTlogProof, tlogProofOf, verifyTlogProof } from './tlog-proof.ts';
+import { formatTlogProof, tlogProofOf, verifyTlogProof } from '../verify/saved/tlog-proof.ts';
 import { type TransportResponse } from './transport/transport.ts';
 import { verifyFile, type FileContent, type FileRequest, type ProofFile } from './verify-file.ts';
 import { eraseEvents } from '../features/erasure/service.ts';

@@ -47,9 +47,10 @@ import {
 import { membership, memberships } from './membership.ts';
 import { createCaller } from './transport/request-retry.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
-import { exportRange, type ExportOptions } from './export.ts';
+import { exportEvents, type ExportOptions } from './export.ts';
 import { isLabelBound } from './bound-credential.ts';
-import { exportQuery } from './export-query.ts';
+import { type ProofFile } from '../verify/saved/format.ts';
+import { refresh, type FileRequest } from './verify-file.ts';
 import { followSelected, isSelective, listSelected, selectedEvent } from './query-stream.ts';
 import { find, type FindOptions, type Found } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
@@ -149,8 +150,10 @@ export interface Client {
   readonly find: (query: LabelQuery, options?: FindOptions) => Found;
   /** The events in a range, in log order. */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
-  /** Streams a range as text, ending with a proof that `verifyExport` checks offline. */
+  /** Streams a range as a saved proof, which `verifyFile` checks offline, or as CSV. */
   readonly export: (options?: ExportOptions) => AsyncGenerator<string, void>;
+  /** Streams a copy of a saved proof that is linked to the current log, after a key is revoked. */
+  readonly refresh: (file: ProofFile, request?: FileRequest) => AsyncGenerator<string, void>;
   /** Streams events as they are logged, in order and without gaps, until aborted. */
   readonly follow: (options?: FollowOptions) => AsyncGenerator<LoggedEvent, void>;
   readonly incremental: (start: number, end: number, options?: ReadOptions) => Promise<Incremental>;
@@ -171,7 +174,7 @@ export interface Client {
   readonly checkpoint: () => Promise<CheckpointFound>;
   readonly health: () => Promise<Health>;
   /**
-   * The trust configuration, also usable for files: `verifyBundle(file, {}, client.trust)`.
+   * The trust configuration, also usable for files: `verifyFile(file, {}, client.trust)`.
    * Undefined if verification is disabled.
    */
   readonly trust: TrustRoot | undefined;
@@ -229,11 +232,8 @@ export function createClient(options: ClientOptions): Client {
     find: (query, given) => find(reading(given), copyArgument(query), known('find', given, NAMES.FIND)),
     list: (given = {}) =>
       (isSelective(session, given) ? listSelected : list)(reading(given), known('list', given, NAMES.LIST)),
-    export: (given = {}) =>
-      (isSelective(session, given) ? exportQuery : exportRange)(
-        reading(given),
-        known('export', given, NAMES.EXPORT),
-      ),
+    export: (given = {}) => exportEvents(reading(given), known('export', given, NAMES.EXPORT)),
+    refresh: (file, request) => refresh(session, file, request),
     follow: (given = {}) =>
       (isSelective(session, given) ? followSelected : follow)(session, known('follow', given, NAMES.FOLLOW)),
     incremental: async (start, end, given) =>

@@ -5,11 +5,11 @@ import { conclude, requireComplete, type Check, type ClientVerdict } from '../ve
 import { asLogged, countsCheck, PayloadTally, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
-import { formatLabelBundle } from './saved-label.ts';
+import { saveProof } from './save.ts';
 import { type Session } from './session.ts';
 
 export interface FindOptions extends QueryOptions {
-  /** Retains the proofs in memory for `proof`. Default: false. */
+  /** Retains the proofs in memory for `save`, and disables `byField`. Default: false. */
   readonly keepProof?: boolean | undefined;
   /**
    * Stops after this many responses, which bounds a scan for rare matches. The result is then
@@ -31,11 +31,8 @@ export interface Found extends AsyncIterable<LoggedEvent> {
   readonly count: number | undefined;
   /** Incomplete until the iteration has finished, and if a payload is withheld. */
   readonly verdict: ClientVerdict;
-  /**
-   * The complete result as a JSON document that `verifyBundle` checks offline. Requires
-   * `keepProof`. Call it after the iteration ends.
-   */
-  readonly proof: () => Promise<unknown>;
+  /** The text of a saved proof for `verifyFile`. Requires `keepProof` and a finished iteration. */
+  readonly save: () => Promise<string>;
 }
 
 export interface Proven {
@@ -49,7 +46,7 @@ interface Progress {
   proven?: Proven | undefined;
   count?: number | undefined;
   checks?: readonly Check[];
-  save?: () => Promise<unknown>;
+  save?: () => Promise<string>;
 }
 
 /** Lazy: sends no request until iteration starts. */
@@ -66,7 +63,7 @@ export function find(session: Session, labels: LabelQuery, options: FindOptions 
     get verdict() {
       return verdictOf(session, options, progress);
     },
-    proof: () =>
+    save: () =>
       progress.save?.() ??
       Promise.reject(new QedError('bad-request', 'a proof requires keepProof and a finished iteration')),
   };
@@ -102,7 +99,10 @@ async function* search(
         : { from, to, events, verified: isTrusted && isComplete && tally.counts.withheld === 0 };
     progress.count = run.count;
   }
-  for await (const page of queryPages(session, labels, options)) {
+  if (options.keepProof === true && options.byField === true)
+    throw new QedError('bad-request', 'a query by field cannot be saved');
+  const byField = options.keepProof === true ? false : options.byField;
+  for await (const page of queryPages(session, labels, { ...options, byField })) {
     if (options.keepProof === true) pages.push(page);
     const statement = page.run.check();
     // Before the events, because the caller may act on them, or leave the loop early.
@@ -128,5 +128,5 @@ async function* search(
     ];
   }
   requireComplete(session, verdictOf(session, options, progress).checks);
-  if (options.keepProof === true) progress.save = () => formatLabelBundle(session, pages);
+  if (options.keepProof === true) progress.save = () => saveProof(session, pages);
 }

@@ -67,21 +67,12 @@ export {
   type ReadOptions,
   type SnapshotFound,
 } from './proof-requests.ts';
-export {
-  formatIncrementalBundle,
-  formatMembershipBundle,
-  formatSnapshotBundle,
-  verifyBundle,
-  type BundleQuery,
-  type VerifiedBundle,
-} from './saved-proof.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';
 export { falseLink, splitView, type Evidence, type FalseLink } from '../verify/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';
-export { verifyExport, type ExportFormat, type ExportOptions, type VerifiedExport } from './export.ts';
-export { type VerifiedFind } from './saved-label.ts';
+export { type ExportOptions } from './export.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 export { HistoryLostError, type HeadStore } from './verified-head.ts';
 export {
@@ -94,21 +85,13 @@ export {
 export { type ReadFrom } from './transport/node-pool.ts';
 export { type Content, type Event, type TenantOption } from './session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';
-export {
-  formatTlogProof,
-  parseTlogProof,
-  tlogProofOf,
-  verifyTlogProof,
-  type TlogProof,
-  type VerifiedTlogProof,
-} from './tlog-proof.ts';
 export { type Check, type Checked, type CheckName, type ClientVerdict } from '../verify/checks.ts';
-export { type QuorumProof } from './quorum-proof.ts';
-export { verifyFile, type CheckedFile, type FileRequest, type ProofFile } from './verify-file.ts';
+export { verifyFile, type FileRequest } from './verify-file.ts';
+export { type CheckedFile, type FileContent } from '../verify/saved/file.ts';
+export { type ProofFile } from '../verify/saved/format.ts';
 export { type LoggedEvent } from '../verify/logged-event.ts';
 export { type DateRange } from '../verify/queries/date-labels.ts';
 export { type LabelQuery } from '../verify/queries/label-run.ts';
-export { type VerifiedSavedReceipt } from './saved-receipt.ts';
 export {
   chainRequest,
   verifyChain,

@@ -1,13 +1,6 @@
 // Lists or follows the log in order. Each page is proven as a contiguous range, so no event can be
 // omitted.
-import {
-  LIST_ENTRIES_MAX,
-  parseList,
-  type SignedList,
-  accountList,
-  type ListDetail,
-} from '../protocol/proofs/list-proof.ts';
-import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
+import { LIST_ENTRIES_MAX, type ListDetail } from '../protocol/proofs/list-proof.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { latest, type ReadOptions } from './proof-requests.ts';
@@ -21,20 +14,13 @@ import {
   type Check,
   type Checked,
 } from '../verify/checks.ts';
-import {
-  deadline,
-  get,
-  notRolledBack,
-  acceptSnapshot,
-  type Session,
-  checkPinned,
-  payloadClock,
-  type TenantOption,
-} from './session.ts';
+import { type AcceptedSnapshot, type Session, type TenantOption } from './session.ts';
 import { countPayloads, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { acceptErasures } from './erasure-snapshots.ts';
+import { queryContext, runPages, runQuery } from './run-query.ts';
+import { type SavedPart } from './save.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
-import { type ApiRequest } from './transport/request-retry.ts';
+import { type EventPage } from '../verify/queries/query.ts';
+import { listPath, pageQuery, rangeQuery, timeQuery, type Range } from '../verify/queries/range.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
@@ -76,26 +62,14 @@ export interface FollowOptions extends StreamOptions {
 
 export interface EventFound extends LoggedEvent, Checked {}
 
-interface ListPage extends SignedList {
-  readonly events: readonly VerifiedEvent[];
-}
-
-interface PageQuery {
-  readonly from: number;
-  readonly limit: number;
-  readonly detail: ListDetail;
-}
-
 export async function event(session: Session, version: number): Promise<EventFound> {
   checkVersion(version);
-  const { events, checks } = await fetchNewest(session, get(`/events/${version}`), {
-    from: version,
-    limit: 1,
-    detail: 'payloads',
-  });
+  const request = { from: version, limit: 1, detail: 'payloads' } as const;
+  const query = pageQuery(`/events/${version}`, request, queryContext(session));
+  const { result: events, pinned } = await runQuery(session, query);
   const [found] = events;
   if (!found) throw new QedError('version-unknown', `the log has no version ${version}`);
-  const results = [...checks, inclusionCheck(found.eventDigest, version), countsCheck(countPayloads(events))];
+  const results = [...pinned.checks, inclusionCheck(found.eventDigest, version), countsCheck(countPayloads(events))];
   return { ...asLogged(found, true), ...conclude(session, ['event', 'payloads'], results) };
 }
 
@@ -121,29 +95,24 @@ function createReporter(session: Session, { detail = 'payloads', onVerdict }: St
   };
 }
 
-/**
- * Yields pages that are all proven against one snapshot: the latest at the time of the call, or the
- * cosigned one that extends it, so that an export satisfies the policy.
- */
-export async function* listPages(
-  session: Session,
-  options: ListOptions,
-): AsyncGenerator<ListPage & { readonly first: number; readonly last: number }, void> {
+/** Yields pages that are all proven in the latest snapshot at the time of the call. */
+export async function* listPages(session: Session, options: ListOptions): AsyncGenerator<EventPage & SavedPart, Range> {
   const { from = 0, to, detail = 'payloads' } = options;
   checkInterval(from, to);
-  const { signedSnapshot, cosigned = signedSnapshot, checks } = await latest(session);
-  const at = signedSnapshot.snapshot.version;
-  const first = await firstVersion(session, from, signedSnapshot);
-  const last = Math.min(at, to === undefined ? at : await lastVersion(session, to, signedSnapshot));
+  const pinned = await latest(session);
+  const { snapshot } = pinned.signedSnapshot;
+  const range = {
+    from: await firstVersion(session, from, pinned),
+    to: Math.min(snapshot.version, await lastVersion(session, to ?? snapshot.version, pinned)),
+  };
   const report = createReporter(session, options);
-  if (first > last) report(checks, []);
-  for (let next = first; next <= last;) {
-    const limit = Math.min(LIST_ENTRIES_MAX, last - next + 1);
-    const page = await fetchPinned(session, { from: next, limit, detail }, cosigned);
-    report(checks, page.events);
-    yield { ...page, first, last };
-    next += page.events.length;
+  if (range.from > range.to) report(pinned.checks, []);
+  const query = rangeQuery(range, detail, { ...queryContext(session), snapshot });
+  for await (const page of runPages(session, query, { pinned })) {
+    report(pinned.checks, page.events);
+    yield { ...page, kind: 'range', request: range };
   }
+  return range;
 }
 
 /** The long-poll timeout. */
@@ -158,14 +127,14 @@ export async function* follow(session: Session, options: FollowOptions): AsyncGe
   while (!isAborted(signal)) {
     try {
       next ??= await startVersion(session, from);
-      const query: PageQuery = { from: next, limit: LIST_ENTRIES_MAX, detail };
-      const request = { ...get(`${pathOf(query)}&wait=${WAIT_S}`), waitMs: WAIT_S * 1000, signal };
-      const page = await fetchNewest(session, request, query);
-      next += page.events.length;
+      const request = { from: next, limit: LIST_ENTRIES_MAX, detail };
+      const query = pageQuery(`${listPath(request)}&wait=${WAIT_S}`, request, queryContext(session));
+      const { result, pinned } = await runQuery(session, query, { waitMs: WAIT_S * 1000, signal });
+      next += result.length;
       // The search ends too early if it saw an older state, or if the time is in the future.
       const events =
-        from instanceof Date ? page.events.filter(({ time }) => time >= from.getTime()) : page.events;
-      if (events.length > 0) report(page.checks, events);
+        from instanceof Date ? result.filter(({ time }) => time >= from.getTime()) : result;
+      if (events.length > 0) report(pinned.checks, events);
       for (const one of events) yield asLogged(one, session.trust !== undefined);
     } catch (error) {
       if (isAborted(signal)) return;
@@ -188,50 +157,12 @@ export const isAborted = (signal: AbortSignal | undefined): boolean => signal?.a
 /** Resolves the version at which `follow` starts. */
 export async function startVersion(session: Session, from: RangeBound | undefined): Promise<number> {
   try {
-    const { signedSnapshot } = await latest(session);
-    return await firstVersion(session, from ?? signedSnapshot.snapshot.version + 1, signedSnapshot);
+    const pinned = await latest(session);
+    return await firstVersion(session, from ?? pinned.signedSnapshot.snapshot.version + 1, pinned);
   } catch (error) {
     if (error instanceof QedError && error.code === 'log-empty') return 0;
     throw error;
   }
-}
-
-const pathOf = ({ from, limit, detail }: PageQuery): string =>
-  `/events?from=${from}&limit=${limit}&detail=${detail}`;
-
-function fetchNewest(
-  session: Session,
-  request: ApiRequest,
-  query: PageQuery,
-): Promise<ListPage & { readonly checks: readonly Check[] }> {
-  const until = deadline(session) + (request.waitMs ?? 0);
-  return notRolledBack(session, async (attempt, since) => {
-    const { proof, signedSnapshot } = parseList(await attempt.caller.callJson(request, until));
-    const { checks } = await acceptSnapshot(attempt, signedSnapshot, since, until);
-    return { checks, ...(await openPage(attempt, { proof, signedSnapshot }, query)) };
-  });
-}
-
-async function fetchPinned(session: Session, query: PageQuery, pinned: SignedSnapshot): Promise<ListPage> {
-  const request = get(`${pathOf(query)}&at=${pinned.snapshot.version}`);
-  const { proof, signedSnapshot } = parseList(await session.caller.callJson(request, deadline(session)));
-  await checkPinned(session, signedSnapshot, pinned);
-  return openPage(session, { proof, signedSnapshot: pinned }, query);
-}
-
-async function openPage(
-  session: Session,
-  { proof, signedSnapshot }: SignedList,
-  query: PageQuery,
-): Promise<ListPage> {
-  await acceptErasures(session, proof);
-  const { entries } = accountList(
-    proof,
-    { ...query, ...payloadClock(session) },
-    signedSnapshot.snapshot,
-    session.primitives.hash,
-  );
-  return { proof, signedSnapshot, events: entries };
 }
 
 export function timeOf(date: Date): number {
@@ -249,25 +180,17 @@ export function checkInterval(from: RangeBound, to: RangeBound | undefined): voi
 }
 
 /** The first version at or after the bound, in the pinned snapshot. */
-async function firstVersion(session: Session, bound: RangeBound, pinned: SignedSnapshot): Promise<number> {
+async function firstVersion(session: Session, bound: RangeBound, pinned: AcceptedSnapshot): Promise<number> {
   if (!(bound instanceof Date)) {
     checkVersion(bound);
     return bound;
   }
-  const time = timeOf(bound);
-  // Binary search: entry times never decrease.
-  let [from, to] = [0, pinned.snapshot.version + 1];
-  while (from < to) {
-    const middle = Math.floor((from + to) / 2);
-    const { proof } = await fetchPinned(session, { from: middle, limit: 1, detail: 'entries' }, pinned);
-    if ((proof.entries[0]?.time ?? Infinity) < time) from = middle + 1;
-    else to = middle;
-  }
-  return from;
+  const context = { ...queryContext(session), snapshot: pinned.signedSnapshot.snapshot };
+  return (await runQuery(session, timeQuery(timeOf(bound), context), { pinned })).result;
 }
 
 /** The last version at or before the bound, or -1 if there is none. */
-async function lastVersion(session: Session, bound: RangeBound, pinned: SignedSnapshot): Promise<number> {
+async function lastVersion(session: Session, bound: RangeBound, pinned: AcceptedSnapshot): Promise<number> {
   if (!(bound instanceof Date)) return firstVersion(session, bound, pinned);
   return (await firstVersion(session, new Date(bound.getTime() + 1), pinned)) - 1;
 }

@@ -36,11 +36,10 @@ export const FIND: OptionNames<FindOptions> = {
 const STREAM = {
   tenant: true,
   label: true,
-  byField: SWITCH,
   onVerdict: true,
   from: true,
 } as const;
-export const LIST: OptionNames<ListOptions> = { ...READ, ...STREAM, to: true, detail: LIST_DETAILS };
+export const LIST: OptionNames<ListOptions> = { ...READ, ...STREAM, to: true, byField: SWITCH, detail: LIST_DETAILS };
 export const EXPORT: OptionNames<ExportOptions> = {
   ...READ,
   ...STREAM,
@@ -50,7 +49,7 @@ export const EXPORT: OptionNames<ExportOptions> = {
 };
 export const FOLLOW: OptionNames<FollowOptions> = {
   ...STREAM,
-  detail: LIST_DETAILS,
+  byField: SWITCH, detail: LIST_DETAILS,
   signal: true,
   onError: true,
 };

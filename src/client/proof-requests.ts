@@ -2,15 +2,13 @@
 // before it is returned.
 import {
   parseIncremental,
-  parseMembership,
+  formatSignedSnapshot,
   parseSignedSnapshot,
   type IncrementalProof,
-  type SignedMembership,
   type SignedSnapshot,
 } from '../protocol/proofs/proof.ts';
-import { checkList, parseList } from '../protocol/proofs/list-proof.ts';
-import { checkMembership, verifyIncremental } from '../protocol/proofs/verify.ts';
-import { decodeUtf8, encodeHex, equalBytes } from '../crypto/encoding.ts';
+import { verifyIncremental } from '../protocol/proofs/verify.ts';
+import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
@@ -24,14 +22,17 @@ import {
   type Checked,
   passed,
 } from '../verify/checks.ts';
-import { fetchQuorumProof, type WithQuorum } from './quorum-proof.ts';
+import { membershipQuery, membershipsQuery, type ProvenMembership, type ProvenMemberships } from '../verify/queries/membership.ts';
+import { batchQuery } from '../verify/queries/range.ts';
+import { tlogProofOf } from '../verify/saved/tlog-proof.ts';
+import { queryContext, runQuery } from './run-query.ts';
+import { anchorTlogProof, saveProof, treeOf, type Savable } from './save.ts';
 import {
   fetchIncremental,
   bytesOf,
   deadline,
   get,
   notRolledBack,
-  postJson,
   acceptSnapshot,
   type Content,
   type Event,
@@ -42,10 +43,6 @@ import {
 import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
 import {
   checkEventsQuery,
-  checkMemberships,
-  parseMemberships,
-  type FoundEvent,
-  type SignedMemberships,
 } from '../protocol/proofs/multiproof.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
@@ -68,13 +65,9 @@ export type MembershipQuery =
       readonly version?: number | undefined;
     });
 
-export interface Membership extends SignedMembership, Checked, WithQuorum {
-  readonly eventDigest: Uint8Array;
-  /** True if the log contained the event at `queryVersion`. */
-  readonly exists: boolean;
-  /** The event's first version, even if it is after the requested one. */
-  readonly version: number | null;
-  readonly queryVersion: number;
+export interface Membership extends ProvenMembership, Checked, Savable {
+  /** The proof in the C2SP tlog-proof format. Throws for an absence. */
+  readonly saveTlogProof: () => Promise<string>;
 }
 
 export interface ReadOptions {
@@ -88,7 +81,7 @@ export interface ReadOptions {
  * Only batch boundaries are signed, so with trust both versions are rounded up to the end of their
  * batch.
  */
-export interface Incremental extends Checked, WithQuorum {
+export interface Incremental extends Checked, Savable {
   readonly start: number;
   readonly end: number;
   readonly proof: IncrementalProof;
@@ -96,7 +89,7 @@ export interface Incremental extends Checked, WithQuorum {
   readonly signedSnapshots: { readonly start: SignedSnapshot; readonly end: SignedSnapshot } | undefined;
 }
 
-export interface SnapshotFound extends SignedSnapshot, Checked, WithQuorum {}
+export interface SnapshotFound extends SignedSnapshot, Checked, Savable {}
 
 export interface CheckpointFound extends Checked {
   readonly checkpoint: string;
@@ -121,29 +114,17 @@ export async function fetchMembership(
   version: number | undefined,
   tenant: Tenant | undefined,
 ): Promise<Membership> {
-  if (version !== undefined) checkVersion(version);
-  const until = deadline(session);
-  const query = { eventDigest: encodeHex(eventDigest), ...(version === undefined ? {} : { version }) };
-  return notRolledBack(session, async (target, since) => {
-    const json = await target.caller.callJson(postJson('/proofs/membership', query), until);
-    const { proof, signedSnapshot } = parseMembership(json);
-    const accepted = await acceptSnapshot(target, signedSnapshot, since, until);
-    if (session.head) checkMembership(proof, eventDigest, signedSnapshot.snapshot, session.primitives.hash);
-    const versionLast = signedSnapshot.snapshot.version;
-    const queryVersion = version ?? versionLast;
-    if (queryVersion > versionLast) {
-      throw new QedError(
-        'query-mismatch',
-        `the proof ends at version ${versionLast}, before ${queryVersion}`,
-      );
-    }
-    const first = proof.version;
-    const exists = first !== null && first <= queryVersion;
-    const result = { proof, signedSnapshot, eventDigest, exists, version: first, queryVersion };
-    const quorum = await fetchQuorumProof(target, accepted, until);
-    const results = [...accepted.checks, membershipCheck(result), ...unprovenTenant(exists, tenant)];
-    return { ...result, quorum, ...conclude(session, ['event'], results) };
-  });
+  const query = membershipQuery(eventDigest, version, session.trust ? session.primitives.hash : 'unverified');
+  const { result, pinned, inputs } = await runQuery(session, query);
+  const { signedSnapshot, cosigned = signedSnapshot } = pinned;
+  const request = { eventDigest: encodeHex(eventDigest), version: result.queryVersion };
+  const checks = [...pinned.checks, membershipCheck(result), ...unprovenTenant(result.exists, tenant)];
+  return {
+    ...result,
+    ...conclude(session, ['event'], checks),
+    save: () => saveProof(session, [{ kind: 'membership', request, pinned, inputs }]),
+    saveTlogProof: async () => anchorTlogProof(session, tlogProofOf(result), treeOf(signedSnapshot), cosigned),
+  };
 }
 
 export async function incremental(session: Session, start: number, end: number): Promise<Incremental> {
@@ -153,14 +134,15 @@ export async function incremental(session: Session, start: number, end: number):
   const until = deadline(session);
   if (session.head === undefined) {
     const proof = parseIncremental(await fetchIncremental(session, start, end, until));
-    return { start, end, proof, signedSnapshots: undefined, ...conclude(session, ['consistency'], []) };
+    const save = () => Promise.reject(new QedError('vkey-unknown', 'cannot save an incremental proof without a vkey'));
+    return { start, end, proof, save, signedSnapshots: undefined, ...conclude(session, ['consistency'], []) };
   }
-  const { signedSnapshot: first } = await fetchSnapshot(session, start, until);
+  const further = await fetchSnapshot(session, start, until);
   const accepted = await fetchSnapshot(session, end, until);
-  const last = accepted.signedSnapshot;
+  const [first, last] = [further.signedSnapshot, accepted.signedSnapshot];
   const batches = [
-    ...(await checkBatch(session, start, first, until)),
-    ...(await checkBatch(session, end, last, until)),
+    ...(await checkBatch(session, start, further)),
+    ...(await checkBatch(session, end, accepted)),
   ];
   const versions = { start: first.snapshot.version, end: last.snapshot.version };
   const json = await fetchIncremental(session, versions.start, versions.end, until);
@@ -172,12 +154,13 @@ export async function incremental(session: Session, start: number, end: number):
     consistencyCheck(versions.start, versions.end),
     ...batches,
   ];
-  const quorum = await fetchQuorumProof(session, accepted, until);
+  const request = { start: versions.start };
+  const inputs = [{ response: formatSignedSnapshot(first) }, { further }];
   return {
     ...versions,
     proof: parseIncremental(json),
     signedSnapshots,
-    quorum,
+    save: () => saveProof(session, [{ kind: 'incremental', request, pinned: accepted, inputs }]),
     ...conclude(session, ['consistency'], checks),
   };
 }
@@ -188,34 +171,23 @@ export async function snapshot(session: Session, version?: number): Promise<Snap
   const accepted = await fetchSnapshot(session, version, until);
   const freshness = version === undefined ? [] : await checkFreshness(session, until);
   const { signedSnapshot, checks } = accepted;
-  const batch = version === undefined ? [] : await checkBatch(session, version, signedSnapshot, until);
-  const quorum = await fetchQuorumProof(session, accepted, until);
-  return { ...signedSnapshot, quorum, ...conclude(session, [], [...checks, ...freshness, ...batch]) };
+  const batch = version === undefined ? [] : await checkBatch(session, version, accepted);
+  const save = () => saveProof(session, [{ kind: 'snapshot', request: {}, pinned: accepted, inputs: [] }]);
+  return { ...signedSnapshot, save, ...conclude(session, [], [...checks, ...freshness, ...batch]) };
 }
 
-/**
- * Any later snapshot covers a version too, but only that of its batch has the same index digest.
- * If the entry is denied, the check is incomplete, because a proxy can forge the denial.
- */
-async function checkBatch(
-  session: Session,
-  version: number,
-  { snapshot: last }: SignedSnapshot,
-  until: number,
-): Promise<readonly Check[]> {
+/** If the entry is denied, the check is incomplete, because a proxy can forge the denial. */
+async function checkBatch(session: Session, version: number, pinned: AcceptedSnapshot): Promise<Check[]> {
+  const last = pinned.signedSnapshot.snapshot;
   if (session.head === undefined || version === last.version) return [];
-  const request = get(`/events?from=${version}&limit=1&detail=entries&at=${last.version}`);
   try {
-    const { proof } = parseList(await session.caller.callJson(request, until));
-    const query = { from: version, limit: 1, detail: 'entries' } as const;
-    const [entry] = checkList(proof, query, last, session.primitives.hash);
-    if (entry && equalBytes(entry.indexDigest, last.indexDigest)) return [];
+    await runQuery(session, batchQuery(version, { ...queryContext(session), snapshot: last }), { pinned });
+    return [];
   } catch (error) {
     if (!(error instanceof QedError) || error.code !== 'forbidden') throw error;
     const message = `no permission to read the entry that links version ${version} to this batch; use an unbound read key, or request version ${last.version}`;
     return [{ name: 'batch', status: 'incomplete', code: error.code, message }];
   }
-  throw new QedError('query-mismatch', `the snapshot is from a later batch than version ${version}`);
 }
 
 /** For a request about the past, a maximum age means that a recent state must extend the result. */
@@ -275,10 +247,7 @@ export async function health(session: Session): Promise<Health> {
 
 export type EventsQuery = readonly Content[] | { readonly eventDigests: readonly Uint8Array[] };
 
-export interface Memberships extends SignedMemberships, Checked {
-  /** The first entry of each event, or null if absent, in request order. */
-  readonly events: readonly (FoundEvent | null)[];
-}
+export interface Memberships extends ProvenMemberships, Checked {}
 
 /** Proves membership of up to 1,000 events or digests in one request. */
 export async function fetchMemberships(
@@ -296,20 +265,10 @@ export async function fetchMemberships(
   const copies = digests.map((digest) => new Uint8Array(digest));
   const tenant = await session.resolveTenant(options.tenant);
   const eventDigests = copies.map((digest) => blind(hash, digest, tenant));
-  const until = deadline(session);
-  const query = postJson('/proofs/membership/bulk', { eventDigests: eventDigests.map(encodeHex) });
-  return notRolledBack(session, async (fresh, since) => {
-    const { proof, signedSnapshot } = parseMemberships(await fresh.caller.callJson(query, until));
-    const verified = session.head !== undefined;
-    const { checks } = await acceptSnapshot(fresh, signedSnapshot, since, until);
-    if (verified) checkMemberships(proof, eventDigests, signedSnapshot.snapshot, hash);
-    const found = new Map(proof.events.map((event) => [encodeHex(event.eventDigest), event]));
-    const events = eventDigests.map((digest) => found.get(encodeHex(digest)) ?? null);
-    const check = passed(
-      'event',
-      `${events.filter(Boolean).length} of ${events.length} events are in the log`,
-    );
-    const results = [...checks, check, ...unprovenTenant(events.some(Boolean), tenant)];
-    return { proof, signedSnapshot, events, ...conclude(session, ['event'], results) };
-  });
+  const query = membershipsQuery(eventDigests, session.trust ? hash : 'unverified');
+  const { result, pinned } = await runQuery(session, query);
+  const found = result.events.filter(Boolean).length;
+  const check = passed('event', `${found} of ${digests.length} events are in the log`);
+  const checks = [...pinned.checks, check, ...unprovenTenant(found > 0, tenant)];
+  return { ...result, ...conclude(session, ['event'], checks) };
 }

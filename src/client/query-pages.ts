@@ -1,32 +1,15 @@
-// Fetches and verifies the pages that query.ts requests, all in one pinned snapshot.
+// Resolves the options and the tenant of a label query, and runs it.
 import { QedError } from '../base/errors.ts';
-import { parseChain, type SignedChain } from '../protocol/proofs/chain-proof.ts';
 import { type Interval } from '../protocol/proofs/chain-query.ts';
-import { accountChain, chainRequest, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
-import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { passed } from '../verify/checks.ts';
-import { acceptErasures } from './erasure-snapshots.ts';
 import { fieldNames } from '../verify/queries/field-query.ts';
+import { clausesOf, dateRulesOf, hasTenant, QueryRun, type LabelQuery, type LabelRequest } from '../verify/queries/label-run.ts';
+import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
 import { checkInterval, timeOf, type RangeBound } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
-import {
-  clausesOf,
-  dateRulesOf,
-  hasTenant,
-  QueryRun,
-  type LabelQuery,
-  type Query,
-} from '../verify/queries/label-run.ts';
-import {
-  acceptSnapshot,
-  checkPinned,
-  deadline,
-  notRolledBack,
-  payloadClock,
-  postJson,
-  type AcceptedSnapshot,
-  type Session,
-} from './session.ts';
+import { queryContext, runPages } from './run-query.ts';
+import { type SavedPart } from './save.ts';
+import { type AcceptedSnapshot, type Session } from './session.ts';
 
 export interface QueryOptions extends TenantReadOptions {
   /** Inclusive lower bound: a version or time. Default: the start of the log. */
@@ -43,14 +26,7 @@ export interface QueryOptions extends TenantReadOptions {
   readonly byField?: boolean | undefined;
 }
 
-export interface QueryPage {
-  /** The next matches. Can be empty. */
-  readonly events: readonly VerifiedEvent[];
-  readonly pinned: AcceptedSnapshot;
-  readonly run: Pick<QueryRun, 'next' | 'count' | 'span' | 'check'>;
-  /** What a file needs. Throws if the log has no tenants, because no chain was read. */
-  readonly source: () => { readonly query: Query; readonly signed: SignedChain };
-}
+export type QueryPage = LabelPage & SavedPart;
 
 /** The chain of the tenant secret is proven empty in `pinned`, so no named tenant has events. */
 export class NoTenantsError extends QedError {
@@ -76,33 +52,17 @@ export async function* queryPages(
   const unresolved = queryOf(session, labels, options);
   try {
     const tenant = hasTenant(unresolved.clauses) ? await session.resolveTenant(options.tenant) : undefined;
-    yield* runQuery(session, { ...unresolved, tenant });
+    const query = { ...unresolved, tenant };
+    const request = formatLabelRequest(query);
+    for await (const page of runPages(session, labelQuery(query, queryContext(session))))
+      yield { ...page, kind: 'label', request };
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
     yield emptyPage(session, unresolved, error);
   }
 }
 
-async function* runQuery(session: Session, query: Query): AsyncGenerator<QueryPage, void> {
-  const run = new QueryRun(query, session.primitives.hash);
-  let pinned: AcceptedSnapshot | undefined;
-  for (let next = run.next; next; next = run.next) {
-    const { proof, accepted } = await fetchPage(session, next, pinned);
-    pinned = accepted;
-    await acceptErasures(session, proof);
-    const signed = { proof, signedSnapshot: pinned.signedSnapshot };
-    const verified = { snapshot: signed.signedSnapshot.snapshot, cosignatures: [], quorumTime: null };
-    const page = accountChain(
-      signed,
-      { ...next, ...payloadClock(session) },
-      verified,
-      session.primitives.hash,
-    );
-    yield { events: run.accept(page), pinned, run, source: () => ({ query, signed }) };
-  }
-}
-
-function emptyPage(session: Session, query: Query, error: NoTenantsError): QueryPage {
+function emptyPage(session: Session, query: LabelRequest, error: NoTenantsError): QueryPage {
   const { pinned } = error;
   const { version } = pinned.signedSnapshot.snapshot;
   const { from, to } = new QueryRun(query, session.primitives.hash).span();
@@ -115,13 +75,16 @@ function emptyPage(session: Session, query: Query, error: NoTenantsError): Query
       span: () => ({ from, to: Math.min(to, version) }),
       check: () => passed('label', `no named tenant has events up to version ${version}`),
     },
-    source() {
+    kind: 'label',
+    inputs: [],
+    // No chain was read, so there is no proof to save.
+    get request(): never {
       throw error;
     },
   };
 }
 
-function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): Query {
+function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
   const { since, until, order = 'desc', limit = Infinity, byField = !session.isLabelBound } = options;
   const clauses = clausesOf(labels);
   checkInterval(since ?? 0, until);
@@ -139,18 +102,4 @@ function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): Q
     dateRules: dateRulesOf(labels),
     payloads: wantsPayloads(options),
   };
-}
-
-async function fetchPage(session: Session, query: ChainQuery, pinned: AcceptedSnapshot | undefined) {
-  const until = deadline(session);
-  const request = postJson('/proofs/label', chainRequest(query));
-  if (pinned) {
-    const { proof, signedSnapshot } = parseChain(await session.caller.callJson(request, until));
-    await checkPinned(session, signedSnapshot, pinned.signedSnapshot);
-    return { proof, accepted: pinned };
-  }
-  return notRolledBack(session, async (attempt, since) => {
-    const { proof, signedSnapshot } = parseChain(await attempt.caller.callJson(request, until));
-    return { proof, accepted: await acceptSnapshot(attempt, signedSnapshot, since, until) };
-  });
 }

@@ -25,7 +25,7 @@ export function isSelective(session: Session, { tenant = session.tenant, label }
   return tenant !== undefined || label !== undefined;
 }
 
-export function selectedPages(
+function selectedPages(
   session: Session,
   {
     label = [],
@@ -48,7 +48,7 @@ export function selectedPages(
 }
 
 /** Returns a function that reports the verdict on all the pages passed to it. */
-export function createPageReporter(session: Session, { detail = 'payloads', onVerdict }: ListOptions) {
+function createPageReporter(session: Session, { detail = 'payloads', onVerdict }: ListOptions) {
   let counts = countPayloads();
   return ({ events, pinned, run }: QueryPage): void => {
     if (events.length === 0 && run.next) return;
@@ -63,15 +63,17 @@ export function createPageReporter(session: Session, { detail = 'payloads', onVe
   };
 }
 
-export async function* listSelected(
-  session: Session,
-  options: ListOptions,
-): AsyncGenerator<LoggedEvent, void> {
+export async function* reportedPages(session: Session, options: ListOptions): AsyncGenerator<QueryPage, void> {
   const report = createPageReporter(session, options);
   for await (const page of selectedPages(session, options)) {
     report(page);
-    for (const one of page.events) yield asLogged(one, session.trust !== undefined);
+    yield page;
   }
+}
+
+export async function* listSelected(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
+  for await (const { events } of reportedPages(session, options))
+    for (const one of events) yield asLogged(one, session.trust !== undefined);
 }
 
 export async function* followSelected(

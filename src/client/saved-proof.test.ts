@@ -12,7 +12,7 @@ import {
   verifyBundle,
   declaredVkey,
 } from './saved-proof.ts';
-import { formatTlogProof, parseTlogProof, tlogProofOf, verifyTlogProof } from './tlog-proof.ts';
+import { formatTlogProof, parseTlogProof, tlogProofOf, verifyTlogProof } from '../verify/saved/tlog-proof.ts';
 
 const log = logTransport();
 for (let i = 0; i < 9; i++) log.log(`event ${i}`);

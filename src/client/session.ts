@@ -16,7 +16,6 @@ import { toJsonValue } from './json-value.ts';
 import { rolledBack, type HeadSource, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { PUBLISHED_MAX, type Quorum, type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../protocol/tenant.ts';
-import { type PayloadClock } from '../protocol/proofs/payloads.ts';
 
 export interface Session {
   readonly caller: Caller;
@@ -224,10 +223,6 @@ export async function checkPinned(
     'query-mismatch',
     `the page is not from the pinned snapshot of version ${pinned.snapshot.version}`,
   );
-}
-
-export function payloadClock({ now, payloadsAsOf }: Session): PayloadClock {
-  return { now: now(), asOf: payloadsAsOf?.getTime() };
 }
 
 /**

@@ -1,7 +1,7 @@
 // Resolves tenant keys. A wrong key proves any chain empty, so a key comes only from the caller or
 // from the tenant secret, proven to be alone in its chain.
 import { QedError } from '../base/errors.ts';
-import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
+import { tenantSecretOf } from '../verify/queries/label.ts';
 import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
 import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { isIssued, parseBoundCredential, tokenClaims } from './bound-credential.ts';
@@ -90,11 +90,7 @@ async function fetchSecret(session: Session, isLinearizable = false): Promise<Ui
   for await (const { events, run, pinned } of queryPages(session, 'qed:tenant-secret', { limit: 1 })) {
     if (run.count === 0 && isLinearizable) throw new NoTenantsError(pinned);
     if (run.count === 0) break;
-    const payload = events[0]?.payload;
-    if (!payload) throw new QedError('payload-withheld', 'the log withheld the tenant secret');
-    const value = tenantSecretEvent.decode(payload);
-    if (value && run.count === 1) return value.secret;
-    throw new QedError('log-invalid', 'the tenant secret is malformed or was logged more than once');
+    return tenantSecretOf({ events, run });
   }
   // A lagging node may not have a secret that this client's first append has just created.
   return fetchSecret(linearizableSession(session), true);

@@ -1,92 +1,68 @@
-// Verifies a saved proof or an export against the caller's request. The file cannot remove a check:
-// if its kind does not cover a part of the request, the verdict is incomplete.
-import { PORTABLE, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
+// Streams a file through the verifier of src/verify/saved.
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
-import { openBundle, type BundleQuery } from './saved-proof.ts';
-import {
-  conclude,
-  needsQuorum,
-  QUORUM_CHECK,
-  requireComplete,
-  signatureCheck,
-  type Checked,
-} from '../verify/checks.ts';
-import { openExport } from './export.ts';
-import { verifyTlogProof } from './tlog-proof.ts';
-import { fileChecks, REQUEST_OPTIONS, requestedChecks, type FileContent } from './file-checks.ts';
-import { alreadyBlinded, expectedDigest } from './saved-fields.ts';
+import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { notExtended, PORTABLE } from '../protocol/proofs/verify.ts';
+import { requireComplete } from '../verify/checks.ts';
+import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.ts';
+import { splitLines, startsProof, type ProofFile } from '../verify/saved/format.ts';
+import { type Expected } from '../verify/saved/kind.ts';
+import { toTrustRoot, type TrustInput } from '../verify/trust.ts';
+import { latest } from './proof-requests.ts';
+import { anchorLine, anchorTlogProof } from './save.ts';
+import { linearizableSession, tenantName, type Session } from './session.ts';
 
-export type ProofFile =
-  | { readonly kind: 'export'; readonly parts: AsyncIterable<string> | Iterable<string> }
-  | { readonly kind: 'tlog-proof'; readonly text: string }
-  | { readonly kind: 'proof'; readonly json: unknown };
-
-export interface FileRequest extends BundleQuery {
+export interface FileRequest extends Expected {
+  /** Unix time in milliseconds. Default: the system clock. */
+  readonly now?: number | undefined;
   /** Returns a partly verified result instead of throwing. Default: false. */
   readonly allowIncomplete?: boolean | undefined;
 }
-export { type FileContent };
 
-export interface CheckedFile extends Checked {
-  readonly content: FileContent;
+const OPTIONS: OptionNames<FileRequest> = {
+  eventDigest: true,
+  version: true,
+  label: true,
+  tenant: true,
+  payloadsAsOf: true,
+  now: true,
+  allowIncomplete: SWITCH,
+};
+
+function readRequest(request: FileRequest) {
+  const { now = Date.now(), ...expected } = rejectUnknownOptions('cannot verify the file', request, OPTIONS);
+  // Throws for a value of another type.
+  tenantName(expected.tenant);
+  return { expected, now };
 }
 
-/** Throws if a check fails or, without `allowIncomplete`, cannot be completed. */
-export async function verifyFile(
-  file: ProofFile,
-  given: FileRequest,
-  trust: Trust,
-  primitives = PORTABLE,
-): Promise<CheckedFile> {
-  const names = { ...REQUEST_OPTIONS, allowIncomplete: SWITCH };
-  const { allowIncomplete, ...request } = rejectUnknownOptions('cannot verify the file', given, names);
-  const content = await openFile(file, request, trust, primitives);
-  const checks = [
-    signatureCheck(trust.log, sizeOf(content)),
-    ...(needsQuorum(trust.policy) ? [QUORUM_CHECK] : []),
-    ...fileChecks(content, request),
-  ];
-  const checked = conclude({ trust }, requestedChecks(request), checks, caveatsOf(content, request));
-  requireComplete({ trust, allowIncomplete }, checked.verdict.checks);
-  return { content, ...checked };
+/**
+ * Verifies a saved proof, an export, a tlog-proof or evidence offline. Throws if a check fails or,
+ * without `allowIncomplete`, cannot be completed.
+ */
+export async function verifyFile(file: ProofFile, request: FileRequest, trust: TrustInput, primitives = PORTABLE): Promise<CheckedFile> {
+  const context = { ...readRequest(request), trust: toTrustRoot(trust), primitives };
+  const reader = openFile(context);
+  for await (const line of splitLines(file)) reader.push(line);
+  const checked = concludeFile(reader.end(), context);
+  requireComplete({ ...context, allowIncomplete: request.allowIncomplete }, checked.verdict.checks);
+  return checked;
 }
 
-async function openFile(
-  file: ProofFile,
-  subject: BundleQuery,
-  trust: Trust,
-  primitives: Primitives,
-): Promise<FileContent> {
-  if (file.kind === 'proof') return openBundle(file.json, subject, trust, primitives);
-  if (file.kind === 'export')
-    return { kind: 'export', ...(await openExport(file.parts, trust, primitives, subject)) };
-  const eventDigest = expectedDigest(primitives.hash, subject);
-  if (!eventDigest)
-    throw new QedError('bad-request', 'cannot verify a tlog-proof without its event', {
-      hint: 'Specify the event, as text or as a file.',
-    });
-  try {
-    return { kind: 'tlog-proof', eventDigest, ...verifyTlogProof(file.text, eventDigest, trust, primitives) };
-  } catch (error) {
-    if (subject.tenant === undefined) throw error;
-    // Fails in the same way, unless the given digest was already blinded.
-    verifyTlogProof(file.text, subject.eventDigest!, trust, primitives);
-    throw alreadyBlinded();
+/** Yields the file, linked to a current checkpoint. Throws if the log does not extend it. */
+export async function* refresh(session: Session, file: ProofFile, request: FileRequest = {}): AsyncGenerator<string, void> {
+  const { trust, primitives } = session;
+  if (!trust) throw new QedError('vkey-unknown', 'cannot refresh a proof without a trusted key');
+  const reader = openFile({ ...readRequest(request), trust, primitives });
+  let isCopied: boolean | undefined;
+  for await (const line of splitLines(file)) {
+    reader.push(line);
+    isCopied ??= startsProof(line);
+    if (isCopied) yield line;
   }
-}
-
-function sizeOf(content: FileContent): number {
-  if (content.kind === 'tlog-proof') return content.size;
-  return (content.kind === 'incremental' ? content.end : content).snapshot.version + 1;
-}
-
-function caveatsOf(content: FileContent, { eventDigest, label }: FileRequest): readonly string[] {
-  const { kind } = content;
-  const isQuery = kind === 'label' || (kind === 'export' && (content.selection?.query.length ?? 0) > 0);
-  const caveats: string[] = [];
-  if ((kind === 'membership' || kind === 'receipt') && !eventDigest)
-    caveats.push('that this is your event (none was specified)');
-  if (isQuery && label === undefined) caveats.push('that this is your label (none was specified)');
-  return caveats;
+  const { content, history } = reader.end();
+  if (!history) throw new QedError('bad-request', 'evidence cannot be refreshed');
+  const { largest } = history;
+  const { signedSnapshot, cosigned = signedSnapshot } = await latest(linearizableSession(session));
+  if (cosigned.snapshot.version + 1 < largest.size) throw notExtended(largest.size - 1, cosigned.snapshot.version);
+  yield content.kind === 'tlog-proof' ? anchorTlogProof(session, content, largest, cosigned) : anchorLine(session, largest, cosigned);
 }

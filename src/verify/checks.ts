@@ -1,6 +1,5 @@
 // The checks that clients perform, and their descriptions. Responses and saved files are reported
 // in the same words, whether by the SDK, a command or the console.
-import { type CheckedEvidence } from './evidence/verify.ts';
 import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type Policy } from '../crypto/policy.ts';
@@ -166,19 +165,6 @@ export function rangeCheck(interval: Interval): Check {
 
 export function consistencyCheck(start: number, end: number): Check {
   return passed('consistency', `the log at version ${end} extends the log at version ${start}`);
-}
-
-/** A policy does not apply to evidence: the log's own signatures prove the misbehaviour. */
-export function evidenceVerdict(log: Verifier, { conclusive, statement }: CheckedEvidence): ClientVerdict {
-  const message = conclusive ? statement : 'the signed data alone does not prove the claim';
-  return conclude(
-    { trust: {} },
-    ['evidence'],
-    [
-      passed('signature', `trusted key ${formatVkey(log)}`),
-      { name: 'evidence', status: conclusive ? 'verified' : 'incomplete', message },
-    ],
-  ).verdict;
 }
 
 export function describeInterval({ from, to }: Interval): string {

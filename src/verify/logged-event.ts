@@ -5,7 +5,6 @@ import {
   countPayloads,
   labelsOf,
   payloadsCheck,
-  type PayloadClock,
   type PayloadCounts,
   type PayloadStatus,
   type ProvenErasure,
@@ -83,15 +82,4 @@ export class PayloadTally {
 export function countsCheck(counts: PayloadCounts): Check {
   const check = payloadsCheck(counts);
   return { ...check, message: check.message.replace(/^payloads: /, ''), payloads: { ...counts } };
-}
-
-export interface ClockOptions {
-  /** Unix time in milliseconds. Default: the system clock. */
-  readonly now?: number | undefined;
-  /** Requires the payloads that had not expired at this past date. */
-  readonly payloadsAsOf?: Date | undefined;
-}
-
-export function clockOf({ now = Date.now(), payloadsAsOf }: ClockOptions): PayloadClock {
-  return { now, asOf: payloadsAsOf?.getTime() };
 }

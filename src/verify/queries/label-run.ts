@@ -1,5 +1,5 @@
-// Evaluates an AND of ORs over chains in one snapshot. It does no I/O, so live queries and saved
-// proofs share it: send `next`, pass the verified page to `accept`, and repeat.
+// Evaluates an AND of ORs over chains in one snapshot. Send `next`, pass the verified page to
+// `accept`, and repeat.
 //
 // The first page proves all heads. The clause with the fewest events is then read in full, its
 // chains are merged, and the proven headers decide the other clauses.
@@ -39,7 +39,7 @@ export const isRulesUnchecked = ({ message }: Check): boolean => message.endsWit
 export type LabelQuery = string | readonly Clause[];
 export type Clause = readonly string[] | DateRange;
 
-export interface Query {
+export interface LabelRequest {
   readonly clauses: Clauses;
   readonly tenant: Tenant | undefined;
   readonly interval: Interval;
@@ -114,7 +114,7 @@ interface ChainReader {
 const needsPage = ({ buffered, next }: ChainReader): boolean => buffered.length === 0 && next !== undefined;
 
 export class QueryRun {
-  readonly #query: Query;
+  readonly #query: LabelRequest;
   /** The bounds of a single chain prove the count. Other queries need a scan. */
   #isSingle: boolean;
   readonly #hasAlternatives: boolean;
@@ -129,7 +129,7 @@ export class QueryRun {
   #from: number;
   #to: number;
 
-  constructor(query: Query, hash: Hash) {
+  constructor(query: LabelRequest, hash: Hash) {
     const { clauses, tenant, interval, order, limit, payloads } = query;
     if (limit !== Infinity && !isSize(limit))
       throw new QedError('bad-request', `the limit ${String(limit)} is not a non-negative integer`);

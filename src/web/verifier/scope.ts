@@ -1,5 +1,5 @@
 // States which events a verified query file covers, and which it does not.
-import { type VerifiedFind } from '../../client/saved-label.ts';
+import { type VerifiedFind } from '../../verify/queries/label.ts';
 import { describeQuery } from '../../verify/queries/label-run.ts';
 import { type FileContent, type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../crypto/encoding.ts';

@@ -8,7 +8,7 @@ import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { splitView } from '../../verify/evidence/evidence.ts';
 import { parseMembership } from '../../protocol/proofs/proof.ts';
 import { formatMembershipBundle } from '../../client/saved-proof.ts';
-import { formatTlogProof, tlogProofOf } from '../../client/tlog-proof.ts';
+import { formatTlogProof, tlogProofOf } from '../../verify/saved/tlog-proof.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import {
   SNIFF_CHARS,

@@ -6,7 +6,7 @@ import { declaredVkey } from '../../client/saved-proof.ts';
 import { evidenceVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { PROOF_FORMAT } from '../../client/saved-fields.ts';
-import { TLOG_PROOF_MARK } from '../../client/tlog-proof.ts';
+import { TLOG_PROOF_MARK } from '../../verify/saved/tlog-proof.ts';
 import { verifyFile, type FileContent, type FileRequest, type ProofFile } from '../../client/verify-file.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';

@@ -26,7 +26,7 @@ import {
   formatSnapshotBundle,
   verifyBundle,
 } from '../../../src/client/saved-proof.ts';
-import { formatTlogProof, tlogProofOf, verifyTlogProof } from '../../../src/client/tlog-proof.ts';
+import { formatTlogProof, tlogProofOf, verifyTlogProof } from '../../../src/verify/saved/tlog-proof.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
 import { claimFalseBatch } from '../../adversarial/forgeries/false-batch-claim.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';

@@ -1,0 +1,83 @@
+// Writes saved proofs, and fetches the consistency proofs that connect their snapshots.
+import { encodeHex } from '../crypto/encoding.ts';
+import { formatVkey } from '../crypto/vkey.ts';
+import { formatSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
+import { incrementalHashes } from '../protocol/proofs/verify.ts';
+import { extendInclusion } from '../trees/history/derive.ts';
+import { formatLine, PROOF_FORMAT } from '../verify/saved/format.ts';
+import { checkLinked } from '../verify/saved/history.ts';
+import { type SavedKind } from '../verify/saved/replay.ts';
+import { formatTlogProof, type TlogProof } from '../verify/saved/tlog-proof.ts';
+import { type TreeHead } from '../verify/trust.ts';
+import { type Recorded } from './run-query.ts';
+import { deadline, fetchIncremental, type AcceptedSnapshot, type Session } from './session.ts';
+
+export interface Savable {
+  /** The text of a saved proof, which `verifyFile` checks offline. */
+  readonly save: () => Promise<string>;
+}
+
+/** The header is taken from the first part. */
+export interface SavedPart extends Recorded {
+  readonly kind: SavedKind;
+  readonly request: object;
+}
+
+/** Yields the lines of a saved proof, or none if there are no parts. */
+export async function* proofLines(session: Session, parts: AsyncIterable<SavedPart> | Iterable<SavedPart>): AsyncGenerator<string, void> {
+  let largest: AcceptedSnapshot | undefined;
+  let earlier: SignedSnapshot | undefined;
+  for await (const { kind, request, pinned, inputs } of parts) {
+    if (!largest) {
+      largest = pinned;
+      if (session.maxAgeMs !== undefined) earlier = pinned.earlier;
+      const vkey = session.head ? formatVkey(await session.head.key()) : null;
+      const head = formatSignedSnapshot(pinned.signedSnapshot);
+      yield formatLine({ format: PROOF_FORMAT, kind, vkey, request, head });
+    }
+    for (const input of inputs) {
+      if ('response' in input) yield formatLine(input);
+      else {
+        const [known, next] = [treeOf(largest.signedSnapshot), treeOf(input.further.signedSnapshot)];
+        yield formatLine({ consistency: (await link(session, known, next)).map(encodeHex) });
+        if (next.size > known.size) largest = input.further;
+      }
+    }
+  }
+  if (!largest) return;
+  // On a busy log, the snapshot of a result is rarely cosigned. A later one excludes a fork, and
+  // an earlier one dates the result.
+  for (const anchor of new Set([largest.cosigned, earlier]))
+    if (anchor && anchor.checkpoint !== largest.signedSnapshot.checkpoint)
+      yield await anchorLine(session, treeOf(largest.signedSnapshot), anchor);
+}
+
+export async function saveProof(session: Session, parts: readonly SavedPart[]): Promise<string> {
+  let text = '';
+  for await (const line of proofLines(session, parts)) text += line;
+  return text;
+}
+
+export async function anchorLine(session: Session, tree: TreeHead, anchor: SignedSnapshot): Promise<string> {
+  const consistency = await link(session, tree, treeOf(anchor));
+  return formatLine({ anchor: formatSignedSnapshot(anchor), consistency: consistency.map(encodeHex) });
+}
+
+/** The format allows one checkpoint, so the proof in `tree` is extended to the anchor. */
+export async function anchorTlogProof(session: Session, proof: TlogProof, tree: TreeHead, anchor: SignedSnapshot): Promise<string> {
+  const end = treeOf(anchor);
+  const consistency = await link(session, tree, end);
+  const hashes = extendInclusion(session.primitives.hash, proof, tree.size, end.size, consistency);
+  return formatTlogProof({ ...proof, hashes, checkpoint: anchor.checkpoint });
+}
+
+export function treeOf({ snapshot }: SignedSnapshot): TreeHead {
+  return { size: snapshot.version + 1, root: snapshot.historyDigest };
+}
+
+async function link(session: Session, one: TreeHead, other: TreeHead): Promise<readonly Uint8Array[]> {
+  const [start, end] = [Math.min(one.size, other.size) - 1, Math.max(one.size, other.size) - 1];
+  const hashes = start === end ? [] : incrementalHashes(await fetchIncremental(session, start, end, deadline(session)), start, end);
+  checkLinked(one, other, hashes, session.primitives);
+  return hashes;
+}

@@ -1,0 +1,116 @@
+// All events that match a label query.
+import { QedError } from '../../base/errors.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { parseChain } from '../../protocol/proofs/chain-proof.ts';
+import { CHAINS_MAX } from '../../protocol/proofs/chain-query.ts';
+import { accountChain, chainRequest } from '../../protocol/proofs/chain-verify.ts';
+import { guarded, malformed, readList, readNumber, readObject, readText } from '../../protocol/proofs/proof.ts';
+import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
+import { type Tenant } from '../../protocol/tenant.ts';
+import { type Check } from '../checks.ts';
+import { countsCheck } from '../logged-event.ts';
+import { formatTenant, isExpectedTenant, readTenant, tenantChecks, type Expected, type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+import { clausesOf, dateRulesOf, hasTenant, QueryRun, type Clauses, type LabelRequest } from './label-run.ts';
+import { type EventPage, type Query, type QueryContext } from './query.ts';
+
+export interface LabelPage extends EventPage {
+  readonly run: Pick<QueryRun, 'next' | 'count' | 'span' | 'check'>;
+}
+
+/** Yields a page for each response, and at least one. A page can be empty. */
+export function* labelQuery(request: LabelRequest, { hash, clock }: QueryContext): Query<QueryRun, LabelPage> {
+  const run = new QueryRun(request, hash);
+  for (let next = run.next; next; next = run.next) {
+    const signed = parseChain(yield { request: { path: '/proofs/label', body: chainRequest(next) } });
+    if (signed.proof.erasures) yield { further: signed.proof.erasures.signedSnapshot };
+    const head = { snapshot: signed.signedSnapshot.snapshot, cosignatures: [], quorumTime: null };
+    yield { page: { events: run.accept(accountChain(signed, { ...next, ...clock() }, head, hash)), run } };
+  }
+  return run;
+}
+
+/** A wrong secret proves any chain empty, so it must be alone in its chain. */
+export function tenantSecretOf({ events, run }: LabelPage): Uint8Array {
+    const payload = events[0]?.payload;
+    if (!payload) throw new QedError('payload-withheld', 'the log withheld the tenant secret');
+    const value = tenantSecretEvent.decode(payload);
+    if (value && run.count === 1) return value.secret;
+    throw new QedError('log-invalid', 'the tenant secret is malformed or was logged more than once');
+}
+
+export interface SavedLabel extends SavedEvents {
+  readonly kind: 'label';
+  readonly query: Clauses;
+  readonly tenant: Tenant | undefined;
+  /** A limit can end the result before the interval does. With 0, only `count` is proven. */
+  readonly bounds: Pick<LabelRequest, 'interval' | 'order' | 'limit'>;
+  /** The events are complete for versions `from` to `to`. */
+  readonly from: number;
+  readonly to: number;
+  readonly count: number | undefined;
+  readonly statement: Check;
+}
+
+export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<SavedLabel> {
+  const { expected } = context;
+  const request = guarded(() => readRequest(context.hash, json, expected));
+  const { clauses: query, tenant, interval, order, limit } = request;
+  if ((expected.label ?? expected.tenant) !== undefined && !isExpectedTenant(tenant, expected.tenant))
+    throw new QedError('query-mismatch', 'the proof is for another tenant', {
+      hint: "For a named tenant's proof, specify the tenant.",
+    });
+  const run = yield* labelQuery(request, context);
+  const [statement, tally] = [run.check(), context.tally()];
+  const bounds = { interval, order, limit };
+  return {
+    content: { kind: 'label', query, tenant, bounds, count: run.count, statement, ...run.span(), ...tally },
+    checks: [statement, ...tenantChecks(tenant, tally.eventCount > 0, expected), ...(limit === 0 ? [] : [countsCheck(tally.payloads)])],
+    assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
+  };
+}
+
+export function formatLabelRequest(query: LabelRequest): object {
+  const { from = null, to = null, since = null, until = null } = query.interval;
+  const limit = query.limit === Infinity ? null : query.limit;
+  return {
+    labels: query.clauses,
+    tenant: formatTenant(query.tenant),
+    from,
+    to,
+    since,
+    until,
+    order: query.order,
+    limit,
+  };
+}
+
+/** Always requests payloads, so that a file cannot remove that check. */
+function readRequest(hash: Hash, json: unknown, { label }: Expected): LabelRequest {
+  const fields = readObject(json, 'request', [
+    'labels',
+    'tenant',
+    'from',
+    'to',
+    'since',
+    'until',
+    'order',
+    'limit',
+  ]);
+  const optional = (name: string) => (fields[name] === null ? undefined : readNumber(fields[name], name));
+  const { order } = fields;
+  if (order !== 'asc' && order !== 'desc') throw malformed('order', 'is neither asc nor desc');
+  const saved = readList(fields['labels'], 'labels', CHAINS_MAX).map((clause) =>
+    readList(clause, 'a clause', CHAINS_MAX).map((one) => readText(one, 'a label')),
+  );
+  const [clauses, tenant] = [clausesOf(label ?? saved), readTenant(hash, fields['tenant'])];
+  if (tenant && !hasTenant(clauses)) throw malformed('tenant', 'does not apply to this chain');
+  const interval = {
+    from: optional('from'),
+    to: optional('to'),
+    since: optional('since'),
+    until: optional('until'),
+  };
+  const limit = optional('limit') ?? Infinity;
+  const dateRules = dateRulesOf(label ?? saved);
+  return { clauses, tenant, interval, order, byField: false, dateRules, limit, payloads: true };
+}

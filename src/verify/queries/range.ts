@@ -1,0 +1,82 @@
+// Consecutive entries of the log.
+import { QedError } from '../../base/errors.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { accountList, LIST_ENTRIES_MAX, parseList, type ListDetail } from '../../protocol/proofs/list-proof.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { malformed, readNumber, readObject, type Snapshot } from '../../protocol/proofs/proof.ts';
+import { rangeCheck } from '../checks.ts';
+import { countsCheck } from '../logged-event.ts';
+import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+import { type EventPage, type Query, type QueryContext } from './query.ts';
+
+export interface PageRequest {
+  readonly from: number;
+  readonly limit: number;
+  readonly detail: ListDetail;
+}
+
+/** Inclusive versions. */
+export interface Range {
+  readonly from: number;
+  readonly to: number;
+}
+
+interface PinnedContext extends QueryContext {
+  readonly snapshot: Snapshot;
+}
+
+export const listPath = ({ from, limit, detail }: PageRequest): string =>
+  `/events?from=${from}&limit=${limit}&detail=${detail}`;
+
+/** The result is empty only past the end of the log. */
+export function* pageQuery(path: string, request: PageRequest, { hash, clock }: QueryContext): Query<readonly VerifiedEvent[]> {
+  const { proof, signedSnapshot } = parseList(yield { request: { path } });
+  if (proof.erasures) yield { further: proof.erasures.signedSnapshot };
+  return accountList(proof, { ...request, ...clock() }, signedSnapshot.snapshot, hash).entries;
+}
+
+function pinnedPage(request: PageRequest, context: PinnedContext): Query<readonly VerifiedEvent[]> {
+  return pageQuery(`${listPath(request)}&at=${context.snapshot.version}`, request, context);
+}
+
+export function* rangeQuery({ from, to }: Range, detail: ListDetail, context: PinnedContext): Query<void, EventPage> {
+  if (to > context.snapshot.version) throw new QedError('query-mismatch', `the snapshot ends before version ${to}`);
+  for (let next = from; next <= to;) {
+    const limit = Math.min(LIST_ENTRIES_MAX, to - next + 1);
+    const events = yield* pinnedPage({ from: next, limit, detail }, context);
+    yield { page: { events } };
+    next += events.length;
+  }
+}
+
+/** The first version at or after a time, by binary search: entry times never decrease. */
+export function* timeQuery(time: number, context: PinnedContext): Query<number> {
+  let [from, to] = [0, context.snapshot.version + 1];
+  while (from < to) {
+    const middle = Math.floor((from + to) / 2);
+    const [entry] = yield* pinnedPage({ from: middle, limit: 1, detail: 'entries' }, context);
+    if (entry!.time < time) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}
+
+/** Any later snapshot covers a version too, but only that of its batch has its index digest. */
+export function* batchQuery(version: number, context: PinnedContext): Query<void> {
+  const [entry] = yield* pinnedPage({ from: version, limit: 1, detail: 'entries' }, context);
+  if (!entry || !equalBytes(entry.indexDigest, context.snapshot.indexDigest))
+    throw new QedError('query-mismatch', `the snapshot is from a later batch than version ${version}`);
+}
+
+export interface SavedRange extends Range, SavedEvents {
+  readonly kind: 'range';
+}
+
+export function* savedRange(json: unknown, context: SavedContext): SavedQuery<SavedRange> {
+  const { from, to } = readObject(json, 'request', ['from', 'to']);
+  const range = { from: readNumber(from, 'from'), to: readNumber(to, 'to') };
+  if (range.from > range.to) throw malformed('the range', 'is empty');
+  yield* rangeQuery(range, 'payloads', context);
+  const tally = context.tally();
+  return { content: { kind: 'range', ...range, ...tally }, checks: [rangeCheck(range), countsCheck(tally.payloads)] };
+}

@@ -1,0 +1,126 @@
+// A saved receipt lists the appended entries with their headers. The receipt in a response is not
+// saved, because its seed reveals the salts of all events of the request.
+import { QedError } from '../../base/errors.ts';
+import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { encodeHeader } from '../../protocol/header.ts';
+import { labelDigest, LABELS_MAX } from '../../protocol/labels.ts';
+import { BATCH_EVENTS_MAX, SKEW_MS } from '../../protocol/limits.ts';
+import { LIST_HASHES_MAX } from '../../protocol/proofs/list-proof.ts';
+import { checkListedEntries, formatListedEntry, headerOf, readListedEntry, type OpenedEvent } from '../../protocol/proofs/listed-entry.ts';
+import { malformed, readDigest, readDigests, readList, readNumber, readObject, readText } from '../../protocol/proofs/proof.ts';
+import { type ReceiptEvent, type SentEvent, type SignedReceipt } from '../../protocol/proofs/receipt-verify.ts';
+import { blind, tenantIdOf } from '../../protocol/tenant.ts';
+import { encodeEntry } from '../../trees/history/entry.ts';
+import { leafHash } from '../../trees/history/merkle.ts';
+import { narrowRange } from '../../trees/history/derive.ts';
+import { appendCheck, passed, type Check } from '../checks.ts';
+import { formatTenant, isExpectedTenant, presenceCheck, readTenant, tenantChecks, type Expected, type SavedContext, type SavedQuery } from '../saved/kind.ts';
+import { clausesOf, describeQuery } from './label-run.ts';
+import { listPath, type Range } from './range.ts';
+
+type Sent = Omit<SentEvent, 'isPayloadSent'>;
+
+export interface SavedReceipt extends Range {
+  readonly kind: 'receipt';
+  readonly writer: string;
+  readonly time: number;
+  /** The events that match the expected event and tenant: at least one. */
+  readonly events: readonly (ReceiptEvent & Sent)[];
+}
+
+/** The request and response to save for a verified receipt, or only for its event at `index`. */
+export function formatSavedReceipt(hash: Hash, { receipt, signedSnapshot }: SignedReceipt, events: readonly (ReceiptEvent & Sent)[], index?: number) {
+  if (index !== undefined && !events[index]) throw new QedError('bad-request', `the append has no event at index ${index}`);
+  const [start, end] = index === undefined ? [0, events.length] : [index, index + 1];
+  const entries = events.map(({ version, eventDigest, header: decoded }) => {
+    const header = encodeHeader(decoded);
+    return { ...receipt, version, eventDigest, header, headerDigest: hash.digest(header), kind: KIND.client };
+  });
+  const leaves = entries.map((entry) => leafHash(hash, encodeEntry(entry)));
+  const whole = { from: receipt.version, leaves, proof: receipt.history };
+  const part = { from: receipt.version + start, to: receipt.version + end };
+  const history = narrowRange(hash, whole, signedSnapshot.snapshot.version + 1, part);
+  return {
+    request: { from: part.from, events: events.slice(start, end).map(formatSent) },
+    response: { entries: entries.slice(start, end).map(formatListedEntry), history: history.map(encodeHex) },
+  };
+}
+
+export function* savedReceipt(json: unknown, context: SavedContext): SavedQuery<SavedReceipt> {
+  const { expected, hash, snapshot } = context;
+  const request = readObject(json, 'request', ['from', 'events']);
+  const from = readNumber(request['from'], 'from');
+  const sent = readList(request['events'], 'events', BATCH_EVENTS_MAX).map((one) => readSent(hash, one));
+  const path = listPath({ from, limit: sent.length, detail: 'headers' });
+  const entries = openEntries(yield { request: { path } }, context);
+  if (entries.length !== sent.length || !entries.every((entry, i) => entry.version === from + i && isEntryOf(hash, entry, sent[i]!)))
+    throw new QedError('receipt-mismatch', 'the receipt does not match the request');
+  if (entries.some(({ time }) => time > context.clock().now + SKEW_MS))
+    throw new QedError('receipt-time', `version ${from} is logged, but is dated in the future`);
+  const events = entries
+    .map((entry, i) => ({ ...entry, ...sent[i]!, header: headerOf(entry) }))
+    .filter((event) => isExpected(event, expected));
+  const [first] = events;
+  if (!first) throw new QedError('query-mismatch', 'the receipt is for another event or tenant');
+  const range = { from, to: from + sent.length - 1 };
+  return {
+    content: { kind: 'receipt', ...range, writer: first.header.writer, time: first.time, events },
+    checks: [
+      appendCheck(range),
+      ...(expected.eventDigest ? [presenceCheck(first, snapshot.version, expected)] : []),
+      ...givenLabelChecks(events, expected),
+      ...(expected.tenant === undefined ? [] : tenantChecks(first.tenant, true, expected)),
+    ],
+    assumed: expected.eventDigest ? undefined : 'event',
+  };
+}
+
+function openEntries(json: unknown, { hash, snapshot }: SavedContext): readonly OpenedEvent[] {
+  const { entries, history } = readObject(json, 'the response', ['entries', 'history', 'signedSnapshot']);
+  const listed = readList(entries, 'entries', BATCH_EVENTS_MAX).map(readListedEntry);
+  if (listed.some(({ payload, erasedBy }) => (payload ?? erasedBy) !== undefined))
+    throw malformed('a receipt', 'has a payload or an erasure');
+  return checkListedEntries(hash, listed, readDigests(history, 'history', LIST_HASHES_MAX), snapshot);
+}
+
+function isEntryOf(hash: Hash, entry: OpenedEvent, { payloadDigest, labels = [], tenant }: Sent): boolean {
+  const { tenantId, given } = headerOf(entry);
+  return (
+    entry.kind === KIND.client &&
+    equalBytes(entry.eventDigest, blind(hash, payloadDigest, tenant)) &&
+    equalBytes(tenantId, tenantIdOf(tenant)) &&
+    labels.length === given.length &&
+    labels.every((label, i) => equalBytes(labelDigest(hash, label, tenant), given[i]!.labelDigest))
+  );
+}
+
+function isExpected(sent: Sent, { eventDigest, tenant }: Expected): boolean {
+  if (!eventDigest) return tenant === undefined || isExpectedTenant(sent.tenant, tenant);
+  return equalBytes(sent.payloadDigest, eventDigest) && isExpectedTenant(sent.tenant, tenant);
+}
+
+/** Without an event, a label requests all of its events, which a receipt does not prove. */
+function givenLabelChecks(events: SavedReceipt['events'], { eventDigest, label }: Expected): Check[] {
+  if (!eventDigest || label === undefined) return [];
+  const clauses = clausesOf(label);
+  const event = events.find(({ labels = [] }) =>
+    clauses.every((clause) => clause.some((one) => labels.includes(one))),
+  );
+  if (!event || clauses.length === 0) return [];
+  return [passed('label', `version ${event.version} has ${describeQuery(clauses)}`)];
+}
+
+function formatSent({ payloadDigest, labels = [], tenant }: Sent): object {
+  return { payloadDigest: encodeHex(payloadDigest), labels, tenant: formatTenant(tenant) };
+}
+
+function readSent(hash: Hash, json: unknown): Sent {
+  const { payloadDigest, labels, tenant } = readObject(json, 'an event', ['payloadDigest', 'labels', 'tenant']);
+  return {
+    payloadDigest: readDigest(payloadDigest, 'payloadDigest'),
+    labels: readList(labels, 'labels', LABELS_MAX).map((label) => readText(label, 'a label')),
+    tenant: readTenant(hash, tenant),
+  };
+}

@@ -1,0 +1,125 @@
+// Verifies a saved proof, a tlog-proof or evidence against the caller's request. The file cannot
+// remove a check: if its kind does not cover a part of the request, the verdict is incomplete.
+import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
+import { formatVkey } from '../../crypto/vkey.ts';
+import { checkDigest } from '../../protocol/arguments.ts';
+import { malformed } from '../../protocol/proofs/proof.ts';
+import { type Primitives } from '../../protocol/proofs/verify.ts';
+import { conclude, needsQuorum, passed, QUORUM_CHECK, signatureCheck, type Check, type Checked, type CheckName } from '../checks.ts';
+import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../evidence/evidence.ts';
+import { verifyEvidence, type CheckedEvidence } from '../evidence/verify.ts';
+import { pastOf, type Head } from '../head.ts';
+import { keysOf, type TrustRoot } from '../trust.ts';
+import { PROOF_FORMAT, startsProof } from './format.ts';
+import { FileHistory } from './history.ts';
+import { type Expected, type Statement } from './kind.ts';
+import { readHeader, replay, type LineReader, type SavedContent } from './replay.ts';
+import { checkTlogProof, parseTlogProof, TLOG_PROOF_MARK, type SavedTlogProof } from './tlog-proof.ts';
+
+export type FileContent =
+  | SavedContent
+  | SavedTlogProof
+  | { readonly kind: 'evidence'; readonly origin: string; readonly evidence: CheckedEvidence };
+
+export interface FileContext {
+  readonly expected: Expected;
+  readonly trust: TrustRoot;
+  readonly primitives: Primitives;
+  readonly now: number;
+}
+
+/** Not authenticated yet: pass it to `concludeFile`. */
+export interface OpenedFile extends Statement<FileContent> {
+  /** Undefined for evidence, whose heads contradict each other. */
+  readonly history: FileHistory | undefined;
+}
+
+export interface CheckedFile extends Checked {
+  readonly content: FileContent;
+  /** The checkpoints that the result is proven consistent with. */
+  readonly heads: readonly Head[];
+  /** Unix time in seconds: the result covers all that the quorum had cosigned by then. */
+  readonly quorumTime: number | null;
+}
+
+/** Push each line, then call `end`. */
+export function openFile(context: FileContext) {
+  if (context.expected.eventDigest) checkDigest(context.expected.eventDigest);
+  const reader = readFile(context);
+  reader.next();
+  return { push: (line: string): void => void reader.next(line), end: () => reader.next().value as OpenedFile };
+}
+
+function* readFile(context: FileContext): LineReader<OpenedFile> {
+  const { expected, trust, primitives, now } = context;
+  const { hash } = primitives;
+  let text = yield;
+  if (text === undefined) throw malformed('the file', 'is empty');
+  if (startsProof(text)) {
+    const header = readHeader(text);
+    const history = new FileHistory(trust, header.head, primitives);
+    const clock = () => ({ now, asOf: expected.payloadsAsOf?.getTime() });
+    return { history, ...(yield* replay(header, { expected, history, hash, clock })) };
+  }
+  if (/^"?version"?,/i.test(text))
+    throw new QedError('bad-request', 'a CSV file has no proof', { hint: 'Export NDJSON instead.' });
+  for (let line = yield; line !== undefined; line = yield) {
+    text += line;
+    if (text.length > EVIDENCE_BYTES_MAX) throw unknownFormat();
+  }
+  if (!text.startsWith(TLOG_PROOF_MARK)) return openEvidence(decodeJson(text), context);
+  const proof = parseTlogProof(text);
+  const history = new FileHistory(trust, proof.checkpoint, primitives);
+  return { history, ...checkTlogProof(proof, history.head, expected, hash) };
+}
+
+const unknownFormat = (): QedError => malformed('the file', `is not ${PROOF_FORMAT}, a tlog-proof or evidence`);
+
+function openEvidence(json: unknown, { trust, primitives }: FileContext): OpenedFile {
+  if (fieldOf(json, 'format') !== EVIDENCE_FORMAT) throw unknownFormat();
+  const log = keysOf(trust).find((key) => formatVkey(key) === fieldOf(json, 'vkey')) ?? trust.log;
+  const evidence = verifyEvidence(json, { log }, primitives);
+  const content = { kind: 'evidence', origin: log.name, evidence } as const;
+  if (pastOf(trust, content)?.isRevoked)
+    throw new QedError('key-revoked', `the key of ${log.name} is revoked, so a thief may have signed this`, {
+      hint: "To check the evidence regardless, trust only that key's vkey.",
+    });
+  const check: Check = evidence.conclusive
+    ? passed('evidence', evidence.statement)
+    : { name: 'evidence', status: 'incomplete', message: 'the signed data alone does not prove the claim' };
+  return { history: undefined, content, checks: [passed('signature', `trusted key ${formatVkey(log)}`), check] };
+}
+
+export function concludeFile({ content, checks, assumed, history }: OpenedFile, { expected, trust }: FileContext): CheckedFile {
+  const { by, quorumTime = null } = history?.authenticate() ?? {};
+  // A policy does not apply to evidence: the log's own signatures prove the misbehaviour.
+  const policy = by && trust.policy;
+  const requested = requestedChecks(expected);
+  const missing = requested.filter((name) => !checks.some((check) => check.name === name));
+  const results = [
+    ...(by ? [signatureCheck(by.key, by.size)] : []),
+    ...(needsQuorum(policy) ? [QUORUM_CHECK] : []),
+    ...checks,
+    ...missing.map((name): Check => ({
+      name,
+      status: 'incomplete',
+      message: `a file of kind ${content.kind} has no proof for the requested ${name}`,
+    })),
+  ];
+  const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
+  const checked = conclude({ trust: { policy } }, requested, results, caveats);
+  return { content, heads: history?.heads ?? [], quorumTime, ...checked };
+}
+
+function requestedChecks({ eventDigest, version, label, tenant, payloadsAsOf }: Expected): CheckName[] {
+  const names: CheckName[] = [];
+  if (eventDigest !== undefined || version !== undefined) names.push('event');
+  if (label !== undefined) names.push('label');
+  // With an event, the tenant is checked only if the event is present.
+  if (tenant !== undefined && !eventDigest) names.push('tenant');
+  if (payloadsAsOf) names.push('payloads');
+  return names;
+}
+

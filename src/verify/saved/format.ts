@@ -1,0 +1,64 @@
+// The lines of a saved proof: docs/reference/spec.md, section 9.
+import { fieldOf } from '../../base/json.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
+import { guarded, malformed, readObject, type Fields } from '../../protocol/proofs/proof.ts';
+
+export const PROOF_FORMAT = 'qed-proof/v3';
+export const ANCHORS_MAX = 16;
+const LINE_CHARS_MAX = 64 * 1024 * 1024;
+
+/** The text of a file, or its chunks. An export can be larger than memory. */
+export type ProofFile = string | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>;
+
+export const formatLine = (fields: object): string => `${JSON.stringify(fields)}\n`;
+
+export const startsProof = (line: string): boolean => fieldOf(decodeJson(line), 'format') === PROOF_FORMAT;
+
+/** Reads a line that must have exactly these members. Undefined is the end of the file. */
+export function readLine(line: string | undefined, names: readonly string[]): Fields {
+  if (line?.endsWith('\n') !== true) throw malformed('the file', 'is truncated');
+  const json = decodeJson(line);
+  const fields = readObject(json, 'a line', names);
+  // Another parser could read the value that was not verified.
+  if (countQuotes(line) !== countQuotes(guarded(() => JSON.stringify(json)))) throw malformed('a line', 'repeats a member');
+  return fields;
+}
+
+function countQuotes(json: string): number {
+  let count = 0;
+  for (let at = 0; at < json.length; at++) {
+    if (json[at] === '\\') at++;
+    else if (json[at] === '"') count++;
+  }
+  return count;
+}
+
+/** Yields the lines with their terminators. Only the last one can lack it. */
+export async function* splitLines(file: ProofFile): AsyncGenerator<string, void> {
+  // A lenient decoder would accept any invalid bytes in place of a logged U+FFFD.
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  function decode(bytes?: Uint8Array): string {
+    try {
+      return decoder.decode(bytes, { stream: bytes !== undefined });
+    } catch {
+      throw malformed('the file', 'is not UTF-8 text');
+    }
+  }
+  let line = '';
+  for await (const chunk of typeof file === 'string' ? [file] : file) {
+    for (const [piece] of (typeof chunk === 'string' ? chunk : decode(chunk)).matchAll(/[^\n]+\n?|\n/g)) {
+      line += piece;
+      if (line.length > LINE_CHARS_MAX) throw malformed('a line', 'is too long');
+      if (!piece.endsWith('\n')) continue;
+      yield line;
+      line = '';
+    }
+  }
+  line += decode();
+  if (line !== '') yield line;
+}
+
+/** The vkey that a file names at its start. Untrusted: it may only select among trusted keys. */
+export function declaredVkey(start: string): string | undefined {
+  return /"vkey"\s*:\s*"([!#-~]{1,400})"/.exec(start)?.[1];
+}

@@ -1,0 +1,95 @@
+// The signed heads of one file. All that the result uses are prefixes of the largest, so one head
+// of at least that size, with an unrevoked key and a quorum, authenticates the whole file.
+import { QedError, type ErrorCode } from '../../base/errors.ts';
+import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { checkCosignatures, notExtended, type Primitives } from '../../protocol/proofs/verify.ts';
+import { checkConsistency } from '../../trees/history/verify.ts';
+import { openHead, pastOf, type Head } from '../head.ts';
+import { openSnapshot } from '../snapshot-head.ts';
+import { type TreeHead, type TrustRoot } from '../trust.ts';
+
+type Hashes = readonly Uint8Array[];
+
+export class FileHistory {
+  readonly #trust: TrustRoot;
+  readonly #primitives: Primitives;
+  readonly #anchors: Head[] = [];
+  readonly #used: Head[] = [];
+  readonly head: Head;
+  #largest: Head;
+
+  /** `head` is a signed snapshot, or the bare checkpoint of a tlog-proof. */
+  constructor(trust: TrustRoot, head: SignedSnapshot | string, primitives: Primitives) {
+    this.#trust = trust;
+    this.#primitives = primitives;
+    this.head = this.#largest = this.#open(head);
+  }
+
+  get largest(): Head {
+    return this.#largest;
+  }
+
+  get heads(): readonly Head[] {
+    return [this.head, ...this.#used, ...this.#anchors];
+  }
+
+  /** Adds a snapshot that the result relies on. */
+  use(signed: SignedSnapshot, consistency: Hashes): void {
+    const head = this.#open(signed);
+    checkLinked(this.#largest, head, consistency, this.#primitives);
+    if (head.size !== this.#largest.size) this.#used.push(head);
+    if (head.size > this.#largest.size) this.#largest = head;
+  }
+
+  /** Call it after the last `use`. The result can survive a recovery that lost an anchor. */
+  anchor(signed: SignedSnapshot, consistency: Hashes): void {
+    const stored = openSnapshot(this.#trust, signed, 'stored', this.#primitives);
+    checkLinked(this.#largest, stored, consistency, this.#primitives);
+    const head = unless('history-lost', () => this.#open(signed));
+    if (head) this.#anchors.push(head);
+  }
+
+  /** Until this returns, the thief of a revoked key could have forged the file. */
+  authenticate(): { readonly by: Head; readonly quorumTime: number | null } {
+    const trusted = [...new Set([this.head, this.#largest, ...this.#anchors])]
+      .filter((head) => pastOf(this.#trust, head)?.isRevoked !== true)
+      .flatMap((head) => unless('cosignatures-missing', () => this.#checkQuorum(head)) ?? []);
+    // Without a trusted head, checking the largest again throws the reason.
+    const { head: by } =
+      trusted.find(({ head }) => head.size >= this.#largest.size) ??
+      this.#checkQuorum(openHead(this.#trust, this.#largest.note, 'saved', this.#primitives.verify));
+    // A larger checkpoint does not show how recent the result is.
+    const times = trusted.filter(({ head }) => head.size <= this.head.size).flatMap(({ time }) => time ?? []);
+    return { by, quorumTime: times.length > 0 ? Math.max(...times) : null };
+  }
+
+  #checkQuorum(head: Head) {
+    const trust = { log: head.key, policy: this.#trust.policy };
+    return { head, time: checkCosignatures(head.note, trust, this.#primitives.verify).quorumTime };
+  }
+
+  /** Leaves the revocation check to `authenticate`. */
+  #open(signed: SignedSnapshot | string): Head {
+    const open = (use: 'saved' | 'stored'): Head =>
+      typeof signed === 'string'
+        ? openHead(this.#trust, signed, use, this.#primitives.verify)
+        : openSnapshot(this.#trust, signed, use, this.#primitives);
+    return unless('key-revoked', () => open('saved')) ?? open('stored');
+  }
+}
+
+/** Throws unless the smaller tree is a prefix of the other. */
+export function checkLinked(one: TreeHead, other: TreeHead, consistency: Hashes, { hash }: Primitives): void {
+  const [start, end] = one.size <= other.size ? [one, other] : [other, one];
+  if (!checkConsistency(hash, start.size, start.root, end.size, end.root, consistency))
+    throw notExtended(start.size - 1, end.size - 1);
+}
+
+function unless<Result>(code: ErrorCode, run: () => Result): Result | undefined {
+  try {
+    return run();
+  } catch (error) {
+    if (error instanceof QedError && error.code === code) return undefined;
+    throw error;
+  }
+}
