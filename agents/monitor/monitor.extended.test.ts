@@ -92,7 +92,7 @@ it('survives a kill, cosigns one history, and saves evidence of a fork', () =>
     expect(others).toEqual([]);
     const path = join(directory, 'state', 'evidence', file!);
     expect(JSON.parse(readFileSync(path, 'utf8'))).toMatchObject({ kind: 'split-view' });
-    const checker = start(`client verify-evidence ${path} --vkey ${key.vkey}`);
+    const checker = start(`client verify ${path} --vkey ${key.vkey}`);
     await until('the verdict', () => !checker.isRunning());
     expect(checker.output()).toMatch(/split-view: example.org.log has signed two histories[^]*PROVEN/);
   }));

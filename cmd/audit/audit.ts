@@ -185,7 +185,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
       footer: [
         verdictOf(audit),
         ...evidencePaths.map(
-          (path) => `Evidence is in ${path}. To check it: qed client verify-evidence ${path} --vkey …`,
+          (path) => `Evidence is in ${path}. To check it: qed client verify ${path} --vkey …`,
         ),
       ],
     },

@@ -6,7 +6,7 @@ import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { printSnapshot, printVerdict, exitWith } from './print.ts';
 import { eventOptions, readEvent, readJsonEvent } from './event-flags.ts';
-import { saveMembership, saveOptions, wantsProof, saveBundle } from './save-proof.ts';
+import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
 
 const options = {
   ...eventOptions,
@@ -77,8 +77,7 @@ export const add: Command<typeof options> = {
         printVerdict(verdict, context);
       }
       exitWith(verdict, flags, context);
-      if (flags['save-receipt'] !== undefined)
-        saveBundle(flags['save-receipt'], await added.proof(), context);
+      if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
       if (!wantsProof(flags)) return;
       // Without a verified head, a lagging node could report the event as absent.
       const found = await client.membership({ event }, { linearizable: !flags.verify });
@@ -88,7 +87,7 @@ export const add: Command<typeof options> = {
           `the log proves that the event is absent at version ${version}, which contradicts its receipt`,
           { hint: 'Do not add it again. Run qed audit to get evidence.' },
         );
-      saveMembership(flags, found, connection.vkey, context);
+      await saveMembership(flags, found, context);
     } finally {
       await close();
     }

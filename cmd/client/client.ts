@@ -14,7 +14,6 @@ import { list } from './list.ts';
 import { membership } from './membership.ts';
 import { tail } from './tail.ts';
 import { verify } from './verify.ts';
-import { verifyEvidence } from './verify-evidence.ts';
 
 const EPILOGUE =
   'Exit codes: 0 verified, 1 rejected, 2 incomplete, 64 usage error.\n' +
@@ -37,7 +36,6 @@ export function addClient(main: Argv, context: ProcessContext): Argv {
       addCommand(client, incremental, context);
       addCommand(client, get, context);
       addCommand(client, verify, context);
-      addCommand(client, verifyEvidence, context);
       addCommand(client, info, context);
       return client.demandCommand(1).epilogue(EPILOGUE);
     },

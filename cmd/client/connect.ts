@@ -231,7 +231,7 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
 function saveEvidence(evidence: Evidence, context: ProcessContext): void {
   try {
     const path = writeEvidence(`evidence-${evidence.kind}`, evidence, context);
-    context.err(`Evidence saved to ${path}\nVerify it with qed client verify-evidence.`);
+    context.err(`Evidence saved to ${path}\nVerify it with qed client verify.`);
   } catch (error) {
     context.err(reasonOf(error));
   }

@@ -6,7 +6,7 @@ import { filterOptions, ORDERS, readFilter } from './label-flags.ts';
 import { counted, eventJson, eventLine } from './print-events.ts';
 import { MOMENT, readEndMoment, readMoment } from './range-flags.ts';
 import { formatVerdict, verdictJson, exitWith } from './print.ts';
-import { saveBundle, saveOption } from './save-proof.ts';
+import { saveProof, saveOption } from './save-proof.ts';
 
 const options = {
   ...filterOptions,
@@ -75,7 +75,7 @@ export const find: Command<typeof options> = {
         context.out(`${counted(proven.events, 'event')}, ${claim}${begin} up to version ${proven.to}`);
       }
       if (!flags.json) context.err(formatVerdict(verdict));
-      if (flags.save !== undefined) saveBundle(flags.save, await found.proof(), context);
+      if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
     } finally {
       await close();
     }

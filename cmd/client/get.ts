@@ -1,11 +1,10 @@
 // qed client get: shows the signed snapshot of a version, or the newest one.
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { formatSnapshotBundle } from '../../src/client/saved-proof.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { exitWith, printSnapshot, printVerdict } from './print.ts';
 import { readVersion } from './event-flags.ts';
-import { saveBundle, saveOption } from './save-proof.ts';
+import { saveProof, saveOption } from './save-proof.ts';
 
 const options = {
   version: {
@@ -43,8 +42,7 @@ export const get: Command<typeof options> = {
         );
       if (!flags.json) printVerdict(verdict, context);
       exitWith(verdict, flags, context);
-      if (flags.save !== undefined)
-        saveBundle(flags.save, formatSnapshotBundle(found, connection.vkey ?? null), context);
+      if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
     } finally {
       await close();
     }

@@ -10,6 +10,8 @@ import {
 } from '../../testutils/fixtures/memory-server.ts';
 import { addClient } from './client.ts';
 import { addRules } from '../rules/rules.ts';
+import { exportedEntries } from '../../testutils/adversarial/exported.ts';
+import { fieldOf } from '../../src/base/json.ts';
 
 const withEmptyLog = useMemoryServer();
 
@@ -19,8 +21,7 @@ function client({ url, vkey, directory }: MemoryServer, line: string, stdin?: Ui
 }
 
 async function eventsOf(log: MemoryServer): Promise<unknown[]> {
-  const rows = (await client(log, 'export')).out.trim().split('\n');
-  return rows.map((row) => JSON.parse(row) as { kind: number }).filter(({ kind }) => kind === 0);
+  return exportedEntries((await client(log, 'export')).out).filter((entry) => fieldOf(entry, 'kind') === 0);
 }
 
 it('imports a directory, and resumes after an invalid record without duplicates', () =>
@@ -75,13 +76,13 @@ it('keeps requests below the body limit when escaping doubles their size', () =>
     expect((await client(log, 'import -', lines)).out).toContain('Added 3 events');
   }));
 
-it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given labels', (format) =>
+it('imports an export with its tenants and given labels', () =>
   withMemoryServer(async (source) => {
     await runCommand(addRules, ['rules', 'set', 'n=/n', '--endpoint', source.url, '-k', API_KEY]);
     await client(source, 'add --event {"n":1} --label given');
     await client(source, 'add --event two\nlines --tenant acme --label own');
     await client(source, 'add --event digest --no-send-events');
-    const text = (await client(source, `export --format ${format}`)).out;
+    const text = (await client(source, 'export')).out;
     await withMemoryServer(async (log) => {
       expect(
         (await client(log, 'import --format export', Buffer.from(text.replace('lines', 'limes')))).exitCode,
@@ -90,10 +91,13 @@ it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given label
         'of the tenant acme',
       );
       // As plain records, the tenant's payloads and key would be logged in the default tenant.
-      const reformatted =
-        format === 'csv'
-          ? [text.replaceAll('\r', ''), text.replaceAll(',', ';')]
-          : [text.replaceAll('":', '": '), text.replaceAll(/^\{/gm, '{\n')];
+      const csv = (await client(source, 'export --format csv')).out;
+      const reformatted = [
+        csv,
+        csv.replaceAll(',', ';'),
+        text.replace(/.*\n/, ''),
+        text.replaceAll(/^\{/gm, '{\n'),
+      ];
       for (const other of reformatted)
         expect((await client(log, 'import', Buffer.from(other))).err).toContain('a reformatted export');
       // The author of a log file must not choose tenants by imitating an export.
@@ -104,11 +108,10 @@ it.each(['ndjson', 'csv'])('imports a %s export with its tenants and given label
       expect(exitCode).toBe(2);
       expect(await eventsOf(log)).toMatchObject([
         { event: '{"n":1}', labels: ['given'] },
-        { event: 'two\nlines', labels: ['own'], tenant: 'acme' },
+        { event: 'two\nlines', labels: ['own'], tenant: { name: 'acme' } },
       ]);
     });
-  }),
-);
+  }));
 
 it('rejects an invalid range of dates as a usage error', () =>
   withEmptyLog(async (log) => {
@@ -125,9 +128,11 @@ it('does not report a range of dates as complete without a date rule', () =>
     for (const [rule, exitCode] of Object.entries({ day: 0, time: 2, absent: 2 })) {
       const date = `--date ${rule}:2023-07-10`;
       expect(await client(log, `find ${date}`)).toMatchObject({ exitCode });
-      expect(await client(log, `export ${date} -o ${file}`)).toMatchObject({ exitCode });
+      expect(await client(log, `export ${date} --format csv`)).toMatchObject({ exitCode });
+      // A saved proof does not cover the rule.
+      expect(await client(log, `export ${date} -o ${file}`)).toMatchObject({ exitCode: 2 });
       const verify = `client verify ${file} ${date} --vkey ${log.vkey}`;
-      expect(await runCommand(addClient, verify.split(' '))).toMatchObject({ exitCode });
+      expect(await runCommand(addClient, verify.split(' '))).toMatchObject({ exitCode: 2 });
     }
   }));
 

@@ -1,14 +1,13 @@
 // qed client incremental: proves that the log only grew between two versions.
 import { formatIncremental, formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Incremental } from '../../src/client/proof-requests.ts';
-import { formatIncrementalBundle } from '../../src/client/saved-proof.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
 import { exitWith, printFields, printVerdict } from './print.ts';
 import { readVersion } from './event-flags.ts';
-import { saveBundle, saveOption } from './save-proof.ts';
+import { saveProof, saveOption } from './save-proof.ts';
 
 const options = {
   start: { type: 'number', demandOption: true, describe: 'The earlier version' },
@@ -38,7 +37,7 @@ export const incremental: Command<typeof options> = {
       else printIncremental(found, { start, end }, context);
       exitWith(found.verdict, flags, context);
       if (flags.save !== undefined) {
-        saveBundle(flags.save, formatIncrementalBundle(found, connection.vkey ?? null), context);
+        saveProof(flags.save, await found.save(), context);
       }
     } finally {
       await close();

@@ -49,7 +49,7 @@ export const membership: Command<typeof options> = {
       if (flags.json) context.out(formatJson(membershipJson(found)));
       else printMembership(found, context);
       exitWith(found.verdict, flags, context);
-      saveMembership(flags, found, connection.vkey, context);
+      await saveMembership(flags, found, context);
     } finally {
       await close();
     }

@@ -1,11 +1,8 @@
-// Saves proofs: --save writes a bundle for `qed client verify`, --save-tlog-proof writes a C2SP
+// Saves proofs: --save writes a file for `qed client verify`, --save-tlog-proof writes a C2SP
 // tlog-proof.
 import { type Options } from 'yargs';
-import { formatMembershipBundle } from '../../src/client/saved-proof.ts';
 import { type Membership } from '../../src/client/proof-requests.ts';
-import { formatTlogProof, tlogProofOf } from '../../src/verify/saved/tlog-proof.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { formatJson } from '../cli/command.ts';
 import { writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
@@ -27,31 +24,19 @@ export function wantsProof(flags: SaveFlags): boolean {
   return flags.save !== undefined || flags['save-tlog-proof'] !== undefined;
 }
 
-export function saveMembership(
+export async function saveMembership(
   flags: SaveFlags,
   found: Membership,
-  vkey: string | undefined,
   context: ProcessContext,
-): void {
+): Promise<void> {
   const tlogPath = flags['save-tlog-proof'];
   if (wantsProof(flags) && found.verdict.checks.some(({ name }) => name === 'tenant'))
     context.err('This proof cannot prove the tenant offline. Use add --save-receipt or find --save.');
-  if (flags.save !== undefined) saveBundle(flags.save, formatMembershipBundle(found, vkey ?? null), context);
-  if (tlogPath === undefined) return;
-  const proof = tlogProofOf(found);
-  if (proof === undefined) {
-    throw new QedError('bad-request', 'a tlog-proof cannot prove non-membership', {
-      hint: 'Use --save.',
-    });
-  }
-  saveText(tlogPath, formatTlogProof(proof), context);
+  if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
+  if (tlogPath !== undefined) saveProof(tlogPath, await found.saveTlogProof(), context);
 }
 
-export function saveBundle(path: string, bundle: unknown, context: ProcessContext): void {
-  saveText(path, `${formatJson(bundle)}\n`, context);
-}
-
-function saveText(path: string, text: string, context: ProcessContext): void {
+export function saveProof(path: string, text: string, context: ProcessContext): void {
   try {
     writeOutputFile(path, text);
   } catch (cause) {

@@ -1,29 +1,44 @@
-// qed client verify: verifies a saved proof offline against the caller's vkey and event.
-import { closeSync, createReadStream, openSync, readSync, statSync } from 'node:fs';
+// qed client verify: verifies a saved proof, an export or evidence against the caller's request.
+import { createReadStream, statSync } from 'node:fs';
 import { type Argv } from 'yargs';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { type VerifiedFind } from '../../src/verify/queries/label.ts';
-import { declaredVkey } from '../../src/client/saved-proof.ts';
 import { readCredential } from '../../src/client/tenants.ts';
-import { TLOG_PROOF_MARK } from '../../src/verify/saved/tlog-proof.ts';
-import { verifyFile, type FileContent, type ProofFile } from '../../src/client/verify-file.ts';
-import { decodeJson, decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
+import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { type SavedLabel } from '../../src/verify/queries/label.ts';
+import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
+import { declaredVkey } from '../../src/verify/saved/format.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { readBytes, usage } from '../cli/flags.ts';
-import { offlineTrust, trustOptions, tenantOptions, payloadOptions, readScope } from './connect.ts';
-import { compareWithHead, recordCheckpoints } from './compare-head.ts';
+import { usage } from '../cli/flags.ts';
+import { writeOutputParts } from '../cli/output-file.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import {
+  connect,
+  connectionOptions,
+  offlineTrust,
+  tenantOptions,
+  payloadOptions,
+  readScope,
+  type ConnectionFlags,
+} from './connect.ts';
+import { compareWithHead } from './compare-head.ts';
 import { filterOptions, readFilter } from './label-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
 import { printVerdict } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery } from '../../src/verify/queries/label-run.ts';
 
+// These would suggest checks that do not apply to a file.
+const { verify: _verify, forget: _forget, 'max-age': _maxAge, ...refreshOptions } = connectionOptions;
+
 const options = {
   proof: {
     type: 'string',
     demandOption: true,
-    describe: 'File written by --save, --save-receipt, --save-tlog-proof or qed client export',
+    describe: 'A saved proof, an export, a tlog-proof or evidence',
   },
   ...queryOptions,
   version: {
@@ -38,20 +53,21 @@ const options = {
     defaultDescription: 'as in the file',
   },
   ...tenantOptions,
-  'api-key': {
-    alias: 'k',
-    type: 'string',
-    describe: 'Bound key or token that selects the tenant',
-  },
   ...payloadOptions,
-  ...trustOptions,
+  refresh: {
+    type: 'boolean',
+    default: false,
+    describe: 'If its key is revoked or it lacks a quorum, link the file to the current log and rewrite it',
+  },
+  ...refreshOptions,
 } as const;
 
-const EXPORT_START = /^(?:\{"version":|\{"proof":\{"format":"qed-export|version,time,)/;
+const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
+const REFRESHABLE = ['key-revoked', 'cosignatures-missing'];
 
 export const verify: Command<typeof options> = {
   command: 'verify <proof>',
-  describe: 'Verify a saved proof offline',
+  describe: 'Verify a saved proof, an export or evidence offline',
   options,
   positional: (command: Argv) =>
     command.positional('proof', { type: 'string', describe: options.proof.describe }),
@@ -64,7 +80,8 @@ export const verify: Command<typeof options> = {
       '$0 client verify account-42.json --label account:42 --vkey "$VKEY"',
       'these are all events of this label',
     ],
-    ['$0 client verify november.csv --vkey "$VKEY"', 'this part of the log is whole and unchanged'],
+    ['$0 client verify log.ndjson --vkey "$VKEY"', 'this part of the log is whole and unchanged'],
+    ['$0 client verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
   async run(flags, context) {
     const isNamed = [flags.event, flags.file, flags['event-digest']].some((flag) => flag !== undefined);
@@ -74,71 +91,78 @@ export const verify: Command<typeof options> = {
       version: readVersion(flags.version, '--version'),
       label: readFilter(flags),
       now: context.now(),
+      allowIncomplete: true,
       ...scope,
       tenant: readCredential(flags['api-key'], scope.tenant).tenant,
     };
-    const file = readProofFile(flags.proof);
-    const { trust, heads } = offlineTrust(
-      flags,
-      context,
-      file.kind === 'proof' ? declaredVkey(file.json) : undefined,
-    );
-    const { primitives, signed } = recordCheckpoints();
-    const {
-      content,
-      verified,
-      verdict: own,
-    } = await verifyFile(file, { ...request, allowIncomplete: true }, trust, primitives);
-    const notChecked = [
-      ...own.notChecked,
-      ...(await compareWithHead(file, content, signed, trust.log, heads)),
-    ];
+    const claimed = flags.trust === undefined ? await readDeclaredVkey(flags.proof) : undefined;
+    const { trust, heads } = offlineTrust(flags, context, claimed);
+    const check = () => verifyFile(readParts(flags.proof), request, trust, PRIMITIVES);
+    const checked = await check().catch(async (error: unknown) => {
+      if (!flags.refresh || !(error instanceof QedError) || !REFRESHABLE.includes(error.code)) throw error;
+      await refresh(
+        flags.proof,
+        request,
+        { ...flags, verify: true, forget: false, 'max-age': undefined },
+        context,
+      );
+      return check();
+    });
+    const { content, verified, verdict } = checked;
+    const stored = content.kind === 'evidence' ? undefined : await heads.load();
+    const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored)];
     // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
     const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
     if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
       throw usage("--digest cannot prove the absence of a tenant's event from a file", {
         hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
       });
-    const verdict = { ...own, notChecked };
     context.exit(VERDICT_EXIT_CODES[verdict.status]);
-    // The content of a file that does not cover the request could be mistaken for the result.
-    const fields = verified ? fieldsOf(content) : {};
-    const events = verified && content.kind === 'label' && !content.isCountOnly ? content.events : undefined;
-    if (flags.json) {
-      context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
-      return;
-    }
-    const lines = Object.entries(fields).map(([name, value]) => ` ${name}: ${String(value)}`);
-    for (const event of events ?? []) context.out(eventLine(event));
-    if (verified) context.out(`\n${lines.join('\n')}\n`);
-    printVerdict(verdict, context);
+    print({ ...checked, verdict: { ...verdict, notChecked } }, flags.json, context);
   },
 };
 
-function readProofFile(path: string): ProofFile {
-  // An export can be larger than memory.
-  if (isExport(path)) return { kind: 'export', parts: readParts(path) };
-  const text = decodeUtf8(readBytes(path, '<proof>'));
-  if (text === undefined) throw malformed('it is not UTF-8 text');
-  if (EXPORT_START.test(text)) return { kind: 'export', parts: [text] };
-  if (text.startsWith(TLOG_PROOF_MARK)) return { kind: 'tlog-proof', text };
-  const json = decodeJson(text);
-  if (json === undefined) throw malformed('it is neither JSON nor a tlog-proof');
-  return { kind: 'proof', json };
+async function refresh(path: string, request: FileRequest, flags: ConnectionFlags, context: ProcessContext) {
+  if (!statSync(path).isFile()) throw usage('--refresh rewrites the proof, so it must be a regular file');
+  const { client, close } = await connect(flags, context);
+  await writeOutputParts(path, '--refresh', client.refresh(readParts(path), request)).finally(close);
+  context.err(`Linked ${path} to the current log.`);
 }
 
-/** A lenient decoder would accept any invalid bytes in place of a logged U+FFFD. */
-async function* readParts(path: string): AsyncGenerator<string, void> {
-  const decoder = new TextDecoder('utf-8', { fatal: true });
-  function decode(bytes?: Uint8Array): string {
-    try {
-      return decoder.decode(bytes, { stream: bytes !== undefined });
-    } catch {
-      throw malformed('it is not UTF-8 text');
-    }
+async function* readParts(path: string): AsyncGenerator<Buffer, void> {
+  try {
+    yield* createReadStream(path) as AsyncIterable<Buffer>;
+  } catch (cause) {
+    throw usage(`<proof>: ${path} cannot be read: ${reasonOf(cause)}`, { cause });
   }
-  for await (const bytes of createReadStream(path) as AsyncIterable<Uint8Array>) yield decode(bytes);
-  yield decode();
+}
+
+async function readDeclaredVkey(path: string): Promise<string | undefined> {
+  for await (const start of readParts(path)) return declaredVkey(start.toString());
+  return undefined;
+}
+
+function print({ content, verified, verdict }: CheckedFile, isJson: boolean, context: ProcessContext): void {
+  // The content of a file that does not cover the request could be mistaken for the result.
+  const fields = verified || content.kind === 'evidence' ? fieldsOf(content) : {};
+  const events =
+    verified && content.kind === 'label' && content.bounds.limit > 0 ? content.events : undefined;
+  if (isJson) {
+    context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
+    return;
+  }
+  const lines = Object.entries(fields).map(([name, value]) => ` ${name}: ${String(value)}`);
+  for (const event of events ?? []) context.out(eventLine(event));
+  if (content.kind === 'evidence') {
+    const { kind, statement, conclusive } = content.evidence;
+    const summary = conclusive
+      ? 'PROVEN: the log misbehaved. This can be verified with the vkey alone.'
+      : "NOT PROVEN: the log's signatures are valid, but the rest is an unverifiable claim by the reporter.";
+    context.out(`\n ${kind}: ${statement}\n\n${summary}\n`);
+    if (verified) return;
+  }
+  if (verified) context.out(`\n${lines.join('\n')}\n`);
+  printVerdict(verdict, context);
 }
 
 function fieldsOf(proven: FileContent): Readonly<Record<string, string | number | boolean | null>> {
@@ -154,7 +178,7 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
     case 'tlog-proof':
       return { Exists: true, ActualVersion: proven.version, KeyDigest: encodeHex(proven.eventDigest) };
     case 'incremental':
-      return { 'Start version': proven.start.snapshot.version, 'End version': proven.end.snapshot.version };
+      return { 'Start version': proven.start.version, 'End version': proven.snapshot.version };
     case 'snapshot': {
       const { version, historyDigest, hyperDigest } = proven.snapshot;
       return {
@@ -167,10 +191,10 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
       return {
         Query: describeQuery(proven.query),
         ...timeBounds(proven),
-        ...(proven.isCountOnly
+        ...(proven.bounds.limit === 0
           ? { Count: proven.count ?? null }
           : {
-              Events: proven.events.length,
+              Events: proven.eventCount,
               'Complete from version': proven.from,
               'Complete up to version': proven.to,
             }),
@@ -182,14 +206,11 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         writer: proven.writer,
         time: new Date(proven.time).toISOString(),
       };
-    case 'export':
+    case 'evidence':
+      return { ...proven.evidence, log: proven.origin };
+    case 'range':
       return {
-        ...(proven.selection && {
-          query: describeQuery(proven.selection.query),
-          tenant: proven.selection.tenant?.name ?? null,
-          ...timeBounds(proven.selection),
-        }),
-        events: proven.events,
+        events: proven.eventCount,
         from: proven.from,
         to: proven.to,
         version: proven.snapshot.version,
@@ -198,7 +219,7 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
 }
 
 /** Versions alone do not tell the reader whether the file covers the requested period. */
-function timeBounds({ bounds }: Pick<VerifiedFind, 'bounds'>): Readonly<Record<string, string>> {
+function timeBounds({ bounds }: Pick<SavedLabel, 'bounds'>): Readonly<Record<string, string>> {
   const { since, until } = bounds.interval;
   // A bound can exceed the range of Date.
   const format = (time: number): string => new Date(Math.min(time, 8.64e15)).toISOString();
@@ -206,23 +227,4 @@ function timeBounds({ bounds }: Pick<VerifiedFind, 'bounds'>): Readonly<Record<s
     ...(since !== undefined && { since: format(since) }),
     ...(until !== undefined && { until: format(until) }),
   };
-}
-
-/** Whether the file begins like one that `qed client export` made. */
-function isExport(path: string): boolean {
-  const begin = Buffer.alloc(32);
-  try {
-    // A pipe can be read only once.
-    if (!statSync(path).isFile()) return false;
-    const file = openSync(path, 'r');
-    readSync(file, begin);
-    closeSync(file);
-  } catch {
-    return false; // The subsequent full read reports the error.
-  }
-  return EXPORT_START.test(begin.toString());
-}
-
-function malformed(why: string): QedError {
-  return new QedError('proof-malformed', `the saved proof is malformed: ${why}`);
 }

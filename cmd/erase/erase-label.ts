@@ -48,7 +48,7 @@ export interface EraseLabelResult {
   /** The checks of the query, and an `erasure` check. Verified if and only if `complete`. */
   readonly verdict: ScopedVerdict & { readonly unparsed?: number };
   /** A saved label query. It ends before the first remaining payload, so that it copies none. */
-  readonly proof: { readonly to: number; readonly bundle: unknown } | undefined;
+  readonly proof: { readonly to: number; readonly text: string } | undefined;
 }
 
 type Match = Pick<LoggedEvent, 'version' | 'time' | 'payload'>;
@@ -65,7 +65,7 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   const planned = before.matches.filter((one) => hold === undefined && !isGone(one) && !isYoung(one));
   const targets = new Set(planned.map(({ version }) => version));
   const { archived, rejection, unconfirmed = [] } = await submit(options, isDryRun ? [] : [...targets]);
-  const after = isDryRun ? before : await scan(options, { keepProof: true });
+  const after = isDryRun ? before : await scan(options);
 
   const isErased = (one: Match): boolean =>
     targets.has(one.version) && (isDryRun || one.payload === 'erased');
@@ -161,14 +161,11 @@ async function submit({ erase }: EraseLabelOptions, versions: readonly number[])
 async function prove(options: EraseLabelOptions, all: Awaited<ReturnType<typeof scan>>) {
   const firstLeft = all.matches.find((one) => !isGone(one));
   if (firstLeft === all.matches[0]) return undefined;
-  // The proof of a query by field would copy the payloads of unindexed events.
-  const isByField = all.found.verdict.unparsed !== undefined;
   // A later snapshot could contradict the verdict.
   const until = firstLeft ? firstLeft.version - 1 : all.found.proven?.to;
-  const { found, matches } =
-    firstLeft || isByField ? await scan(options, { keepProof: true, byField: false, until }) : all;
+  const { found, matches } = await scan(options, { keepProof: true, until });
   if (!found.proven || !matches.every(isGone)) return undefined;
-  return { to: found.proven.to, bundle: await found.proof() };
+  return { to: found.proven.to, text: await found.save() };
 }
 
 /** Splits ascending versions by the limits of one erasure. */

@@ -27,7 +27,7 @@ import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-
 import { connect, givenTrust } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
-import { saveBundle } from '../client/save-proof.ts';
+import { saveProof } from '../client/save-proof.ts';
 
 const options = {
   version: {
@@ -194,7 +194,7 @@ async function eraseByLabel(flags: Flags, label: string, context: ProcessContext
   let saved: { readonly path: string; readonly to: number } | null = null;
   try {
     if (proof) {
-      saveBundle(path, proof.bundle, context);
+      saveProof(path, proof.text, context);
       saved = { path, to: proof.to };
     }
   } catch (error) {

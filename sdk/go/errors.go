@@ -13,7 +13,7 @@ type Error struct {
 	// Hint optionally suggests a next step.
 	Hint string
 	// Evidence is set if the log signed conflicting statements. Save it for `qed client
-	// verify-evidence`.
+	// verify`.
 	Evidence json.RawMessage
 	Cause    error
 }

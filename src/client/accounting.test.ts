@@ -4,14 +4,13 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { setRetention } from '../features/retention/service.ts';
 import { singleKey } from '../http/auth.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { verifyExport } from './export.ts';
-import { verifyBundle } from './saved-proof.ts';
 import { verifyFile, type FileRequest } from './verify-file.ts';
+import { verifySaved } from '../../testutils/fixtures/saved-proof.ts';
 
 const START = 1_790_000_000_000;
 const DAY_MS = 86_400_000;
@@ -102,22 +101,31 @@ describe('a receipt', () => {
     expect(added.verdict.checks.at(-1)?.code).toBe('receipt-time');
   });
 
+  it('is saved for one event of a request without anything on the others', async () => {
+    const names = ['alice', 'bobby', 'carol', 'david', 'erica'];
+    const added = await clientOf().addBulk(names, { labels: names.map((name) => [name]), tenants: names });
+    expect(verifySaved(await added.save(), {}, trust())).toMatchObject({ from: 1, to: 5 });
+    for (const [i, name] of names.entries()) {
+      const text = await added.save(i);
+      const request = { eventDigest: NATIVE.hash.digest(encodeUtf8(name)), tenant: name };
+      expect(verifySaved(text, request, trust())).toMatchObject({ from: i + 1, to: i + 1 });
+      expect(names.filter((other) => text.includes(other))).toEqual([name]);
+      expect(text.match(/"(?:header|seed|idempotencyKey)"/g)).toEqual(['"header"']);
+    }
+    expect(await codeOfPromise(added.save(5))).toBe('bad-request');
+  });
+
   it('verifies offline unless it is edited', async () => {
-    const text = JSON.stringify(await (await clientOf().add('paid', { labels, tenant: 'acme' })).proof());
+    const text = await (await clientOf().add('paid', { labels, tenant: 'acme' })).save();
     const verify = (file: string, request: FileRequest = {}) =>
-      verifyFile(
-        { kind: 'proof', json: decodeJson(file) },
-        { ...request, allowIncomplete: true },
-        trust(),
-        NATIVE,
-      );
+      verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE);
     const eventDigest = NATIVE.hash.digest(encodeUtf8('paid'));
     expect((await verify(text, { eventDigest, tenant: 'acme' })).verified).toBe(true);
     expect(await codeOfPromise(verify(text, { eventDigest }))).toBe('query-mismatch');
     expect((await verify(text, { eventDigest, tenant: 'acme', label: 'a' })).verified).toBe(true);
     expect((await verify(text, { eventDigest, tenant: 'acme', label: [['a'], ['b']] })).verified).toBe(false);
     expect((await verify(text, { tenant: 'acme', label: 'a' })).verified).toBe(false);
-    for (const value of ['"a"', '"acme"', '"local:default"'])
+    for (const value of ['"a"', '"acme"'])
       expect(await codeOfPromise(verify(text.replace(value, '"b"')))).toBe('receipt-mismatch');
   });
 });
@@ -161,7 +169,7 @@ describe('without allowIncomplete', () => {
   });
 
   it('verifyFile throws if the file does not cover the request', async () => {
-    const file = { kind: 'proof', json: await (await clientOf().add('paid')).proof() } as const;
+    const file = await (await clientOf().add('paid')).save();
     await expect(verifyFile(file, { label: 'a' }, trust(), NATIVE)).rejects.toMatchObject({
       kind: 'unavailable',
       message: 'could not verify the label: a file of kind receipt has no proof for the requested label',
@@ -176,18 +184,18 @@ it('does not verify a list, query or export from which label names were removed'
   expect(await codeOfPromise(collect(client.list()))).toBe('header-missing');
   expect(await codeOfPromise(collect(client.find('a')))).toBe('header-missing');
   const text = (await collect(clientOf().export())).join('');
-  expect(await verifyExport([text], trust(), NATIVE)).toMatchObject({ events: 1 });
-  expect(await codeOfPromise(verifyExport([strip(text)], trust(), NATIVE))).toBe('header-missing');
+  expect(verifySaved(text, {}, trust())).toMatchObject({ eventCount: 1 });
+  expect(await codeOfPromise(verifyFile(strip(text), {}, trust(), NATIVE))).toBe('header-missing');
 });
 
 it('takes a saved count for no proof of payloads', async () => {
   await clientOf().add('paid', { labels: ['a'] });
   const found = clientOf().find('a', { limit: 0, keepProof: true });
   await collect(found);
-  const file = { kind: 'proof', json: await found.proof() } as const;
+  const file = await found.save();
   const verify = (request: FileRequest) =>
     verifyFile(file, { label: 'a', ...request, allowIncomplete: true }, trust(), NATIVE);
-  expect(await verify({})).toMatchObject({ verified: true, content: { count: 1, isCountOnly: true } });
+  expect(await verify({})).toMatchObject({ verified: true, content: { count: 1, bounds: { limit: 0 } } });
   expect((await verify({ payloadsAsOf: new Date(START) })).verified).toBe(false);
 });
 
@@ -220,9 +228,7 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
     );
     expect(found.verdict.status).toBe('verified');
     expect(options.limit === 3 ? [undefined, matches.length] : [matches.length]).toContain(found.count);
-    expect(
-      verifyBundle(decodeJson(JSON.stringify(await found.proof())), { label: query }, trust(), NATIVE),
-    ).toMatchObject({ events });
+    expect(verifySaved(await found.save(), { label: query }, trust(), NATIVE)).toMatchObject({ events });
   }
 });
 
@@ -251,19 +257,20 @@ describe('tenants', () => {
     expect(await collect(clientOf().find('a'))).toMatchObject([{ text: '2' }]);
   });
 
-  it.each(['csv', 'ndjson'] as const)('are exported as %s without the secret', async (format) => {
-    const parts = await collect(clientOf().export({ format }));
-    expect(await verifyExport(parts, trust(), NATIVE)).toMatchObject({
-      events: 4,
+  it('are exported without the secret', async () => {
+    const text = (await collect(clientOf().export())).join('');
+    expect(verifySaved(text, {}, trust())).toMatchObject({
+      eventCount: 4,
       payloads: { present: 3, withheld: 0 },
     });
-    expect(parts.join('')).not.toContain(encodeHex(api.node.reader.view.tenantSecret!));
+    const csv = (await collect(clientOf().export({ format: 'csv' }))).join('');
+    expect(text + csv).not.toContain(encodeHex(api.node.reader.view.tenantSecret!));
   });
 
   it('cannot be proven empty with the key in a file', async () => {
     const found = clientOf({ tenant: 'acme' }).find('unused', { keepProof: true });
     await collect(found);
-    const file = { kind: 'proof', json: await found.proof() } as const;
+    const file = await found.save();
     const verify = (tenant: FileRequest['tenant']) =>
       verifyFile(file, { label: 'unused', tenant, allowIncomplete: true }, trust(), NATIVE);
     expect((await verify(await clientOf().tenantKey('acme'))).verified).toBe(true);
@@ -308,10 +315,7 @@ describe('payloads', () => {
       (await client.follow({ from: 1 }).next()).value,
     ]).toMatchObject([event, event, event, event]);
     const request = { now: options.now?.() ?? START, payloadsAsOf: options.payloadsAsOf };
-    for (const file of [
-      { kind: 'proof', json: await found.proof() },
-      { kind: 'export', parts: await collect(client.export(range)) },
-    ] as const)
+    for (const file of [await found.save(), await collect(client.export(range))] as const)
       verdicts.push((await verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE)).verdict);
     expect([found.verdict, ...verdicts]).toMatchObject(new Array(5).fill(verdict));
   });
@@ -321,9 +325,9 @@ describe('payloads', () => {
       'erasure-mismatch',
     );
     const text = (await collect(clientOf({}, { response: replace('') }).export())).join('');
-    const verify = (file: string) => codeOfPromise(verifyExport([file], trust(), NATIVE, { now: START }));
+    const verify = (file: string) => codeOfPromise(verifyFile(file, { now: START }, trust(), NATIVE));
     expect(await verify(text)).toBe('payload-withheld');
-    expect(await verify(text.replace('"withheld"', '"erased"'))).toBe('proof-malformed');
-    expect(await verify(text.replace('"withheld"', '"erased","erasedBy":3'))).toBe('erasure-mismatch');
+    expect(await verify(text.replace('{"version":1,', '$&"payload":"erased",'))).toBe('proof-malformed');
+    expect(await verify(text.replace('{"version":1,', '$&"erasedBy":3,'))).toBe('erasure-mismatch');
   });
 });

@@ -4,13 +4,13 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
-import { verifyBundle } from './saved-proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { parseCsvRow } from './csv.ts';
-import { verifyExport } from './export.ts';
+import { parseCsvRow } from '../../testutils/reference/csv.ts';
 import { type LoggedEvent } from '../verify/logged-event.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { QedError } from '../base/errors.ts';
+import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
+import { verifyFile } from './verify-file.ts';
 
 const START = 1_790_000_000_000;
 
@@ -102,19 +102,17 @@ it('paginates during concurrent appends and saves the result for offline verific
     if (seen.length % 6 === 0) await client.add(`later ${seen.length}`, { labels: ['many'] });
   }
   expect(seen).toEqual(texts.toReversed());
-  const saved = JSON.parse(JSON.stringify(await found.proof())) as {
-    pages: unknown[];
-  };
-  expect(saved.pages.length).toBeGreaterThan(1);
+  const [header, ...pages] = linesOf(await found.save());
+  expect(pages.length).toBeGreaterThan(1);
   const trust = { log: api.node.identity.signer.verifier };
-  const verify = (json: unknown) => verifyBundle(json, {}, trust, NATIVE);
-  expect(verify(saved)).toMatchObject({ kind: 'label', from: 0, to: 19, events: { length: 20 } });
+  const verify = (lines: string[]) => verifySaved(header! + lines.join(''), {}, trust, NATIVE);
+  expect(verify(pages)).toMatchObject({ kind: 'label', from: 0, to: 19, events: { length: 20 } });
   const lies = [
-    { ...saved, pages: saved.pages.toSpliced(1, 1) },
-    { ...saved, pages: saved.pages.slice(0, -1) },
-    { ...saved, pages: saved.pages.slice(1) },
-    { ...saved, pages: saved.pages.toReversed() },
-    { ...saved, pages: [...saved.pages, saved.pages[1]] },
+    pages.toSpliced(1, 1),
+    pages.slice(0, -1),
+    pages.slice(1),
+    pages.toReversed(),
+    [...pages, pages[1]!],
   ];
   for (const tamper of lies) expect(() => verify(tamper)).toThrow(QedError);
 });
@@ -192,7 +190,7 @@ function fiftyTimesFaster(milliseconds: number, signal?: AbortSignal): Promise<v
   });
 }
 
-describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
+describe('an export', () => {
   const awkward = ['=1+1', "'tis", 'a,"b"\r\nc', '', '\0\x1b[31m', 'é\u{1f600}', '-3', '"', '\n', 'last'];
 
   async function openWith(count: number): Promise<void> {
@@ -205,45 +203,43 @@ describe.each(['ndjson', 'csv'] as const)('exported as %s', (format) => {
 
   async function exported(part: { from?: number; to?: number } = {}): Promise<string> {
     let text = '';
-    for await (const piece of clientOf().export({ format, ...part })) text += piece;
+    for await (const piece of clientOf().export(part)) text += piece;
     return text;
   }
   const verify = (text: string, pieces = 1000) =>
-    verifyExport(
+    verifyFile(
       text.match(new RegExp(`[^]{1,${pieces}}`, 'g')) ?? [],
+      {},
       { log: api.node.identity.signer.verifier },
       NATIVE,
-    );
+    ).then(({ content }) => content);
 
   it('verifies a full or partial export offline', async () => {
     // More than one page.
     await openWith(1000);
     const text = await exported();
-    expect(await verify(text)).toMatchObject({ from: 0, to: 1011, events: 1012 });
+    expect(await verify(text)).toMatchObject({ from: 0, to: 1011, eventCount: 1012 });
     const part = await exported({ from: 2, to: 20 });
-    expect(await verify(part, 7)).toMatchObject({ from: 2, to: 20, events: 19 });
+    expect(await verify(part, 7)).toMatchObject({ from: 2, to: 20, eventCount: 19 });
   });
 
   it('rejects a truncated or modified export', async () => {
     await openWith(5);
     const text = await exported({ from: 1, to: 15 });
-    const end = format === 'csv' ? '\r\n' : '\n';
-    const rows = text.split(end);
-    const at = rows.findIndex((row) => row.includes('last'));
+    const entry = /\{[^{]*"last"\},/;
     const changed: [string, string][] = [
-      ['cut off', rows.slice(0, -2).join(end) + end],
-      ['cut off within a row', text.slice(0, -50)],
-      ['a row missing', rows.toSpliced(at, 1).join(end)],
-      ['a row twice', rows.toSpliced(at, 0, rows[at]!).join(end)],
+      ['cut off', linesOf(text)[0]!],
+      ['cut off within a line', text.slice(0, -50)],
+      ['an entry missing', text.replace(entry, '')],
+      ['an entry twice', text.replace(entry, '$&$&')],
       ['another text', text.replace('"last"', '"lost"')],
-      ['another time', text.replace(/(time":1790000000|2026-09-21T14:13:20\.)0/, '$11')],
-      ['without its first entry', rows.toSpliced(format === 'csv' ? 1 : 0, 1).join(end)],
+      ['another time', text.replace(/("entries".*?time":1790000000)0/, '$11')],
+      ['a longer range', text.replace('"to":15', '"to":16')],
+      ['a shorter range', text.replace('"to":15', '"to":14')],
       ['a name twice', text.replace('last"', 'other","event":"last"')],
-      ['a blank beside a number', text.replace(/(\n|version":)9/, '$1 9')],
     ];
     expect(await codeOfPromise(verify(text))).toBe('accepted');
     for (const [reason, tamper] of changed) {
-      if (tamper === text) continue;
       expect([reason, await codeOfPromise(verify(tamper))]).toEqual([
         reason,
         expect.not.stringMatching('accepted'),
@@ -280,22 +276,21 @@ it('rejects an append response without a receipt', async () => {
   expect(await codeOfPromise(clientOf({ sendEvents: false }).add('b'))).toBe('accepted');
 });
 
-it('exports rectangular CSV with one row per entry and the proof in the last row', async () => {
+it('exports rectangular CSV with one row per entry, and no proof', async () => {
   await open();
   const client = clientOf();
   await client.addBulk(['a', 'b;=1+1']);
   let text = '';
   for await (const piece of client.export({ format: 'csv' })) text += piece;
   const rows = text.trimEnd().split('\r\n').map(parseCsvRow);
-  expect(rows.map((row) => [row?.length, row?.[0], row?.at(-1)])).toEqual([
-    [17, 'version', 'proof'],
-    [17, '0', undefined],
-    [17, '1', expect.stringContaining('qed-export/v2')],
+  expect(rows.map((row) => [row?.length, row?.[0], row?.[8]])).toEqual([
+    [11, 'version', 'event'],
+    [11, '0', 'a'],
+    [11, '1', 'b;=1+1'],
   ]);
   expect(text).toContain(`"b;'=1+1"`);
   const trust = { log: api.node.identity.signer.verifier };
-  expect(await codeOfPromise(verifyExport([text], trust))).toBe('accepted');
-  expect(await codeOfPromise(verifyExport([text.replace(";'=", ';=')], trust))).toBe('proof-malformed');
+  expect(await codeOfPromise(verifyFile(text, {}, trust))).toBe('bad-request');
 });
 
 it('reports removed payloads', async () => {

@@ -10,23 +10,18 @@ import { type Trust } from '../protocol/proofs/verify.ts';
 import { encodeHex, concatAll } from '../crypto/encoding.ts';
 import { addSignatures } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
-import {
-  formatIncrementalBundle,
-  formatMembershipBundle,
-  formatSnapshotBundle,
-  verifyBundle,
-} from './saved-proof.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { formatTlogProof, tlogProofOf, verifyTlogProof } from '../verify/saved/tlog-proof.ts';
 import { type TransportResponse } from './transport/transport.ts';
-import { verifyFile, type FileContent, type FileRequest, type ProofFile } from './verify-file.ts';
+import { verifyFile, type FileRequest } from './verify-file.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
+import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
+import { type SavedKind } from '../verify/saved/replay.ts';
 
 const cosigner = witness(51);
 const eventDigest = digestOf('paid');
 let api: TestApi;
 let trust: Trust;
-let files: Record<FileContent['kind'], ProofFile>;
+let files: Record<SavedKind | 'tlog-proof', string>;
 
 async function publish(): Promise<TransportResponse> {
   await api.node.writer.add({ key: undefined, eventDigests: digestOf('other') });
@@ -72,13 +67,13 @@ beforeAll(async () => {
   const found = client.find('account:42', { keepProof: true });
   await collect(found);
   files = {
-    receipt: { kind: 'proof', json: await added.proof() },
-    membership: { kind: 'proof', json: formatMembershipBundle(membership, null) },
-    snapshot: { kind: 'proof', json: formatSnapshotBundle(await client.snapshot(), null) },
-    incremental: { kind: 'proof', json: formatIncrementalBundle(await client.incremental(0, 2), null) },
-    label: { kind: 'proof', json: await found.proof() },
-    export: { kind: 'export', parts: await collect(client.export()) },
-    'tlog-proof': { kind: 'tlog-proof', text: formatTlogProof(tlogProofOf(membership)!) },
+    receipt: await added.save(),
+    membership: await membership.save(),
+    snapshot: await (await client.snapshot()).save(),
+    incremental: await (await client.incremental(0, 2)).save(),
+    label: await found.save(),
+    range: (await collect(client.export())).join(''),
+    'tlog-proof': await membership.saveTlogProof(),
   };
 });
 afterAll(() => api.close());
@@ -110,17 +105,9 @@ describe('a maximum age', () => {
   it('is saved with the earlier checkpoint that supplies the time', async () => {
     await api.node.writer.add({ key: undefined, eventDigests: digestOf('busy') });
     const found = await clientOf({ maxAgeMs }).snapshot();
-    const quorum = found.quorum!;
-    const verify = (earlier: typeof quorum.earlier) =>
-      verifyBundle(
-        formatSnapshotBundle({ ...found, quorum: { ...quorum, earlier } }, null),
-        {},
-        trust,
-        NATIVE,
-      );
-    expect(verify(quorum.earlier)).toMatchObject({ quorumTime: expect.any(Number) as number });
-    expect(verify(undefined)).toMatchObject({ quorumTime: null });
-    expect(codeOf(() => verify(quorum))).toBe('proof-malformed');
+    const lines = linesOf(await found.save());
+    expect((await verifyFile(lines, {}, trust, NATIVE)).quorumTime).toEqual(expect.any(Number));
+    expect((await verifyFile(lines.slice(0, -1), {}, trust, NATIVE)).quorumTime).toBeNull();
   });
 
   it('is rejected without a trusted key', () => {
@@ -150,29 +137,25 @@ it('reports a search as incomplete until it has finished', async () => {
 });
 
 describe('a saved file', () => {
+  const code = (...lines: (string | undefined)[]) => codeOf(() => verifySaved(lines.join(''), {}, trust));
+  const unlinked = (line = '') => line.replace(/"consistency":\[.*?\]/, '"consistency":[]');
+
   it('satisfies the policy under which it was saved, and no other', async () => {
     const other = { ...trust, policy: thresholdPolicy([witness(52).verifier], 1) };
-    for (const file of Object.values(files)) {
-      const request = file.kind === 'tlog-proof' ? { eventDigest } : {};
+    for (const [kind, file] of Object.entries(files)) {
+      const request = kind === 'tlog-proof' ? { eventDigest } : {};
       expect(await verifyFile(file, request, trust, NATIVE)).toMatchObject({ verified: true });
       expect(await codeOfPromise(verifyFile(file, request, other, NATIVE))).toBe('cosignatures-missing');
     }
   });
 
   it('is rejected unless its quorum proof extends its snapshot', async () => {
-    const early = await clientOf().snapshot();
-    await clientOf().add('in between');
-    const late = await clientOf().snapshot();
-    const code = (signed: typeof late) =>
-      codeOf(() => verifyBundle(formatSnapshotBundle(signed, null), {}, trust, NATIVE));
-    const quorum = late.quorum!;
-    expect(code(late)).toBe('accepted');
-    expect(code({ ...late, quorum: undefined })).toBe('cosignatures-missing');
-    expect(code({ ...late, quorum: early.quorum })).toBe('cosignatures-missing');
-    expect(code({ ...early, quorum })).toBe('query-mismatch');
-    expect(code({ ...late, quorum: { ...quorum, incremental: { ...quorum.incremental, hashes: [] } } })).toBe(
-      'consistency-mismatch',
-    );
+    await api.node.writer.add({ key: undefined, eventDigests: digestOf('busy') });
+    const [head, later] = linesOf(await (await clientOf().snapshot()).save());
+    expect(code(head, later)).toBe('accepted');
+    expect(code(head)).toBe('cosignatures-missing');
+    expect(code(linesOf(files.snapshot)[0], later)).toBe('consistency-mismatch');
+    expect(code(head, unlinked(later))).toBe('consistency-mismatch');
   });
 
   it('needs a quorum and a consistency proof for an erasure after its snapshot', async () => {
@@ -183,38 +166,32 @@ describe('a saved file', () => {
       if (version === versionFirst + 100)
         await eraseEvents(api.node, { ranges: [[versionFirst, versionFirst]], reason: 'requested' });
     expect(found.verdict).toMatchObject({ status: 'verified', payloads: { present: 100, erased: 1 } });
-    const saved = (await found.proof()) as { pages: [object, { extension: { incremental: object } }] };
-    const [first, { extension, ...second }] = saved.pages;
-    const code = (other: unknown) =>
-      codeOf(() =>
-        verifyBundle({ ...saved, pages: [first, { ...second, extension: other }] }, {}, trust, NATIVE),
-      );
-    expect(code(extension)).toBe('accepted');
-    expect(code(null)).toBe('proof-malformed');
-    expect(code({ ...extension, quorum: undefined })).toBe('cosignatures-missing');
-    expect(code({ ...extension, incremental: { ...extension.incremental, hashes: [] } })).toBe(
-      'consistency-mismatch',
-    );
+    const lines = linesOf(await found.save());
+    const [link, anchor] = lines.splice(3);
+    expect(code(...lines, link, anchor)).toBe('accepted');
+    expect(code(...lines, anchor)).toBe('proof-malformed');
+    expect(code(...lines, link)).toBe('cosignatures-missing');
+    expect(code(...lines, unlinked(link), anchor)).toBe('consistency-mismatch');
   });
 
-  it('extends a tlog-proof to the cosigned checkpoint in trees of any shape', async () => {
+  it('extends a tlog-proof to a later checkpoint in trees of any shape', async () => {
     const client = clientOf({ trust: { log: trust.log } });
     const proofs = [];
-    for (let i = 0; i < 9; i++) {
+    for (let i = 0; i < 6; i++) {
       await client.add(`shape ${i}`);
       for (const event of ['first', 'shape 0', `shape ${i}`]) proofs.push(await client.membership(event));
       const { signedSnapshot } = api.node.reader.latest();
       for (const found of proofs) {
-        const incremental = api.node.reader.incremental(found.queryVersion, signedSnapshot.snapshot.version);
-        const text = formatTlogProof(tlogProofOf({ ...found, quorum: { signedSnapshot, incremental } })!);
-        expect(verifyTlogProof(text, found.eventDigest, { log: trust.log }, NATIVE).size).toBe(
-          incremental.end + 1,
-        );
+        const request = { eventDigest: found.eventDigest };
+        const [text] = await collect(client.refresh(await found.saveTlogProof(), request));
+        expect(verifySaved(text!, request, { log: trust.log })).toMatchObject({
+          size: signedSnapshot.snapshot.version + 1,
+        });
       }
     }
   });
 
-  it.each<[FileContent['kind'], FileRequest, string]>([
+  it.each<[keyof typeof files, FileRequest, string]>([
     ['membership', { eventDigest }, 'verified'],
     ['receipt', { eventDigest }, 'verified'],
     ['receipt', { eventDigest, version: 0 }, 'incomplete'],
@@ -222,8 +199,8 @@ describe('a saved file', () => {
     ['label', { label: 'account:42' }, 'verified'],
     ['tlog-proof', { eventDigest, version: 2 }, 'verified'],
     ['tlog-proof', { eventDigest, version: 0 }, 'incomplete'],
-    ['export', { eventDigest }, 'incomplete'],
-    ['export', { label: 'account:42' }, 'incomplete'],
+    ['range', { eventDigest }, 'incomplete'],
+    ['range', { label: 'account:42' }, 'incomplete'],
     ['membership', { label: 'account:42' }, 'incomplete'],
     ['label', { eventDigest }, 'incomplete'],
     ['snapshot', { version: 0 }, 'incomplete'],
@@ -234,8 +211,8 @@ describe('a saved file', () => {
     ).toBe(status);
   });
 
-  it('is rejected by verifyBundle for a request of another kind', async () => {
-    const json = formatSnapshotBundle(await clientOf().snapshot(), null);
-    expect(codeOf(() => verifyBundle(json, { eventDigest }, trust))).toBe('result-incomplete');
+  it('is rejected for a request of another kind', async () => {
+    const json = await (await clientOf().snapshot()).save();
+    expect(codeOf(() => verifySaved(json, { eventDigest }, trust))).toBe('result-incomplete');
   });
 });

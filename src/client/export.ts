@@ -15,9 +15,13 @@ export interface ExportOptions extends Omit<ListOptions, 'detail' | 'byField'> {
   readonly order?: 'asc' | 'desc' | undefined;
 }
 
-const CSV_HEADER = 'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest\r\n';
+const CSV_HEADER =
+  'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest\r\n';
 
-export async function* exportEvents(session: Session, { format = 'ndjson', ...options }: ExportOptions): AsyncGenerator<string, void> {
+export async function* exportEvents(
+  session: Session,
+  { format = 'ndjson', ...options }: ExportOptions,
+): AsyncGenerator<string, void> {
   // A saved proof does not cover label rules.
   const pages = isSelective(session, options)
     ? reportedPages(session, { ...options, byField: format === 'csv' ? undefined : false })
@@ -32,13 +36,16 @@ export async function* exportEvents(session: Session, { format = 'ndjson', ...op
 }
 
 async function* rangePages(session: Session, options: ExportOptions) {
-  if (options.order === 'desc') throw new QedError('bad-request', 'a descending export requires a tenant or label');
+  if (options.order === 'desc')
+    throw new QedError('bad-request', 'a descending export requires a tenant or label');
   const { from, to } = yield* listPages(session, options);
-  if (from > to) throw new QedError('version-unknown', 'there is nothing to export: the range has no entries');
+  if (from > to)
+    throw new QedError('version-unknown', 'there is nothing to export: the range has no entries');
 }
 
 function formatRow(entry: VerifiedEvent): string {
-  const { version, time, kind, tenant, labels, erasedBy, event, eventBase64, eventDigest } = formatListedEntry(entry);
+  const { version, time, kind, tenant, labels, erasedBy, event, eventBase64, eventDigest } =
+    formatListedEntry(entry);
   return formatCsvRow([
     version,
     new Date(time).toJSON(),

@@ -5,11 +5,10 @@ import { join, resolve } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
-import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { fieldOf } from '../base/json.ts';
-import { type DateRange, verifyExport, type Found } from './index.ts';
+import { type DateRange, type Found } from './index.ts';
 import { itUnless, optional } from '../../testutils/fixtures/prerequisites.ts';
 
 const SAMPLE = resolve('../shared/data/cloudtrail.ndjson');
@@ -105,16 +104,12 @@ async function compare(api: TestApi, directory: string): Promise<void> {
     ['service:ec2.amazonaws.com', 'actor:benjamin'],
     { rule: 'date', first: '2023-07-01', last: '2023-08-02' },
   ];
-  for (const [format, order] of [
-    ['ndjson', 'asc'],
-    ['csv', 'desc'],
-  ] as const) {
+  for (const order of ['asc', 'desc'] as const) {
     const [path, text] = [
-      join(directory, `export.${format}`),
-      await readText(client.export({ label, format, order })),
+      join(directory, `${order}.csv`),
+      await readText(client.export({ label, format: 'csv', order })),
     ];
     const versions = await versionsOf(client.find(label, { order, digestsOnly: true }));
-    expect((await verifyExport([text], client.trust!, NATIVE, { label })).events).toBe(versions.length);
     writeFileSync(path, text);
     statements.push(
       `select version from '${path}' where version is not null`,

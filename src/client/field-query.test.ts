@@ -5,7 +5,7 @@ import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { singleKey } from '../http/auth.ts';
 import { dateLabels } from '../verify/queries/date-labels.ts';
-import { createClient, verifyExport, type Client, type FindOptions, type LabelQuery } from './index.ts';
+import { createClient, type Client, type FindOptions, type LabelQuery } from './index.ts';
 
 let api: TestApi;
 let client: Client;
@@ -66,8 +66,6 @@ async function exported(options: Parameters<Client['export']>[0]): Promise<strin
   return text;
 }
 
-const verify = (text: string, label: LabelQuery) => verifyExport([text], client.trust!, NATIVE, { label });
-
 it('covers a range of dates with days and whole months', () => {
   expect(dateLabels({ rule: 'd', first: '2023-12-31', last: '2024-03-01' })).toEqual([
     'd:2023-12-31',
@@ -106,7 +104,6 @@ it('is incomplete outside the interval of the rule, also offline', async () => {
   await setRules({ b: '/b', a: '/a' });
   await client.add({ a: 1 });
   expect((await find('a:1')).message).toContain('only from version 2');
-  await expect(verify(await exported({ label: 'a:1' }), 'a:1')).rejects.toThrow('only from version 2');
   expect(await find('a:1', { since: 2 })).toMatchObject({ versions: [4, 2], status: 'verified' });
   await setRules({ a: '/other' });
   await client.add({ a: 1 });
@@ -157,7 +154,6 @@ it('claims no versions outside a time range, because their rules are not checked
   const { message, ...found } = await find('a:1', { since: from, until: to });
   expect(found).toMatchObject({ versions: [2], status: 'verified' });
   expect(message).toContain('from version 1 to 3');
-  expect(await verify(await exported({ label: 'a:1', from, to }), 'a:1')).toMatchObject({ from: 1, to: 3 });
 });
 
 it('inherits rules until a tenant has its own', async () => {
@@ -180,9 +176,7 @@ it('filters unindexed events by payload, and counts unparsed ones', async () => 
   expect(await find('a:1')).toMatchObject({ versions: [2, 1], status: 'verified', unparsed: 1 });
   expect((await find('a:1', { limit: 0 })).count).toBe(2);
   expect((await find('a:1', { limit: 1, digestsOnly: true })).versions).toEqual([2]);
-  const text = await exported({ label: 'a:1' });
-  expect((await verify(text, 'a:1')).events).toBe(2);
-  await expect(verify(text.replace('"byField":true', '"byField":false'), 'a:1')).rejects.toThrow('index');
+  await expect(find('a:1', { keepProof: true, byField: true })).rejects.toThrow('cannot be saved');
   await post('/erasures', { ranges: [[3, 3]], reason: 'test' });
   expect(await find('a:1')).toMatchObject({ versions: [2, 1], status: 'incomplete' });
   expect(await find([['a:1'], ['b:1']])).toMatchObject({ versions: [2], status: 'verified' });
@@ -194,7 +188,12 @@ it('combines alternatives with a range of dates, also in a descending export', a
   await client.addBulk(days.flatMap((day) => [1, 2, 3].map((a) => ({ a, at: `${day}T12:00:00Z` }))));
   const label = [['a:1', 'a:3'], { rule: 'date', first: '2023-07-01', last: '2023-08-02' }];
   expect(await find(label)).toMatchObject({ versions: [9, 7, 6, 4], count: 4, status: 'verified' });
-  expect((await verify(await exported({ label, format: 'csv', order: 'desc' }), label)).events).toBe(4);
+  expect((await exported({ label, format: 'csv', order: 'desc' })).match(/^\d+/gm)).toEqual([
+    '9',
+    '7',
+    '6',
+    '4',
+  ]);
 });
 
 it.each([

@@ -69,7 +69,11 @@ export async function event(session: Session, version: number): Promise<EventFou
   const { result: events, pinned } = await runQuery(session, query);
   const [found] = events;
   if (!found) throw new QedError('version-unknown', `the log has no version ${version}`);
-  const results = [...pinned.checks, inclusionCheck(found.eventDigest, version), countsCheck(countPayloads(events))];
+  const results = [
+    ...pinned.checks,
+    inclusionCheck(found.eventDigest, version),
+    countsCheck(countPayloads(events)),
+  ];
   return { ...asLogged(found, true), ...conclude(session, ['event', 'payloads'], results) };
 }
 
@@ -96,7 +100,10 @@ function createReporter(session: Session, { detail = 'payloads', onVerdict }: St
 }
 
 /** Yields pages that are all proven in the latest snapshot at the time of the call. */
-export async function* listPages(session: Session, options: ListOptions): AsyncGenerator<EventPage & SavedPart, Range> {
+export async function* listPages(
+  session: Session,
+  options: ListOptions,
+): AsyncGenerator<EventPage & SavedPart, Range> {
   const { from = 0, to, detail = 'payloads' } = options;
   checkInterval(from, to);
   const pinned = await latest(session);
@@ -132,8 +139,7 @@ export async function* follow(session: Session, options: FollowOptions): AsyncGe
       const { result, pinned } = await runQuery(session, query, { waitMs: WAIT_S * 1000, signal });
       next += result.length;
       // The search ends too early if it saw an older state, or if the time is in the future.
-      const events =
-        from instanceof Date ? result.filter(({ time }) => time >= from.getTime()) : result;
+      const events = from instanceof Date ? result.filter(({ time }) => time >= from.getTime()) : result;
       if (events.length > 0) report(pinned.checks, events);
       for (const one of events) yield asLogged(one, session.trust !== undefined);
     } catch (error) {

@@ -39,7 +39,13 @@ const STREAM = {
   onVerdict: true,
   from: true,
 } as const;
-export const LIST: OptionNames<ListOptions> = { ...READ, ...STREAM, to: true, byField: SWITCH, detail: LIST_DETAILS };
+export const LIST: OptionNames<ListOptions> = {
+  ...READ,
+  ...STREAM,
+  to: true,
+  byField: SWITCH,
+  detail: LIST_DETAILS,
+};
 export const EXPORT: OptionNames<ExportOptions> = {
   ...READ,
   ...STREAM,
@@ -49,7 +55,8 @@ export const EXPORT: OptionNames<ExportOptions> = {
 };
 export const FOLLOW: OptionNames<FollowOptions> = {
   ...STREAM,
-  byField: SWITCH, detail: LIST_DETAILS,
+  byField: SWITCH,
+  detail: LIST_DETAILS,
   signal: true,
   onError: true,
 };

@@ -22,7 +22,12 @@ import {
   type Checked,
   passed,
 } from '../verify/checks.ts';
-import { membershipQuery, membershipsQuery, type ProvenMembership, type ProvenMemberships } from '../verify/queries/membership.ts';
+import {
+  membershipQuery,
+  membershipsQuery,
+  type ProvenMembership,
+  type ProvenMemberships,
+} from '../verify/queries/membership.ts';
 import { batchQuery } from '../verify/queries/range.ts';
 import { tlogProofOf } from '../verify/saved/tlog-proof.ts';
 import { queryContext, runQuery } from './run-query.ts';
@@ -41,9 +46,7 @@ import {
   type TenantOption,
 } from './session.ts';
 import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
-import {
-  checkEventsQuery,
-} from '../protocol/proofs/multiproof.ts';
+import { checkEventsQuery } from '../protocol/proofs/multiproof.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
 type EventQuery =
@@ -123,7 +126,8 @@ export async function fetchMembership(
     ...result,
     ...conclude(session, ['event'], checks),
     save: () => saveProof(session, [{ kind: 'membership', request, pinned, inputs }]),
-    saveTlogProof: async () => anchorTlogProof(session, tlogProofOf(result), treeOf(signedSnapshot), cosigned),
+    saveTlogProof: async () =>
+      anchorTlogProof(session, tlogProofOf(result), treeOf(signedSnapshot), cosigned),
   };
 }
 
@@ -134,7 +138,8 @@ export async function incremental(session: Session, start: number, end: number):
   const until = deadline(session);
   if (session.head === undefined) {
     const proof = parseIncremental(await fetchIncremental(session, start, end, until));
-    const save = () => Promise.reject(new QedError('vkey-unknown', 'cannot save an incremental proof without a vkey'));
+    const save = () =>
+      Promise.reject(new QedError('vkey-unknown', 'cannot save an incremental proof without a vkey'));
     return { start, end, proof, save, signedSnapshots: undefined, ...conclude(session, ['consistency'], []) };
   }
   const further = await fetchSnapshot(session, start, until);

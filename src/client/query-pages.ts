@@ -3,7 +3,14 @@ import { QedError } from '../base/errors.ts';
 import { type Interval } from '../protocol/proofs/chain-query.ts';
 import { passed } from '../verify/checks.ts';
 import { fieldNames } from '../verify/queries/field-query.ts';
-import { clausesOf, dateRulesOf, hasTenant, QueryRun, type LabelQuery, type LabelRequest } from '../verify/queries/label-run.ts';
+import {
+  clausesOf,
+  dateRulesOf,
+  hasTenant,
+  QueryRun,
+  type LabelQuery,
+  type LabelRequest,
+} from '../verify/queries/label-run.ts';
 import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
 import { checkInterval, timeOf, type RangeBound } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';

@@ -63,7 +63,10 @@ function createPageReporter(session: Session, { detail = 'payloads', onVerdict }
   };
 }
 
-export async function* reportedPages(session: Session, options: ListOptions): AsyncGenerator<QueryPage, void> {
+export async function* reportedPages(
+  session: Session,
+  options: ListOptions,
+): AsyncGenerator<QueryPage, void> {
   const report = createPageReporter(session, options);
   for await (const page of selectedPages(session, options)) {
     report(page);
@@ -71,7 +74,10 @@ export async function* reportedPages(session: Session, options: ListOptions): As
   }
 }
 
-export async function* listSelected(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
+export async function* listSelected(
+  session: Session,
+  options: ListOptions,
+): AsyncGenerator<LoggedEvent, void> {
   for await (const { events } of reportedPages(session, options))
     for (const one of events) yield asLogged(one, session.trust !== undefined);
 }

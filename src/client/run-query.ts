@@ -1,7 +1,16 @@
 // Runs a query of src/verify against the log. The first response pins the snapshot.
 import { formatSignedSnapshot, parseSignedSnapshot, readFields } from '../protocol/proofs/proof.ts';
 import { type Query, type QueryContext, type QueryRequest } from '../verify/queries/query.ts';
-import { acceptSnapshot, checkPinned, deadline, get, notRolledBack, postJson, type AcceptedSnapshot, type Session } from './session.ts';
+import {
+  acceptSnapshot,
+  checkPinned,
+  deadline,
+  get,
+  notRolledBack,
+  postJson,
+  type AcceptedSnapshot,
+  type Session,
+} from './session.ts';
 import { type ApiRequest } from './transport/request-retry.ts';
 
 /** What a query has consumed, which is what a saved proof must supply. */
@@ -21,7 +30,11 @@ export function queryContext({ primitives, now, payloadsAsOf }: Session): QueryC
   return { hash: primitives.hash, clock: () => ({ now: now(), asOf: payloadsAsOf?.getTime() }) };
 }
 
-export async function* runPages<Result, Page>(session: Session, query: Query<Result, Page>, options: RunOptions = {}): AsyncGenerator<Page & Recorded, { readonly result: Result } & Recorded> {
+export async function* runPages<Result, Page>(
+  session: Session,
+  query: Query<Result, Page>,
+  options: RunOptions = {},
+): AsyncGenerator<Page & Recorded, { readonly result: Result } & Recorded> {
   let { pinned } = options;
   const inputs: Input[] = [];
   let step = query.next();

@@ -24,7 +24,10 @@ export interface SavedPart extends Recorded {
 }
 
 /** Yields the lines of a saved proof, or none if there are no parts. */
-export async function* proofLines(session: Session, parts: AsyncIterable<SavedPart> | Iterable<SavedPart>): AsyncGenerator<string, void> {
+export async function* proofLines(
+  session: Session,
+  parts: AsyncIterable<SavedPart> | Iterable<SavedPart>,
+): AsyncGenerator<string, void> {
   let largest: AcceptedSnapshot | undefined;
   let earlier: SignedSnapshot | undefined;
   for await (const { kind, request, pinned, inputs } of parts) {
@@ -64,7 +67,12 @@ export async function anchorLine(session: Session, tree: TreeHead, anchor: Signe
 }
 
 /** The format allows one checkpoint, so the proof in `tree` is extended to the anchor. */
-export async function anchorTlogProof(session: Session, proof: TlogProof, tree: TreeHead, anchor: SignedSnapshot): Promise<string> {
+export async function anchorTlogProof(
+  session: Session,
+  proof: TlogProof,
+  tree: TreeHead,
+  anchor: SignedSnapshot,
+): Promise<string> {
   const end = treeOf(anchor);
   const consistency = await link(session, tree, end);
   const hashes = extendInclusion(session.primitives.hash, proof, tree.size, end.size, consistency);
@@ -77,7 +85,10 @@ export function treeOf({ snapshot }: SignedSnapshot): TreeHead {
 
 async function link(session: Session, one: TreeHead, other: TreeHead): Promise<readonly Uint8Array[]> {
   const [start, end] = [Math.min(one.size, other.size) - 1, Math.max(one.size, other.size) - 1];
-  const hashes = start === end ? [] : incrementalHashes(await fetchIncremental(session, start, end, deadline(session)), start, end);
+  const hashes =
+    start === end
+      ? []
+      : incrementalHashes(await fetchIncremental(session, start, end, deadline(session)), start, end);
   checkLinked(one, other, hashes, session.primitives);
   return hashes;
 }

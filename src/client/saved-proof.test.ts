@@ -5,14 +5,10 @@ import { logTransport, digestOf } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { createClient } from './client.ts';
-import {
-  formatIncrementalBundle,
-  formatMembershipBundle,
-  formatSnapshotBundle,
-  verifyBundle,
-  declaredVkey,
-} from './saved-proof.ts';
-import { formatTlogProof, parseTlogProof, tlogProofOf, verifyTlogProof } from '../verify/saved/tlog-proof.ts';
+import { formatTlogProof, parseTlogProof } from '../verify/saved/tlog-proof.ts';
+import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
+import { declaredVkey } from '../verify/saved/format.ts';
+import { verifyFile } from './verify-file.ts';
 
 const log = logTransport();
 for (let i = 0; i < 9; i++) log.log(`event ${i}`);
@@ -25,74 +21,69 @@ const client = createClient({
 });
 const outsider = logTransport({ seed: 2 }).trust;
 
-/** Round-trips through JSON, as saving to a file does. */
-const saved = (bundle: unknown): unknown => JSON.parse(JSON.stringify(bundle));
-
 describe('a saved proof', () => {
   it('is not verified against an expectation that would be ignored', async () => {
-    const there = saved(formatMembershipBundle(await client.membership({ event: 'event 3' }), vkey));
+    const there = await (await client.membership({ event: 'event 3' })).save();
     const expected: object = { event: 'never logged' };
-    expect(() => verifyBundle(there, expected, trust)).toThrow('unknown option "event"');
+    await expect(verifyFile(there, expected, trust)).rejects.toThrow('unknown option "event"');
   });
 
   it('verifies offline', async () => {
-    const there = saved(formatMembershipBundle(await client.membership({ event: 'event 3' }), vkey));
-    expect(verifyBundle(there, {}, trust, NATIVE)).toMatchObject({
+    const there = await (await client.membership({ event: 'event 3' })).save();
+    expect(verifySaved(there, {}, trust, NATIVE)).toMatchObject({
       exists: true,
       version: 3,
       queryVersion: 8,
     });
-    expect(verifyBundle(there, { eventDigest: digestOf('event 3'), version: 2 }, trust)).toMatchObject({
+    expect(verifySaved(there, { eventDigest: digestOf('event 3'), version: 2 }, trust)).toMatchObject({
       exists: false,
     });
-    const absent = saved(formatMembershipBundle(await client.membership({ event: 'no' }), vkey));
-    expect(verifyBundle(absent, {}, trust, NATIVE)).toMatchObject({ exists: false, version: null });
-    const grown = saved(formatIncrementalBundle(await client.incremental(2, 7), vkey));
-    const increment = verifyBundle(grown, {}, trust, NATIVE);
+    const absent = await (await client.membership({ event: 'no' })).save();
+    expect(verifySaved(absent, {}, trust, NATIVE)).toMatchObject({ exists: false, version: null });
+    const grown = await (await client.incremental(2, 7)).save();
+    const increment = verifySaved(grown, {}, trust, NATIVE);
     expect(increment).toMatchObject({
-      start: { snapshot: { version: 2 } },
-      end: { snapshot: { version: 7 } },
+      start: { version: 2 },
+      snapshot: { version: 7 },
     });
-    const state = saved(formatSnapshotBundle(await client.snapshot(4), vkey));
-    expect(verifyBundle(state, {}, trust, NATIVE)).toMatchObject({ snapshot: { version: 4 } });
+    const state = await (await client.snapshot(4)).save();
+    expect(verifySaved(state, {}, trust, NATIVE)).toMatchObject({ snapshot: { version: 4 } });
     expect(declaredVkey(state)).toBe(vkey);
   });
 
   it('is rejected for another query or log, or after modification', async () => {
-    const text = JSON.stringify(formatMembershipBundle(await client.membership({ event: 'event 3' }), vkey));
-    const edit = (from: string | RegExp, to: string): unknown => JSON.parse(text.replace(from, to));
-    const there: unknown = JSON.parse(text);
-    const cases: [unknown, Parameters<typeof verifyBundle>[1], typeof trust, string][] = [
-      [there, { eventDigest: digestOf('event 4') }, trust, 'query-mismatch'],
-      [there, { version: 9 }, trust, 'query-mismatch'],
-      [there, {}, outsider, 'note-unsigned'],
-      [edit('qed-proof/v2', 'qed-proof/v1'), {}, trust, 'proof-malformed'],
+    const text = await (await client.membership({ event: 'event 3' })).save();
+    const edit = (from: string | RegExp, to: string) => text.replace(from, to);
+    const cases: [string, Parameters<typeof verifySaved>[1], typeof trust, string][] = [
+      [text, { eventDigest: digestOf('event 4') }, trust, 'query-mismatch'],
+      [text, { version: 9 }, trust, 'query-mismatch'],
+      [text, {}, outsider, 'note-unsigned'],
+      [edit('qed-proof/v3', 'qed-proof/v1'), {}, trust, 'proof-malformed'],
       [edit('"membership"', '"snapshot"'), {}, trust, 'proof-malformed'],
       [edit('"membership"', '"toString"'), {}, trust, 'proof-malformed'],
       [edit('"exists":true', '"exists":false'), {}, trust, 'proof-malformed'],
       [edit(/"version":8\}/, '"version":-1}'), {}, trust, 'proof-malformed'],
       [edit(/"historyDigest":"../, '"historyDigest":"00'), {}, trust, 'snapshot-mismatch'],
-      [null, {}, trust, 'proof-malformed'],
-      [[], {}, trust, 'proof-malformed'],
+      ['null', {}, trust, 'proof-malformed'],
+      ['', {}, trust, 'proof-malformed'],
     ];
     for (const [bundle, requested, log, code] of cases) {
-      expect(codeOf(() => verifyBundle(bundle, requested, log, NATIVE))).toBe(code);
+      expect(codeOf(() => verifySaved(bundle, requested, log, NATIVE))).toBe(code);
     }
   });
 
   it('is rejected when spliced from two incremental proofs', async () => {
-    const one = saved(formatIncrementalBundle(await client.incremental(2, 7), vkey)) as object;
-    const two = saved(formatIncrementalBundle(await client.incremental(3, 7), vkey)) as { start: unknown };
-    expect(codeOf(() => verifyBundle({ ...one, start: two.start }, {}, trust, NATIVE))).toBe(
-      'query-mismatch',
-    );
+    const one = await (await client.incremental(2, 7)).save();
+    const two = await (await client.incremental(3, 7)).save();
+    expect(
+      codeOf(() => verifySaved(linesOf(one).with(1, linesOf(two)[1]!).join(''), {}, trust, NATIVE)),
+    ).toBe('query-mismatch');
   });
 });
 
 describe('a tlog-proof', () => {
   const eventDigest = digestOf('event 5');
-  const proofText = async (): Promise<string> =>
-    formatTlogProof(tlogProofOf(await client.membership({ eventDigest }))!);
+  const proofText = async (): Promise<string> => (await client.membership({ eventDigest })).saveTlogProof();
 
   it('conforms to the standard and verifies', async () => {
     const text = await proofText();
@@ -100,21 +91,27 @@ describe('a tlog-proof', () => {
       /^c2sp\.org\/tlog-proof@v1\nextra [A-Za-z0-9+/]{140}\nindex 5\n(?:[A-Za-z0-9+/]{43}=\n){4}\nexample\.org\/log\n9\n/,
     );
     expect(formatTlogProof(parseTlogProof(text))).toBe(text);
-    expect(verifyTlogProof(text, eventDigest, trust, NATIVE)).toMatchObject({ version: 5, size: 9 });
-    expect(verifyTlogProof(text, eventDigest, trust)).toMatchObject({ version: 5, size: 9 });
+    expect(verifySaved(text, { eventDigest }, trust, NATIVE)).toMatchObject({ version: 5, size: 9 });
+    expect(verifySaved(text, { eventDigest }, trust)).toMatchObject({ version: 5, size: 9 });
   });
 
   it('does not exist for an absence', async () => {
-    expect(tlogProofOf(await client.membership({ event: 'no' }))).toBeUndefined();
+    await expect((await client.membership({ event: 'no' })).saveTlogProof()).rejects.toThrow(
+      'non-membership',
+    );
   });
 
   it('is rejected for another event, another log, or too few cosigners', async () => {
     const text = await proofText();
-    expect(codeOf(() => verifyTlogProof(text, digestOf('event 6'), trust, NATIVE))).toBe('history-mismatch');
-    expect(codeOf(() => verifyTlogProof(text, eventDigest, outsider, NATIVE))).toBe('note-unsigned');
+    expect(codeOf(() => verifySaved(text, { eventDigest: digestOf('event 6') }, trust, NATIVE))).toBe(
+      'history-mismatch',
+    );
+    expect(codeOf(() => verifySaved(text, { eventDigest }, outsider, NATIVE))).toBe('note-unsigned');
     const wanting = { ...trust, policy: thresholdPolicy([witness(3).verifier], 1) };
-    expect(codeOf(() => verifyTlogProof(text, eventDigest, wanting, NATIVE))).toBe('cosignatures-missing');
-    expect(codeOf(() => verifyTlogProof(text, new Uint8Array(31), trust))).toBe('digest-malformed');
+    expect(codeOf(() => verifySaved(text, { eventDigest }, wanting, NATIVE))).toBe('cosignatures-missing');
+    expect(codeOf(() => verifySaved(text, { eventDigest: new Uint8Array(31) }, trust))).toBe(
+      'digest-malformed',
+    );
   });
 
   it('is rejected with any one character changed, dropped or added', async () => {
@@ -130,7 +127,7 @@ describe('a tlog-proof', () => {
         text.slice(0, at) + other + text.slice(at),
       ]) {
         if (altered === text) continue;
-        const code = codeOf(() => verifyTlogProof(altered, eventDigest, trust, NATIVE));
+        const code = codeOf(() => verifySaved(altered, { eventDigest }, trust, NATIVE));
         if (code === 'accepted') accepted.push(`seed ${seed}, at ${at}: ${JSON.stringify(altered)}`);
       }
     }

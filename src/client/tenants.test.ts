@@ -10,12 +10,12 @@ import {
   createClient,
   formatBoundCredential,
   parseBoundCredential,
-  verifyExport,
-  type BundleQuery,
+  type FileRequest,
   type ClientOptions,
 } from './index.ts';
 import { checkFromError } from '../base/verdict.ts';
 import { issueKey } from '../features/credentials/service.ts';
+import { verifyFile } from './verify-file.ts';
 
 const settings = {
   storeEvents: true,
@@ -101,38 +101,32 @@ it('follows a tenant from before its first event, without gaps or duplicates', a
   expect(await codeOfPromise(client.event(3))).toBe('version-unknown');
 });
 
-it.each(['ndjson', 'csv'] as const)(
-  'verifies the %s export of a query only if it is whole',
-  async (format) => {
-    const client = clientOf({ tenant: 'acme' });
-    // The first page of the AND has no match.
-    const labels = Array.from({ length: 212 }, (_, i) => (i >= 210 ? ['a', 'b'] : [i % 2 ? 'a' : 'b']));
-    await client.addBulk(
-      labels.map((_, i) => `event ${i}`),
-      { labels },
-    );
-    const verify = (parts: readonly string[], expected: BundleQuery) =>
-      verifyExport(parts, trust(), NATIVE, expected);
-    const tenant = await client.tenantKey('acme');
-    const query = { tenant, label: [['a'], ['b']] };
-    const [all, some] = [
-      await collect(client.export({ format })),
-      await collect(client.export({ format, ...query })),
-    ];
-    expect(await verify(all, { tenant })).toMatchObject({ events: 212, from: 0, to: 212 });
-    expect(await verify(some, query)).toMatchObject({ events: 2 });
-    const rejected = [
-      verify(all, {}),
-      verify(some, { tenant }),
-      verify(all, { tenant: { ...tenant, key: new Uint8Array(16) } }),
-      verify(all.slice(0, -1), { tenant }),
-      verify([all.join('').replace(/.*"event 7".*\r?\n/, '')], { tenant }),
-      verify([all.join('').replace(/.*"event 7".*\r?\n/, '$&$&')], { tenant }),
-      verify([all.join('').replace('local:default', 'local:another')], { tenant }),
-    ];
-    await Promise.all(rejected.map((one) => expect(one).rejects.toMatchObject({ kind: 'verification' })));
-  },
-);
+it('verifies the export of a query only if it is whole', async () => {
+  const client = clientOf({ tenant: 'acme' });
+  // The first page of the AND has no match.
+  const labels = Array.from({ length: 212 }, (_, i) => (i >= 210 ? ['a', 'b'] : [i % 2 ? 'a' : 'b']));
+  await client.addBulk(
+    labels.map((_, i) => `event ${i}`),
+    { labels },
+  );
+  const verify = (parts: readonly string[], expected: FileRequest) =>
+    verifyFile(parts, expected, trust(), NATIVE).then(({ content }) => content);
+  const tenant = await client.tenantKey('acme');
+  const query = { tenant, label: [['a'], ['b']] };
+  const [all, some] = [await collect(client.export()), await collect(client.export(query))];
+  expect(await verify(all, { tenant })).toMatchObject({ eventCount: 212, from: 0, to: 212 });
+  expect(await verify(some, query)).toMatchObject({ eventCount: 2 });
+  const rejected = [
+    verify(all, { label: [] }),
+    verify(some, { tenant, label: [] }),
+    verify(all, { tenant: { ...tenant, key: new Uint8Array(16) } }),
+    verify(all.slice(0, -1), { tenant }),
+    verify([all.join('').replace(/\{[^{]*"event 7".*?\}\},/, '')], { tenant }),
+    verify([all.join('').replace(/\{[^{]*"event 7".*?\}\},/, '$&$&')], { tenant }),
+    verify([all.join('').replace('event 7', 'event 8')], { tenant }),
+  ];
+  await Promise.all(rejected.map((one) => expect(one).rejects.toMatchObject({ kind: 'verification' })));
+});
 
 it('encodes dates and undefined like JSON.stringify, but rejects values that it would lose', async () => {
   const client = clientOf();

@@ -39,7 +39,12 @@ function readRequest(request: FileRequest) {
  * Verifies a saved proof, an export, a tlog-proof or evidence offline. Throws if a check fails or,
  * without `allowIncomplete`, cannot be completed.
  */
-export async function verifyFile(file: ProofFile, request: FileRequest, trust: TrustInput, primitives = PORTABLE): Promise<CheckedFile> {
+export async function verifyFile(
+  file: ProofFile,
+  request: FileRequest,
+  trust: TrustInput,
+  primitives = PORTABLE,
+): Promise<CheckedFile> {
   const context = { ...readRequest(request), trust: toTrustRoot(trust), primitives };
   const reader = openFile(context);
   for await (const line of splitLines(file)) reader.push(line);
@@ -49,7 +54,11 @@ export async function verifyFile(file: ProofFile, request: FileRequest, trust: T
 }
 
 /** Yields the file, linked to a current checkpoint. Throws if the log does not extend it. */
-export async function* refresh(session: Session, file: ProofFile, request: FileRequest = {}): AsyncGenerator<string, void> {
+export async function* refresh(
+  session: Session,
+  file: ProofFile,
+  request: FileRequest = {},
+): AsyncGenerator<string, void> {
   const { trust, primitives } = session;
   if (!trust) throw new QedError('vkey-unknown', 'cannot refresh a proof without a trusted key');
   const reader = openFile({ ...readRequest(request), trust, primitives });
@@ -63,6 +72,9 @@ export async function* refresh(session: Session, file: ProofFile, request: FileR
   if (!history) throw new QedError('bad-request', 'evidence cannot be refreshed');
   const { largest } = history;
   const { signedSnapshot, cosigned = signedSnapshot } = await latest(linearizableSession(session));
-  if (cosigned.snapshot.version + 1 < largest.size) throw notExtended(largest.size - 1, cosigned.snapshot.version);
-  yield content.kind === 'tlog-proof' ? anchorTlogProof(session, content, largest, cosigned) : anchorLine(session, largest, cosigned);
+  if (cosigned.snapshot.version + 1 < largest.size)
+    throw notExtended(largest.size - 1, cosigned.snapshot.version);
+  yield content.kind === 'tlog-proof'
+    ? anchorTlogProof(session, content.proof, largest, cosigned)
+    : anchorLine(session, largest, cosigned);
 }

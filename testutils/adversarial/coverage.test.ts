@@ -26,11 +26,8 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     'client.createViewerToken',
     ...commands('key', 'token'),
   ],
-  'runs in the file and evidence tests': [
-    'verifyEvidence',
-    'verifyFile',
-    ...commands('client verify', 'client verify-evidence'),
-  ],
+  'runs in the file and evidence tests': ['verifyEvidence', ...commands('client verify')],
+  'writes a file that only verifyFile accepts': ['client.refresh'],
   'checks one response, and is fuzzed': [
     'verifyIncremental',
     'verifyChain',

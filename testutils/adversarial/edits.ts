@@ -1,6 +1,6 @@
 // Enumerates single edits of a document. Pure, and independent of any route or proof format.
-import { formatCsvRow, parseCsvRow } from '../../src/client/csv.ts';
 import { decodeJson, decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { startsProof } from '../../src/verify/saved/format.ts';
 
 /**
  * An edit is derived from a sample and applies to any document of the same shape, because the
@@ -116,8 +116,7 @@ interface Codec {
 const JSON_CODEC: Codec = { parse: decodeJson, format: (value) => JSON.stringify(value) };
 
 function codecOf(sample: string): Codec {
-  if (decodeJson(sample) !== undefined) return JSON_CODEC;
-  if (sample.endsWith('\r\n')) return csvCodec(sample.split('\r\n', 1)[0]!.split(','));
+  if (decodeJson(sample) !== undefined && !startsProof(sample)) return JSON_CODEC;
   if (!sample.startsWith('{')) return { parse: (text) => text, format: String };
   return {
     parse: (text) => text.trimEnd().split('\n').map(decodeJson),
@@ -125,24 +124,6 @@ function codecOf(sample: string): Codec {
       itemsOf(rows)
         .map((row) => `${JSON.stringify(row)}\n`)
         .join(''),
-  };
-}
-
-/** Rows become objects. Numbers and JSON objects in cells are parsed. */
-function csvCodec(columns: readonly string[]): Codec {
-  const parseCell = (cell: string): unknown => (/^(\d{1,15}$|\{)/.test(cell) ? decodeJson(cell) : cell);
-  const formatCell = (cell: unknown) =>
-    cell === undefined || typeof cell === 'string' || typeof cell === 'number' ? cell : JSON.stringify(cell);
-  const parseRow = (row: string): Fields =>
-    Object.fromEntries(
-      (parseCsvRow(row) ?? []).flatMap((cell, i) =>
-        cell === undefined ? [] : [[columns[i]!, parseCell(cell)] as const],
-      ),
-    );
-  const formatRow = (row: unknown) => formatCsvRow(columns.map((name) => formatCell(fieldsOf(row)[name])));
-  return {
-    parse: (text) => text.split('\r\n').slice(1, -1).map(parseRow),
-    format: (rows) => `${columns.join()}\r\n${itemsOf(rows).map(formatRow).join('')}`,
   };
 }
 

@@ -26,12 +26,10 @@ export async function sweepEvidence(environment: Environment): Promise<Violation
   /** Whether the SDK and the command find the evidence conclusive. */
   async function verdicts(bytes: Uint8Array): Promise<boolean[]> {
     writeFileSync(context.directory, bytes);
-    const out = await qed(context, ['client', 'verify-evidence', context.directory]).catch(
-      (error: unknown) => {
-        if (isRejection(error)) return error.message;
-        throw error;
-      },
-    );
+    const out = await qed(context, ['client', 'verify', context.directory]).catch((error: unknown) => {
+      if (isRejection(error)) return error.message;
+      throw error;
+    });
     return [convicts(decodeJson(bytes), context.log), out.includes('"conclusive": true')];
   }
 

@@ -1,7 +1,8 @@
 // Reads events from exports and command output as another program would, without verification.
 import { z } from 'zod';
-import { parseCsvRow } from '../../src/client/csv.ts';
+import { parseCsvRow } from '../reference/csv.ts';
 import { decodeJson } from '../../src/crypto/encoding.ts';
+import { fieldOf, fieldsOf, itemsOf } from '../../src/base/json.ts';
 
 export const eventJson = z
   .object({ version: z.int(), time: z.int(), eventDigest: z.string(), event: z.string().optional() })
@@ -15,11 +16,18 @@ export const eventJson = z
 export function exportedEvents(text: string): z.output<typeof eventJson>[] {
   const lines = text.trimEnd().split(/\r?\n/);
   const rows = text.startsWith('{')
-    ? lines.map(decodeJson)
+    ? exportedEntries(text)
     : lines.slice(1).map((line) => {
         const cells = parseCsvRow(line) ?? [];
         const row = Object.fromEntries(lines[0]!.split(',').map((name, i) => [name, cells[i]]));
         return { ...row, version: Number(row['version']), time: Date.parse(row['time'] ?? '') };
       });
   return rows.map((row) => eventJson.parse(row));
+}
+
+export function exportedEntries(text: string): unknown[] {
+  return text.split('\n').flatMap((line) => {
+    const { entries, events } = fieldsOf(fieldOf(decodeJson(line), 'response'));
+    return itemsOf(entries ?? events);
+  });
 }

@@ -1,15 +1,8 @@
 // Edits each field of exports and saved proofs, and verifies the result offline. An edit can turn
 // a file into a proof of another statement, so the truth is computed for the reported statement.
 import { readFileSync, writeFileSync } from 'node:fs';
-import {
-  parseVkey,
-  verifyBundle,
-  verifyExport,
-  verifyTlogProof,
-  type BundleQuery,
-  type Trust,
-} from '../../src/client/index.ts';
-import { decodeJson, decodeUtf8 } from '../../src/crypto/encoding.ts';
+import { parseVkey, type FileRequest, type Trust } from '../../src/client/index.ts';
+import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { qed, qedClient } from './command-scenarios.ts';
 import { documentEdits } from './edits.ts';
 import { exportedEvents } from './exported.ts';
@@ -29,6 +22,7 @@ import {
 import { eventClaim, policy, primitives } from './sdk-scenarios.ts';
 import { createSelection } from './selection.ts';
 import { createRun, isRejection, type Environment, type Violation } from './sweep.ts';
+import { verifySaved } from '../fixtures/saved-proof.ts';
 
 type Comparison = readonly [claim: unknown, truth: unknown];
 
@@ -47,19 +41,19 @@ function bundle(
   command: string,
   { event, label }: { event?: string; label?: string } = {},
 ): FileScenario {
-  const query: BundleQuery = {
+  const query: FileRequest = {
     now: NOW,
     eventDigest: event === undefined ? undefined : digestOf(event),
     label,
   };
   const verifyFlags = [...(event ? ['--event', event] : []), ...(label ? ['--label', label] : [])];
   return {
-    operation: 'verifyBundle',
+    operation: 'verifyFile',
     variant,
     save: [command, ...verifyFlags, '--save'].join(' '),
     verifyFlags,
     verify(text, trust, log) {
-      const proven = verifyBundle(decodeJson(text), query, trust, primitives);
+      const proven = verifySaved(text, query, trust, primitives);
       const state = log.states.at(-1)!;
       if (proven.kind === 'membership') {
         const { exists, version, queryVersion } = proven;
@@ -71,7 +65,7 @@ function bundle(
       if (proven.kind === 'label') {
         const { events, from, to } = proven;
         return [
-          [events.map(eventClaim), to < state.size],
+          [events?.map(eventClaim), to < state.size],
           [labelledOf(state).filter(({ version }) => version >= from && version <= to), true],
         ];
       }
@@ -82,8 +76,30 @@ function bundle(
           [version, version, time, '', [LABEL]],
         ];
       }
-      const heads = proven.kind === 'snapshot' ? [proven] : [proven.start, proven.end];
-      return [heads.every(({ snapshot }) => covers({ log }, snapshotClaim(snapshot), 0)), true];
+      if (proven.kind !== 'snapshot' && proven.kind !== 'incremental') return [proven.kind, variant];
+      const heads = proven.kind === 'snapshot' ? [proven.snapshot] : [proven.start, proven.snapshot];
+      return [heads.every((snapshot) => covers({ log }, snapshotClaim(snapshot), 0)), true];
+    },
+  };
+}
+
+function exported(variant: string, flags: string, label?: string): FileScenario {
+  return {
+    operation: 'verifyFile',
+    variant: `export of a ${variant}`,
+    save: `export ${flags} -o`,
+    verifyFlags: label ? ['--label', label] : [],
+    verify(text, trust, { states }) {
+      const proven = verifySaved(text, { now: NOW, label }, trust, primitives);
+      if (proven.kind !== 'range' && proven.kind !== 'label') return [proven.kind, variant];
+      const truth = eventsOf(
+        states.at(-1)!,
+        ({ version, hasLabel }) => (hasLabel || !label) && version >= proven.from && version <= proven.to,
+      );
+      return [
+        [proven.eventCount, exportedEvents(text)],
+        [truth.length, truth],
+      ];
     },
   };
 }
@@ -100,50 +116,21 @@ export const FILE_SCENARIOS: readonly FileScenario[] = [
   bundle('snapshot', 'get'),
   bundle('incremental', 'incremental --start=1 --end=6'),
   {
-    operation: 'verifyTlogProof',
-    variant: 'present',
+    operation: 'verifyFile',
+    variant: 'tlog-proof',
     save: 'membership --event theft --save-tlog-proof',
     verifyFlags: ['--event', 'theft'],
     verify(text, trust, { states }) {
-      const { version, time, size } = verifyTlogProof(text, digestOf('theft'), trust, primitives);
+      const proven = verifySaved(text, { eventDigest: digestOf('theft') }, trust, primitives);
       const event = findEvent(states.at(-1)!, 'theft')!;
       return [
-        [version, time, size],
+        proven.kind === 'tlog-proof' && [proven.version, proven.time, proven.size],
         [event.version, event.time, states.at(-1)!.size],
       ];
     },
   },
-  ...['ndjson', 'csv'].map((format): FileScenario => ({
-    operation: 'verifyExport',
-    variant: format,
-    save: `export --format=${format} --since=2 --until=6 -o`,
-    verifyFlags: [],
-    async verify(text, trust, { states }) {
-      const { from, to, events } = await verifyExport([text], trust, primitives, { now: NOW });
-      const truth = eventsOf(states.at(-1)!, ({ version }) => version >= from && version <= to);
-      return [
-        [events, exportedEvents(text)],
-        [truth.length, truth],
-      ];
-    },
-  })),
-  ...['ndjson', 'csv'].map((format): FileScenario => ({
-    operation: 'verifyExport',
-    variant: `label query, ${format}`,
-    save: `export --format=${format} --label ${LABEL} -o`,
-    verifyFlags: ['--label', LABEL],
-    async verify(text, trust, { states }) {
-      const { from, to, events } = await verifyExport([text], trust, primitives, { now: NOW, label: LABEL });
-      const truth = eventsOf(
-        states.at(-1)!,
-        ({ version, hasLabel }) => hasLabel && version >= from && version <= to,
-      );
-      return [
-        [events, exportedEvents(text)],
-        [truth.length, truth],
-      ];
-    },
-  })),
+  exported('range', '--since=2 --until=6'),
+  exported('label query', `--label ${LABEL}`, LABEL),
 ];
 
 export async function sweepFile(environment: Environment, scenario: FileScenario): Promise<Violation[]> {

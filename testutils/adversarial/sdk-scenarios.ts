@@ -3,7 +3,7 @@ import {
   createClient,
   parsePolicy,
   parseVkey,
-  verifyExport,
+  verifyFile,
   type Client,
   type ClientOptions,
   type LoggedEvent,
@@ -205,7 +205,7 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
       for await (const piece of clientOf(c).export({ onVerdict: (verdict) => ({ status } = verdict) }))
         text += piece;
       if (status !== 'verified') return undefined;
-      const verifying = verifyExport([text], { log: parseVkey(c.log.vkey) }, primitives, { now: NOW });
+      const verifying = verifyFile(text, { now: NOW }, c.log.vkey, primitives);
       return {
         events: exportedEvents(text),
         isValid: await verifying.then(

@@ -102,12 +102,10 @@ describeInBrowser((browserPath) => {
 
         await open('event=299');
         const [, proof] = await download('Download proof');
-        expect(await verifyFile({ kind: 'proof', json: JSON.parse(proof) }, {}, client.trust!)).toMatchObject(
-          {
-            verified: true,
-            content: { events: [{ version: 299 }] },
-          },
-        );
+        expect(await verifyFile(proof, {}, client.trust!)).toMatchObject({
+          verified: true,
+          content: { events: [{ version: 299 }] },
+        });
         expect(await findA11yViolations(page)).toEqual([]);
         await open('event=298');
         await panel.getByText('Payload erased').waitFor();
@@ -120,7 +118,7 @@ describeInBrowser((browserPath) => {
         await press('Export');
         const [name, text] = await download('Verifiable file');
         expect(name).toBe('events.qed.ndjson');
-        expect((await verifyFile({ kind: 'export', parts: [text] }, {}, client.trust!)).verified).toBe(true);
+        expect((await verifyFile([text], {}, client.trust!)).verified).toBe(true);
         await waitForText(page, 'Exported 301 events, none missing');
         expect(await findA11yViolations(page)).toEqual([]);
         await press('Printable report');

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { type ExportOptions } from '../../src/client/export.ts';
-import { formatMembershipBundle } from '../../src/client/saved-proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { ROOT } from '../project/sources.ts';
 import { signedLog } from '../fixtures/signed-log.ts';
@@ -11,6 +10,7 @@ import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 import { digestOf } from '../reference/balloon.ts';
 import { withPageAt } from './browser.ts';
 import { collectPageErrors, describeInBrowser, findA11yViolations, builtConsole } from './pages.ts';
+import { linesOf } from '../fixtures/saved-proof.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const FAILED = 'Verification failed: do not trust this file';
@@ -35,7 +35,7 @@ describeInBrowser((browserPath) => {
         const honest = await exported(client, selection);
         const limited = client.find(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
         for await (const event of limited) expect(event.text).toBe(HOSTILE);
-        const proof = JSON.stringify(formatMembershipBundle(await client.membership('plain'), vkey));
+        const proof = await (await client.membership('plain')).save();
         await client.add('\ufffd', { labels: ['odd'] });
         const replacement = client.find('odd', { keepProof: true });
         for await (const event of replacement) expect(event.text).toBe('\ufffd');
@@ -63,7 +63,7 @@ describeInBrowser((browserPath) => {
               await page.locator(`[name=${name}]`).fill(value);
             await page.getByRole('button', { name: 'Compare' }).click();
           }
-          const key = page.getByLabel('Log key or policy');
+          const key = page.getByLabel('Log key or trust file');
 
           await choose(honest);
           await expectTitle('Not verified yet');
@@ -85,7 +85,7 @@ describeInBrowser((browserPath) => {
           expect(await expectTitle('Verified: 2 events')).toContain('confirmed by your tenant key');
           await page.getByRole('button', { name: 'Clear' }).click();
 
-          const odd = JSON.stringify(await replacement.proof());
+          const odd = await replacement.save();
           await choose(odd);
           await expectTitle('Verified: 1 event');
           const bytes = Buffer.from(odd).toString('latin1');
@@ -94,7 +94,7 @@ describeInBrowser((browserPath) => {
 
           const doctored = [
             honest.replace('pays 10', 'pays 11'),
-            honest.slice(honest.indexOf('\n') + 1),
+            honest + linesOf(honest)[1]!,
             honest.slice(0, honest.indexOf('\n') + 1),
             honest.replace('"labels":[["alice"],["pay"]]', '"labels":[["pay"]]'),
             proof.replaceAll('"version":0', '"version":1'),
@@ -104,20 +104,20 @@ describeInBrowser((browserPath) => {
             await choose(text);
             await expectTitle(FAILED);
           }
-          const saved = JSON.stringify(await limited.proof());
+          const saved = await limited.save();
           await choose(saved);
           expect(await expectTitle('Verified: 1 event')).toMatch(/Only the newest 1[^]*<img src=x/);
-          const withheld = JSON.parse(saved) as { pages: { response: { events: object[] } }[] };
-          const { response } = withheld.pages[0]!;
+          const [header, line] = linesOf(saved);
+          const { response } = JSON.parse(line!) as { response: { events: object[] } };
           response.events = [
             { ...response.events[0], event: undefined, labels: undefined, tenant: undefined },
           ];
-          await choose(JSON.stringify(withheld));
+          await choose(`${header!}${JSON.stringify({ response })}\n`);
           await expectTitle('Verification is incomplete');
           await choose('Version,Time\r\n');
           await expectTitle('The file could not be verified');
 
-          await choose(await exported(client, { format: 'csv' }));
+          await choose(await exported(client, {}));
           expect(await expectTitle('Verified: 7 events')).toContain('Every entry of the log');
           await choose(proof);
           await expectTitle('Verified: Logged at version 0');

@@ -1,7 +1,6 @@
 // Each query reads through the verifying SDK, with random parameters, and compares with the model.
 import assert from 'node:assert/strict';
 import { type Client } from '../../src/client/client.ts';
-import { verifyExport } from '../../src/client/export.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
 import { readPolicies } from '../../cmd/retention/retention-policies.ts';
@@ -10,6 +9,7 @@ import { LABELS, TENANTS, type Context } from './context.ts';
 import { type NodeName } from './deployment.ts';
 import { httpStatusOf } from './keys.ts';
 import { DAY_MS, type ModelEvent, type Tenant } from './model.ts';
+import { verifyFile } from '../../src/client/verify-file.ts';
 
 type Query = (context: Context, client: Client, node: NodeName) => Promise<void>;
 
@@ -155,9 +155,10 @@ async function memberships({ random, model }: Context, client: Client): Promise<
 async function exportRange(context: Context, client: Client): Promise<void> {
   const [from, to] = randomInterval(context, context.model.events.length);
   const expected = context.model.events.slice(from, to + 1);
-  const { events, payloads } = await verifyExport(client.export({ from, to }), client.trust!, NATIVE);
+  const { content } = await verifyFile(client.export({ from, to }), {}, client.trust!, NATIVE);
+  assert.ok(content.kind === 'range');
   assert.deepEqual(
-    [events, payloads.erased],
+    [content.eventCount, content.payloads.erased],
     [expected.length, expected.filter(({ erasure }) => erasure).length],
   );
 }

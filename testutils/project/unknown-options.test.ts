@@ -56,11 +56,7 @@ it.each<[string, () => unknown]>([
   ],
   ['verifyEvidence', () => qed.verifyEvidence({}, wrong)],
   ['the trust of verifySignedSnapshot', async () => qed.verifySignedSnapshot(await client.head(), wrong)],
-  [
-    'the trust of verifyBundle',
-    async () =>
-      qed.verifyBundle(qed.formatMembershipBundle(await client.membership('event'), vkey), {}, wrong),
-  ],
+  ['the trust of verifyFile', () => qed.verifyFile('', {}, wrong)],
 ])('%s rejects an unknown option', async (_, call) => {
   await expect(Promise.resolve().then(call)).rejects.toThrow('unknown option "policie"');
 });

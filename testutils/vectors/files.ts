@@ -6,6 +6,7 @@ import { makeMembershipVectors } from './memberships.ts';
 import { makePayloadVectors } from './payloads.ts';
 import { makeReceiptVectors } from './receipts.ts';
 import { makeTrustVectors } from './trust.ts';
+import { makeSavedVectors } from './saved.ts';
 
 export const GENERATORS = {
   headers: makeHeaderVectors,
@@ -13,6 +14,7 @@ export const GENERATORS = {
   payloads: makePayloadVectors,
   chains: makeChainVectors,
   memberships: makeMembershipVectors,
+  saved: makeSavedVectors,
   trust: makeTrustVectors,
 };
 

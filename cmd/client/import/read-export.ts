@@ -1,9 +1,12 @@
-// Reads the client events of an export. Each row is checked against its own digests, but the
-// signature and proofs are not: that needs the key of the exporting log.
-import { readPages } from '../../../src/client/export-rows.ts';
+// Reads the client events of an export. They are checked against the file's own snapshots, but
+// their signatures are not: that needs the key of the exporting log.
+import { QedError } from '../../../src/base/errors.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { headerOf, openEvent } from '../../../src/protocol/proofs/listed-entry.ts';
+import { headerOf } from '../../../src/protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../../src/protocol/proofs/payloads.ts';
+import { PROOF_FORMAT, splitLines } from '../../../src/verify/saved/format.ts';
+import { readHeader, replay, type LineReader } from '../../../src/verify/saved/replay.ts';
 import { type InputEvent } from '../bulk-append/stream-input.ts';
 
 /**
@@ -16,11 +19,14 @@ export async function* readExport(
   parts: AsyncIterable<Uint8Array>,
   onSkip?: (reason: SkipReason) => void,
 ): AsyncGenerator<InputEvent, void> {
-  for await (const { rows } of readPages(decode(parts))) {
-    for (const { entry, payload: status } of rows) {
-      if (!entry) continue;
-      const { kind, payload, labels = [], tenant } = entry;
-      const { given } = headerOf(openEvent(nativeHash, entry));
+  const events: VerifiedEvent[] = [];
+  const reader = readLines((page) => events.push(...page));
+  reader.next();
+  for await (const line of splitLines(parts)) {
+    reader.next(line);
+    for (const event of events.splice(0)) {
+      const { kind, payload, labels = [], tenant, status } = event;
+      const { given } = headerOf(event);
       if (kind !== KIND.client) onSkip?.('system');
       else if (!payload) onSkip?.(status === 'erased' || status === 'expired' ? status : 'missing');
       else {
@@ -29,10 +35,29 @@ export async function* readExport(
       }
     }
   }
+  reader.next();
 }
 
-async function* decode(parts: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
-  const decoder = new TextDecoder();
-  for await (const part of parts) yield decoder.decode(part, { stream: true });
-  yield decoder.decode();
+function* readLines(onEvents: (events: readonly VerifiedEvent[]) => void): LineReader<void> {
+  const header = readHeader((yield) ?? '');
+  if (header.kind !== 'range' && header.kind !== 'label')
+    throw new QedError('media-unsupported', `a saved proof of kind ${header.kind} has no events`);
+  const history = { use: () => undefined, anchor: () => undefined };
+  yield* replay(header, {
+    expected: {},
+    history,
+    hash: nativeHash,
+    clock: () => ({ now: Date.now() }),
+    onEvents,
+  });
+}
+
+/** Also true for CSV, and for a record whose separators, spacing or field order were changed. */
+export function resemblesExport(record: string): boolean {
+  const marks = [
+    [`"${PROOF_FORMAT}"`],
+    ['hyperDigest', 'indexDigest', 'headerDigest'],
+    ['erasedBy', 'eventBase64', 'eventDigest'],
+  ];
+  return marks.some((words) => words.every((word) => record.includes(word)));
 }

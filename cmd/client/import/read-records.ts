@@ -3,15 +3,15 @@ import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
 import { gunzip } from '../../../src/base/gunzip.ts';
-import { resemblesExport, startsExport } from '../../../src/client/export-rows.ts';
+import { startsProof } from '../../../src/verify/saved/format.ts';
 import { checkNotBinary, startsJson, type RecordFormat } from '../../../src/ingest/split.ts';
 import { INTERRUPTION, type InputEvent } from '../bulk-append/stream-input.ts';
-import { readExport, type SkipReason } from './read-export.ts';
+import { readExport, resemblesExport, type SkipReason } from './read-export.ts';
 import { splitStream } from './split-stream.ts';
 
 type Parts = AsyncIterable<Uint8Array>;
 
-/** Covers the longest row of an export. */
+/** Covers the first line of any valid input. */
 const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 const GZIP_MAGIC = Uint8Array.of(0x1f, 0x8b);
 
@@ -44,10 +44,10 @@ export async function* readEvents(
     if (format === 'auto') checkNotBinary(head);
     const line = firstLine(head);
     if (format === 'export') {
-      if (startsExport(line)) return yield* readExport(parts, onSkip);
-      throw new QedError('media-unsupported', 'the input is not an unmodified export');
+      if (startsProof(line)) return yield* readExport(parts, onSkip);
+      throw new QedError('media-unsupported', 'the input is not an unmodified NDJSON export');
     }
-    if (format === 'auto' && startsExport(line)) {
+    if (format === 'auto' && startsProof(line)) {
       if (detectExports) return yield* readExport(parts, onSkip);
       throw new QedError(
         'media-unsupported',
@@ -79,7 +79,7 @@ export async function* readEvents(
 function checkNotExport(record: Uint8Array): void {
   if (resemblesExport(Buffer.from(record).toString()))
     throw new QedError('media-unsupported', 'the input looks like a reformatted export', {
-      hint: 'Import the original file, or specify --format json or text to log its records as they are, in one tenant.',
+      hint: 'Import the original NDJSON file, or specify --format json or text to log its records as they are, in one tenant.',
     });
 }
 

@@ -89,7 +89,7 @@ element('view').onclick = () => showResult(fetch(own));
 element('view-other').onclick = () => showResult(fetch('/accounts/7'));
 
 element('save').onclick = async () => {
-  const file = new Blob([JSON.stringify(await found.proof())], { type: 'application/json' });
+  const file = new Blob([await found.save()], { type: 'application/x-ndjson' });
   const link = Object.assign(document.createElement('a'), {
     href: URL.createObjectURL(file),
     download: 'trail.json',

@@ -29,7 +29,7 @@ class VerificationError(QedError):
     """Verification failed: the response must not be trusted.
 
     `evidence` is set if the log signed conflicting statements. Save it as JSON for `qed client
-    verify-evidence`.
+    verify`.
     """
 
     evidence: dict[str, Any] | None = None

@@ -12,11 +12,11 @@ import { COALESCED_BYTES_MAX } from './coalesce.ts';
 import {
   createClient,
   formatBoundCredential,
-  verifyBundle,
   type Added,
   type ClientOptions,
   type TransportResponse,
 } from '../index-node.ts';
+import { verifySaved } from '../../../testutils/fixtures/saved-proof.ts';
 
 const MULTI = '/events/multi';
 let api: TestApi;
@@ -78,19 +78,19 @@ it('sends concurrent calls in one request, and each proof covers only its own ca
     names.map((name) => client.add(`${name} pays`, { labels: [`user:${name}`], tenant: `${name}-org` })),
   );
   expect(paths).toEqual([MULTI]);
-  const proofs = await Promise.all(added.map((one) => one.proof()));
+  const proofs = await Promise.all(added.map((one) => one.save()));
   for (const [i, name] of names.entries()) {
     const expected = { eventDigest: digestOf(`${name} pays`), tenant: `${name}-org` };
     const { version } = added[i]!;
-    expect(verifyBundle(proofs[i], expected, trust())).toMatchObject({ from: version, to: version });
+    expect(verifySaved(proofs[i]!, expected, trust())).toMatchObject({ from: version, to: version });
     const secrets = [
       name,
       encodeHex(expected.eventDigest),
       encodeHex((await client.tenantKey(expected.tenant)).key),
-      (proofs[i] as MultiJson['results'][0]).receipt.seed,
+      /"header":"[^"]+"/.exec(proofs[i]!)![0],
     ];
     for (const [j, proof] of proofs.entries())
-      for (const secret of secrets) expect(JSON.stringify(proof).includes(secret)).toBe(i === j);
+      for (const secret of secrets) expect(proof.includes(secret)).toBe(i === j);
   }
 });
 

@@ -7,13 +7,24 @@ import { consistencySpans, inclusionSpans, splitPoint, type Span } from './posit
 type Hashes = readonly Uint8Array[];
 
 /** Combines an inclusion proof at `startSize` with a consistency proof into one at `endSize`. */
-export function extendInclusion(hash: Hash, { version, hashes }: { readonly version: number; readonly hashes: Hashes }, startSize: number, endSize: number, consistency: Hashes): Hashes {
+export function extendInclusion(
+  hash: Hash,
+  { version, hashes }: { readonly version: number; readonly hashes: Hashes },
+  startSize: number,
+  endSize: number,
+  consistency: Hashes,
+): Hashes {
   const spans = [...inclusionSpans(version, startSize), ...consistencySpans(startSize, endSize)];
   return inclusionSpans(version, endSize).map(subtreeHasher(hash, spans, [...hashes, ...consistency]));
 }
 
 /** Turns the joint inclusion proof of consecutive leaves into that of a part of them. */
-export function narrowRange(hash: Hash, { from, leaves, proof }: { readonly from: number; readonly leaves: Hashes; readonly proof: Hashes }, size: number, part: Span): Hashes {
+export function narrowRange(
+  hash: Hash,
+  { from, leaves, proof }: { readonly from: number; readonly leaves: Hashes; readonly proof: Hashes },
+  size: number,
+  part: Span,
+): Hashes {
   const spans = [
     ...spansOutside({ from, to: from + leaves.length }, 0, size),
     ...leaves.map((_, i) => ({ from: from + i, to: from + i + 1 })),

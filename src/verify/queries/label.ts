@@ -4,12 +4,28 @@ import { type Hash } from '../../crypto/hash.ts';
 import { parseChain } from '../../protocol/proofs/chain-proof.ts';
 import { CHAINS_MAX } from '../../protocol/proofs/chain-query.ts';
 import { accountChain, chainRequest } from '../../protocol/proofs/chain-verify.ts';
-import { guarded, malformed, readList, readNumber, readObject, readText } from '../../protocol/proofs/proof.ts';
+import {
+  guarded,
+  malformed,
+  readList,
+  readNumber,
+  readObject,
+  readText,
+} from '../../protocol/proofs/proof.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { type Check } from '../checks.ts';
 import { countsCheck } from '../logged-event.ts';
-import { formatTenant, isExpectedTenant, readTenant, tenantChecks, type Expected, type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+import {
+  formatTenant,
+  isExpectedTenant,
+  readTenant,
+  tenantChecks,
+  type Expected,
+  type SavedContext,
+  type SavedEvents,
+  type SavedQuery,
+} from '../saved/kind.ts';
 import { clausesOf, dateRulesOf, hasTenant, QueryRun, type Clauses, type LabelRequest } from './label-run.ts';
 import { type EventPage, type Query, type QueryContext } from './query.ts';
 
@@ -18,7 +34,10 @@ export interface LabelPage extends EventPage {
 }
 
 /** Yields a page for each response, and at least one. A page can be empty. */
-export function* labelQuery(request: LabelRequest, { hash, clock }: QueryContext): Query<QueryRun, LabelPage> {
+export function* labelQuery(
+  request: LabelRequest,
+  { hash, clock }: QueryContext,
+): Query<QueryRun, LabelPage> {
   const run = new QueryRun(request, hash);
   for (let next = run.next; next; next = run.next) {
     const signed = parseChain(yield { request: { path: '/proofs/label', body: chainRequest(next) } });
@@ -31,11 +50,11 @@ export function* labelQuery(request: LabelRequest, { hash, clock }: QueryContext
 
 /** A wrong secret proves any chain empty, so it must be alone in its chain. */
 export function tenantSecretOf({ events, run }: LabelPage): Uint8Array {
-    const payload = events[0]?.payload;
-    if (!payload) throw new QedError('payload-withheld', 'the log withheld the tenant secret');
-    const value = tenantSecretEvent.decode(payload);
-    if (value && run.count === 1) return value.secret;
-    throw new QedError('log-invalid', 'the tenant secret is malformed or was logged more than once');
+  const payload = events[0]?.payload;
+  if (!payload) throw new QedError('payload-withheld', 'the log withheld the tenant secret');
+  const value = tenantSecretEvent.decode(payload);
+  if (value && run.count === 1) return value.secret;
+  throw new QedError('log-invalid', 'the tenant secret is malformed or was logged more than once');
 }
 
 export interface SavedLabel extends SavedEvents {
@@ -64,7 +83,11 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   const bounds = { interval, order, limit };
   return {
     content: { kind: 'label', query, tenant, bounds, count: run.count, statement, ...run.span(), ...tally },
-    checks: [statement, ...tenantChecks(tenant, tally.eventCount > 0, expected), ...(limit === 0 ? [] : [countsCheck(tally.payloads)])],
+    checks: [
+      statement,
+      ...tenantChecks(tenant, tally.eventCount > 0, expected),
+      ...(limit === 0 ? [] : [countsCheck(tally.payloads)]),
+    ],
     assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
   };
 }

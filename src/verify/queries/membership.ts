@@ -3,8 +3,19 @@ import { QedError } from '../../base/errors.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { checkVersion } from '../../protocol/arguments.ts';
-import { checkMemberships, parseMemberships, type FoundEvent, type SignedMemberships } from '../../protocol/proofs/multiproof.ts';
-import { parseMembership, readDigest, readNumber, readObject, type SignedMembership } from '../../protocol/proofs/proof.ts';
+import {
+  checkMemberships,
+  parseMemberships,
+  type FoundEvent,
+  type SignedMemberships,
+} from '../../protocol/proofs/multiproof.ts';
+import {
+  parseMembership,
+  readDigest,
+  readNumber,
+  readObject,
+  type SignedMembership,
+} from '../../protocol/proofs/proof.ts';
 import { checkMembership } from '../../protocol/proofs/verify.ts';
 import { membershipCheck, unprovenTenant } from '../checks.ts';
 import { alreadyBlinded, expectedDigest, type SavedContext, type SavedQuery } from '../saved/kind.ts';
@@ -22,7 +33,11 @@ export interface ProvenMembership extends SignedMembership {
 /** `'unverified'` serves a client that has disabled verification. */
 type Checker = Hash | 'unverified';
 
-export function* membershipQuery(eventDigest: Uint8Array, version: number | undefined, hash: Checker): Query<ProvenMembership> {
+export function* membershipQuery(
+  eventDigest: Uint8Array,
+  version: number | undefined,
+  hash: Checker,
+): Query<ProvenMembership> {
   if (version !== undefined) checkVersion(version);
   const body = { eventDigest: encodeHex(eventDigest), version };
   const { proof, signedSnapshot } = parseMembership(yield { request: { path: '/proofs/membership', body } });
@@ -55,13 +70,20 @@ export interface SavedMembership extends ProvenMembership {
   readonly time: number | null;
 }
 
-export function* savedMembership(json: unknown, { expected, hash }: SavedContext): SavedQuery<SavedMembership> {
+export function* savedMembership(
+  json: unknown,
+  { expected, hash }: SavedContext,
+): SavedQuery<SavedMembership> {
   const fields = readObject(json, 'request', ['eventDigest', 'version']);
   const digest = readDigest(fields['eventDigest'], 'request.eventDigest');
   const version = readNumber(fields['version'], 'request.version');
   if (expected.tenant !== undefined && expected.eventDigest && equalBytes(digest, expected.eventDigest))
     throw alreadyBlinded();
-  const found = yield* membershipQuery(expectedDigest(hash, expected) ?? digest, expected.version ?? version, hash);
+  const found = yield* membershipQuery(
+    expectedDigest(hash, expected) ?? digest,
+    expected.version ?? version,
+    hash,
+  );
   return {
     content: { kind: 'membership', ...found, time: found.proof.entry?.time ?? null },
     checks: [membershipCheck(found), ...unprovenTenant(found.exists, expected.tenant)],

@@ -1,7 +1,12 @@
 // Consecutive entries of the log.
 import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { accountList, LIST_ENTRIES_MAX, parseList, type ListDetail } from '../../protocol/proofs/list-proof.ts';
+import {
+  accountList,
+  LIST_ENTRIES_MAX,
+  parseList,
+  type ListDetail,
+} from '../../protocol/proofs/list-proof.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { malformed, readNumber, readObject, type Snapshot } from '../../protocol/proofs/proof.ts';
 import { rangeCheck } from '../checks.ts';
@@ -29,7 +34,11 @@ export const listPath = ({ from, limit, detail }: PageRequest): string =>
   `/events?from=${from}&limit=${limit}&detail=${detail}`;
 
 /** The result is empty only past the end of the log. */
-export function* pageQuery(path: string, request: PageRequest, { hash, clock }: QueryContext): Query<readonly VerifiedEvent[]> {
+export function* pageQuery(
+  path: string,
+  request: PageRequest,
+  { hash, clock }: QueryContext,
+): Query<readonly VerifiedEvent[]> {
   const { proof, signedSnapshot } = parseList(yield { request: { path } });
   if (proof.erasures) yield { further: proof.erasures.signedSnapshot };
   return accountList(proof, { ...request, ...clock() }, signedSnapshot.snapshot, hash).entries;
@@ -39,8 +48,13 @@ function pinnedPage(request: PageRequest, context: PinnedContext): Query<readonl
   return pageQuery(`${listPath(request)}&at=${context.snapshot.version}`, request, context);
 }
 
-export function* rangeQuery({ from, to }: Range, detail: ListDetail, context: PinnedContext): Query<void, EventPage> {
-  if (to > context.snapshot.version) throw new QedError('query-mismatch', `the snapshot ends before version ${to}`);
+export function* rangeQuery(
+  { from, to }: Range,
+  detail: ListDetail,
+  context: PinnedContext,
+): Query<void, EventPage> {
+  if (to > context.snapshot.version)
+    throw new QedError('query-mismatch', `the snapshot ends before version ${to}`);
   for (let next = from; next <= to;) {
     const limit = Math.min(LIST_ENTRIES_MAX, to - next + 1);
     const events = yield* pinnedPage({ from: next, limit, detail }, context);
@@ -78,5 +92,8 @@ export function* savedRange(json: unknown, context: SavedContext): SavedQuery<Sa
   if (range.from > range.to) throw malformed('the range', 'is empty');
   yield* rangeQuery(range, 'payloads', context);
   const tally = context.tally();
-  return { content: { kind: 'range', ...range, ...tally }, checks: [rangeCheck(range), countsCheck(tally.payloads)] };
+  return {
+    content: { kind: 'range', ...range, ...tally },
+    checks: [rangeCheck(range), countsCheck(tally.payloads)],
+  };
 }

@@ -8,15 +8,42 @@ import { encodeHeader } from '../../protocol/header.ts';
 import { labelDigest, LABELS_MAX } from '../../protocol/labels.ts';
 import { BATCH_EVENTS_MAX, SKEW_MS } from '../../protocol/limits.ts';
 import { LIST_HASHES_MAX } from '../../protocol/proofs/list-proof.ts';
-import { checkListedEntries, formatListedEntry, headerOf, readListedEntry, type OpenedEvent } from '../../protocol/proofs/listed-entry.ts';
-import { malformed, readDigest, readDigests, readList, readNumber, readObject, readText } from '../../protocol/proofs/proof.ts';
-import { type ReceiptEvent, type SentEvent, type SignedReceipt } from '../../protocol/proofs/receipt-verify.ts';
+import {
+  checkListedEntries,
+  formatListedEntry,
+  headerOf,
+  readListedEntry,
+  type OpenedEvent,
+} from '../../protocol/proofs/listed-entry.ts';
+import {
+  malformed,
+  readDigest,
+  readDigests,
+  readList,
+  readNumber,
+  readObject,
+  readText,
+} from '../../protocol/proofs/proof.ts';
+import {
+  type ReceiptEvent,
+  type SentEvent,
+  type SignedReceipt,
+} from '../../protocol/proofs/receipt-verify.ts';
 import { blind, tenantIdOf } from '../../protocol/tenant.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
 import { narrowRange } from '../../trees/history/derive.ts';
 import { appendCheck, passed, type Check } from '../checks.ts';
-import { formatTenant, isExpectedTenant, presenceCheck, readTenant, tenantChecks, type Expected, type SavedContext, type SavedQuery } from '../saved/kind.ts';
+import {
+  formatTenant,
+  isExpectedTenant,
+  presenceCheck,
+  readTenant,
+  tenantChecks,
+  type Expected,
+  type SavedContext,
+  type SavedQuery,
+} from '../saved/kind.ts';
 import { clausesOf, describeQuery } from './label-run.ts';
 import { listPath, type Range } from './range.ts';
 
@@ -31,8 +58,14 @@ export interface SavedReceipt extends Range {
 }
 
 /** The request and response to save for a verified receipt, or only for its event at `index`. */
-export function formatSavedReceipt(hash: Hash, { receipt, signedSnapshot }: SignedReceipt, events: readonly (ReceiptEvent & Sent)[], index?: number) {
-  if (index !== undefined && !events[index]) throw new QedError('bad-request', `the append has no event at index ${index}`);
+export function formatSavedReceipt(
+  hash: Hash,
+  { receipt, signedSnapshot }: SignedReceipt,
+  events: readonly (ReceiptEvent & Sent)[],
+  index?: number,
+) {
+  if (index !== undefined && !events[index])
+    throw new QedError('bad-request', `the append has no event at index ${index}`);
   const [start, end] = index === undefined ? [0, events.length] : [index, index + 1];
   const entries = events.map(({ version, eventDigest, header: decoded }) => {
     const header = encodeHeader(decoded);
@@ -55,12 +88,21 @@ export function* savedReceipt(json: unknown, context: SavedContext): SavedQuery<
   const sent = readList(request['events'], 'events', BATCH_EVENTS_MAX).map((one) => readSent(hash, one));
   const path = listPath({ from, limit: sent.length, detail: 'headers' });
   const entries = openEntries(yield { request: { path } }, context);
-  if (entries.length !== sent.length || !entries.every((entry, i) => entry.version === from + i && isEntryOf(hash, entry, sent[i]!)))
+  if (
+    entries.length !== sent.length ||
+    !entries.every((entry, i) => entry.version === from + i && isEntryOf(hash, entry, sent[i]!))
+  )
     throw new QedError('receipt-mismatch', 'the receipt does not match the request');
   if (entries.some(({ time }) => time > context.clock().now + SKEW_MS))
     throw new QedError('receipt-time', `version ${from} is logged, but is dated in the future`);
   const events = entries
-    .map((entry, i) => ({ ...entry, ...sent[i]!, header: headerOf(entry) }))
+    .map(({ version, eventDigest, time }, i) => ({
+      ...sent[i]!,
+      version,
+      eventDigest,
+      time,
+      header: headerOf(entries[i]!),
+    }))
     .filter((event) => isExpected(event, expected));
   const [first] = events;
   if (!first) throw new QedError('query-mismatch', 'the receipt is for another event or tenant');
@@ -117,7 +159,11 @@ function formatSent({ payloadDigest, labels = [], tenant }: Sent): object {
 }
 
 function readSent(hash: Hash, json: unknown): Sent {
-  const { payloadDigest, labels, tenant } = readObject(json, 'an event', ['payloadDigest', 'labels', 'tenant']);
+  const { payloadDigest, labels, tenant } = readObject(json, 'an event', [
+    'payloadDigest',
+    'labels',
+    'tenant',
+  ]);
   return {
     payloadDigest: readDigest(payloadDigest, 'payloadDigest'),
     labels: readList(labels, 'labels', LABELS_MAX).map((label) => readText(label, 'a label')),

@@ -23,5 +23,8 @@ export function* savedIncremental(json: unknown, { snapshot }: SavedContext): Sa
   if (further.snapshot.version !== start || start > snapshot.version)
     throw new QedError('query-mismatch', `the proof does not lead from version ${start} to its head`);
   yield { further };
-  return { content: { kind: 'incremental', start: further.snapshot }, checks: [consistencyCheck(start, snapshot.version)] };
+  return {
+    content: { kind: 'incremental', start: further.snapshot },
+    checks: [consistencyCheck(start, snapshot.version)],
+  };
 }

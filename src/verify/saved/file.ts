@@ -7,7 +7,16 @@ import { formatVkey } from '../../crypto/vkey.ts';
 import { checkDigest } from '../../protocol/arguments.ts';
 import { malformed } from '../../protocol/proofs/proof.ts';
 import { type Primitives } from '../../protocol/proofs/verify.ts';
-import { conclude, needsQuorum, passed, QUORUM_CHECK, signatureCheck, type Check, type Checked, type CheckName } from '../checks.ts';
+import {
+  conclude,
+  needsQuorum,
+  passed,
+  QUORUM_CHECK,
+  signatureCheck,
+  type Check,
+  type Checked,
+  type CheckName,
+} from '../checks.ts';
 import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../evidence/evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from '../evidence/verify.ts';
 import { pastOf, type Head } from '../head.ts';
@@ -49,7 +58,10 @@ export function openFile(context: FileContext) {
   if (context.expected.eventDigest) checkDigest(context.expected.eventDigest);
   const reader = readFile(context);
   reader.next();
-  return { push: (line: string): void => void reader.next(line), end: () => reader.next().value as OpenedFile };
+  return {
+    push: (line: string): void => void reader.next(line),
+    end: () => reader.next().value as OpenedFile,
+  };
 }
 
 function* readFile(context: FileContext): LineReader<OpenedFile> {
@@ -75,7 +87,8 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
   return { history, ...checkTlogProof(proof, history.head, expected, hash) };
 }
 
-const unknownFormat = (): QedError => malformed('the file', `is not ${PROOF_FORMAT}, a tlog-proof or evidence`);
+const unknownFormat = (): QedError =>
+  malformed('the file', `is not ${PROOF_FORMAT}, a tlog-proof or evidence`);
 
 function openEvidence(json: unknown, { trust, primitives }: FileContext): OpenedFile {
   if (fieldOf(json, 'format') !== EVIDENCE_FORMAT) throw unknownFormat();
@@ -89,10 +102,17 @@ function openEvidence(json: unknown, { trust, primitives }: FileContext): Opened
   const check: Check = evidence.conclusive
     ? passed('evidence', evidence.statement)
     : { name: 'evidence', status: 'incomplete', message: 'the signed data alone does not prove the claim' };
-  return { history: undefined, content, checks: [passed('signature', `trusted key ${formatVkey(log)}`), check] };
+  return {
+    history: undefined,
+    content,
+    checks: [passed('signature', `trusted key ${formatVkey(log)}`), check],
+  };
 }
 
-export function concludeFile({ content, checks, assumed, history }: OpenedFile, { expected, trust }: FileContext): CheckedFile {
+export function concludeFile(
+  { content, checks, assumed, history }: OpenedFile,
+  { expected, trust }: FileContext,
+): CheckedFile {
   const { by, quorumTime = null } = history?.authenticate() ?? {};
   // A policy does not apply to evidence: the log's own signatures prove the misbehaviour.
   const policy = by && trust.policy;
@@ -122,4 +142,3 @@ function requestedChecks({ eventDigest, version, label, tenant, payloadsAsOf }: 
   if (payloadsAsOf) names.push('payloads');
   return names;
 }
-

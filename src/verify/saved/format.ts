@@ -20,7 +20,8 @@ export function readLine(line: string | undefined, names: readonly string[]): Fi
   const json = decodeJson(line);
   const fields = readObject(json, 'a line', names);
   // Another parser could read the value that was not verified.
-  if (countQuotes(line) !== countQuotes(guarded(() => JSON.stringify(json)))) throw malformed('a line', 'repeats a member');
+  if (countQuotes(line) !== countQuotes(guarded(() => JSON.stringify(json))))
+    throw malformed('a line', 'repeats a member');
   return fields;
 }
 

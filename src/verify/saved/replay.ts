@@ -1,6 +1,14 @@
 // Runs the query of a saved proof on the responses in its file. To add a kind, list it in `KINDS`.
 import { countPayloads, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { formatSignedSnapshot, malformed, parseSignedSnapshot, readDigests, readFields, type SignedSnapshot, type Snapshot } from '../../protocol/proofs/proof.ts';
+import {
+  formatSignedSnapshot,
+  malformed,
+  parseSignedSnapshot,
+  readDigests,
+  readFields,
+  type SignedSnapshot,
+  type Snapshot,
+} from '../../protocol/proofs/proof.ts';
 import { asLogged, type LoggedEvent } from '../logged-event.ts';
 import { savedLabel } from '../queries/label.ts';
 import { savedMembership } from '../queries/membership.ts';
@@ -49,7 +57,10 @@ interface ReplayOptions extends QueryContext {
 }
 
 /** Reads all lines after the header. The caller must then authenticate the history. */
-export function* replay({ kind, request, head }: ProofHeader, { history, onEvents, ...context }: ReplayOptions): LineReader<Statement<SavedContent>> {
+export function* replay(
+  { kind, request, head }: ProofHeader,
+  { history, onEvents, ...context }: ReplayOptions,
+): LineReader<Statement<SavedContent>> {
   const { snapshot } = head;
   const { add, tally } = createTally();
   const query: SavedQuery<KindContent> = KINDS[kind](request, { ...context, snapshot, tally });

@@ -13,7 +13,14 @@
 // The proof shows that the event is at that version. It does not show that this is the event's
 // first version, and it cannot show an absence. A saved membership proof can do both.
 import { QedError } from '../../base/errors.ts';
-import { concat, decodeBase64, decodeDecimal, encodeBase64, encodeDecimal, isUnicode } from '../../crypto/encoding.ts';
+import {
+  concat,
+  decodeBase64,
+  decodeDecimal,
+  encodeBase64,
+  encodeDecimal,
+  isUnicode,
+} from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { NOTE_BYTES_MAX } from '../../crypto/note.ts';
 import { type EntryRest, type SignedMembership } from '../../protocol/proofs/proof.ts';
@@ -38,8 +45,9 @@ export interface TlogProof extends EntryRest {
   readonly checkpoint: string;
 }
 
-export interface SavedTlogProof extends TlogProof {
+export interface SavedTlogProof extends Pick<TlogProof, 'version' | 'time'> {
   readonly kind: 'tlog-proof';
+  readonly proof: TlogProof;
   readonly eventDigest: Uint8Array;
   /** The tree size of the checkpoint. */
   readonly size: number;
@@ -86,13 +94,18 @@ export function parseTlogProof(text: string): TlogProof {
 }
 
 /** Throws unless the expected event is in the tree of the proof's opened checkpoint. */
-export function checkTlogProof(proof: TlogProof, { size, root }: TreeHead, expected: Expected, hash: Hash): Statement<SavedTlogProof> {
+export function checkTlogProof(
+  proof: TlogProof,
+  { size, root }: TreeHead,
+  expected: Expected,
+  hash: Hash,
+): Statement<SavedTlogProof> {
   const eventDigest = expectedDigest(hash, expected);
   if (!eventDigest)
     throw new QedError('bad-request', 'cannot verify a tlog-proof without its event', {
       hint: 'Specify the event, as text or as a file.',
     });
-  const { version, hashes } = proof;
+  const { version, time, hashes } = proof;
   function includes(digest: Uint8Array): boolean {
     const leaf = leafHash(hash, encodeEntry({ ...proof, eventDigest: digest }));
     return checkInclusion(hash, leaf, version, size, hashes, root);
@@ -101,8 +114,11 @@ export function checkTlogProof(proof: TlogProof, { size, root }: TreeHead, expec
     if (includes(expected.eventDigest!)) throw alreadyBlinded();
     throw new QedError('history-mismatch', `the event is not entry ${version} of the log of ${size} events`);
   }
-  const content = { ...proof, kind: 'tlog-proof', eventDigest, size } as const;
-  return { content, checks: [presenceCheck(content, size - 1, expected), ...unprovenTenant(true, expected.tenant)] };
+  const content = { kind: 'tlog-proof', proof, version, time, eventDigest, size } as const;
+  return {
+    content,
+    checks: [presenceCheck(content, size - 1, expected), ...unprovenTenant(true, expected.tenant)],
+  };
 }
 
 function after(word: string, line: string | undefined): string {

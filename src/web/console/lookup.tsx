@@ -1,12 +1,10 @@
 // Looks up an exact event, document, digest or version, and shows the result and its proof.
 import { useRef, useState } from 'preact/hooks';
 import { type Membership, type MembershipQuery } from '../../client/proof-requests.ts';
-import { formatMembershipBundle } from '../../client/saved-proof.ts';
 import { type EventFound } from '../../client/list.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkLookupPayload } from '../../protocol/tenant.ts';
 import { type LogConnection } from './connect.ts';
@@ -131,7 +129,9 @@ export function LookUp({
       </form>
       <div aria-live="polite">
         {error && <ErrorNotice error={error} />}
-        {result?.kind === 'membership' && <MembershipResult {...result} vkey={formatVkey(log.trust.log)} />}
+        {result?.kind === 'membership' && (
+          <MembershipResult {...result} onError={(caught) => setState({ error: asQedError(caught) })} />
+        )}
         {result?.kind === 'event' && <EventResult event={result.event} />}
       </div>
     </section>
@@ -195,11 +195,11 @@ function EventResult({ event }: { readonly event: EventFound }) {
 function MembershipResult({
   found,
   event,
-  vkey,
+  onError,
 }: {
   readonly found: Membership;
   readonly event?: LoggedEvent | undefined;
-  readonly vkey: string;
+  readonly onError: (caught: unknown) => void;
 }) {
   if (!found.verified)
     return (
@@ -218,8 +218,7 @@ function MembershipResult({
       ? detail
       : 'Its digest has stayed in the log ever since.';
   const save = (): void => {
-    const bundle = formatMembershipBundle(found, vkey);
-    saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, `${JSON.stringify(bundle, null, 2)}\n`);
+    found.save().then((text) => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, text), onError);
   };
   return (
     <Note

@@ -2,17 +2,8 @@
 import { QedError } from '../../base/errors.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { decodeHex } from '../../crypto/encoding.ts';
-import { type Trust } from '../../protocol/proofs/verify.ts';
 import { portableHash } from '../../crypto/hash.ts';
 import { checkLookupPayload, TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
-import { parseTrustInput, trustOf } from '../console/trust.ts';
-
-/** A vkey, or a policy with a `log` line. */
-export function parseTrust(text: string): Trust {
-  if (/^quorum\s/m.test(text) && !/^\s*log\s/m.test(text))
-    throw new QedError('key-malformed', 'the policy needs a "log" line with the log key');
-  return trustOf(parseTrustInput(text, ''));
-}
 
 /** An empty field is not compared. */
 export interface Expectation {

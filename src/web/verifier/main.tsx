@@ -6,51 +6,42 @@ import { QedError } from '../../base/errors.ts';
 import { checkFromError } from '../../base/verdict.ts';
 import { needsQuorum } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { type Trust } from '../../protocol/proofs/verify.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
 import { Checks, fieldOf, Note, sentence } from '../console/components.tsx';
 import { formatNumber } from '../console/format.ts';
 import { asQedError } from '../console/hooks.tsx';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { formatInstant } from '../explorer/instant.ts';
-import { parseTrust, requestOf, type Expectation } from './inputs.ts';
-import { detectFileKind, SNIFF_CHARS, verifySavedFile, type FileReport } from './verify-file.ts';
+import { requestOf, type Expectation } from './inputs.ts';
+import { verifySavedFile, type FileReport } from './verify-file.ts';
 
 const NO_EXPECTATION: Expectation = { labels: '', tenant: '', tenantKey: '', event: undefined };
+const SNIFF_BYTES = 65_536;
 const SHOWN_EVENTS = 20;
 const SHOWN_CHARS = 2_000;
 
-async function verify(file: File, trust: Trust, expectation: Expectation): Promise<FileReport> {
-  const kind = detectFileKind(await file.slice(0, SNIFF_CHARS).text());
-  if (!kind) {
+async function verify(file: File, trust: TrustRoot, expectation: Expectation): Promise<FileReport> {
+  // Choosing the wrong file is not a failed verification.
+  if (!/qed-(?:proof|evidence)\/|tlog-proof@/.test(await file.slice(0, SNIFF_BYTES).text())) {
     throw new QedError('bad-request', `the file ${file.name} is not a qed proof, evidence or export file`, {
       hint: 'A spreadsheet export has no proofs. In the console, export the verifiable file instead.',
     });
   }
-  async function* parts(): AsyncGenerator<string> {
-    const reader = file
-      .stream()
-      .pipeThrough(new TextDecoderStream('utf-8', { fatal: true }))
-      .getReader();
+  async function* parts(): AsyncGenerator<Uint8Array> {
+    const reader = file.stream().getReader();
     for (let part = await reader.read(); !part.done; part = await reader.read()) yield part.value;
   }
-  // `file.text()` would accept any invalid bytes in place of a logged U+FFFD.
-  async function text(): Promise<string> {
-    const decoded = decodeUtf8(new Uint8Array(await file.arrayBuffer()));
-    if (decoded === undefined) throw new QedError('proof-malformed', 'the file is not UTF-8 text');
-    return decoded;
-  }
-  const saved = { size: file.size, text, parts };
-  return verifySavedFile(kind, saved, trust, Date.now(), requestOf(expectation));
+  return verifySavedFile(parts(), trust, Date.now(), requestOf(expectation));
 }
 
 function Verifier() {
   const [keyText, setKeyText] = useState('');
   const [file, setFile] = useState<File>();
   const [expectation, setExpectation] = useState(NO_EXPECTATION);
-  const { trust, keyError } = useMemo((): { trust?: Trust; keyError?: string } => {
+  const { trust, keyError } = useMemo((): { trust?: TrustRoot; keyError?: string } => {
     try {
-      return keyText.trim() === '' ? {} : { trust: parseTrust(keyText) };
+      return keyText.trim() === '' ? {} : { trust: parseTrust(`${keyText.trim()}\n`) };
     } catch (caught) {
       return { keyError: sentence(asQedError(caught).message) };
     }
@@ -88,7 +79,7 @@ function Verifier() {
         </p>
       )}
       <h2>
-        <label for="trust">1. Log key or policy</label>
+        <label for="trust">1. Log key or trust file</label>
       </h2>
       <textarea
         id="trust"

@@ -1,24 +1,24 @@
 // States which events a verified query file covers, and which it does not.
-import { type VerifiedFind } from '../../verify/queries/label.ts';
+import { type SavedLabel } from '../../verify/queries/label.ts';
 import { describeQuery } from '../../verify/queries/label-run.ts';
-import { type FileContent, type FileRequest } from '../../client/verify-file.ts';
+import { type FileContent } from '../../verify/saved/file.ts';
+import { type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { formatNumber } from '../console/format.ts';
 import { formatInstant } from '../explorer/instant.ts';
 
 export type Fact = readonly [name: string, value: string];
 
-type Selection = Pick<VerifiedFind, 'query' | 'tenant' | 'bounds'>;
-
 const instant = (time: number): string => formatInstant(time, true, true);
 
 export function scopeOf(content: FileContent, request: FileRequest): readonly Fact[] {
-  if (content.kind !== 'export' && content.kind !== 'label') return [];
+  if (content.kind !== 'range' && content.kind !== 'label') return [];
   const { from, to, snapshot } = content;
-  const selection = content.kind === 'label' ? content : content.selection;
   const versions = from > to ? 'None' : `${formatNumber(from)} to ${formatNumber(to)}`;
   return [
-    ...(selection ? selectionFacts(selection, request) : [['Query', 'Every entry of the log'] as const]),
+    ...(content.kind === 'label'
+      ? selectionFacts(content, request)
+      : [['Query', 'Every entry of the log'] as const]),
     ['Versions covered', versions],
     [
       'Log as of',
@@ -27,7 +27,7 @@ export function scopeOf(content: FileContent, request: FileRequest): readonly Fa
   ];
 }
 
-function selectionFacts({ query, tenant, bounds }: Selection, request: FileRequest): readonly Fact[] {
+function selectionFacts({ query, tenant, bounds }: SavedLabel, request: FileRequest): readonly Fact[] {
   const { interval, order, limit } = bounds;
   const { since, until, from, to } = interval;
   const range = [

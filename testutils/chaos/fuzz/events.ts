@@ -1,6 +1,5 @@
 // Fuzz targets for responses with headers. An accepted mutation must prove the same as the
 // original, except that payloads may be reported as withheld and label names may be absent.
-import { verifyBundle } from '../../../src/client/saved-proof.ts';
 import { verifyChain } from '../../../src/protocol/proofs/chain-verify.ts';
 import { verifyList } from '../../../src/protocol/proofs/list-proof.ts';
 import { formatListedEntry } from '../../../src/protocol/proofs/listed-entry.ts';
@@ -11,6 +10,7 @@ import { sampleLog } from '../../vectors/cases.ts';
 import { readVectorFile } from '../../vectors/files.ts';
 import { receiptQuery, tenantOf, TRUST } from '../../vectors/queries.ts';
 import { assertSound, input, type Target } from './target.ts';
+import { joinLines, parseLines, savedText, verifySaved } from '../../fixtures/saved-proof.ts';
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
@@ -78,24 +78,23 @@ function savedLabelTarget(others: readonly unknown[]): Target {
     log.chain({ label: 'b', at: 11, head: 8, position: 1 }),
   ];
   const unbounded = { from: null, to: null, since: null, until: null, limit: null };
-  const saved = {
-    format: 'qed-proof/v2',
-    kind: 'label',
-    vkey: null,
-    request: { labels: [['b']], tenant: null, order: 'desc', ...unbounded },
-    pages: responses.map((response) => ({ response, extension: null })),
-  };
+  const request = { labels: [['b']], tenant: null, order: 'desc', ...unbounded };
+  const lines = responses.flatMap(({ signedSnapshot: _head, ...response }) => [
+    { response },
+    ...(response.erasures ? [{ consistency: [] }] : []),
+  ]);
+  const saved = parseLines(savedText('label', request, responses[0]!.signedSnapshot, ...lines));
   return {
-    name: 'verifyBundle of a label',
+    name: 'verifyFile of a label',
     weight: 4,
     kinds: ['verification', 'caller'],
     run(random) {
-      const found = verifyBundle(input(random, saved, others), { label: 'b' }, TRUST, NATIVE);
+      const found = verifySaved(joinLines(input(random, saved, others)), { label: 'b' }, TRUST, NATIVE);
       if (found.kind !== 'label') throw new Error('accepted a proof of another kind');
       const expected = [8, 3, 2].filter((version) => found.from <= version && version <= found.to);
       assertSound(
         isSame(
-          found.events.map(({ version }) => version),
+          found.events?.map(({ version }) => version),
           expected,
         ),
         'the saved events of a label',

@@ -21,18 +21,20 @@ import {
   verifyMembership,
   verifySignedSnapshot,
 } from '../../../src/protocol/proofs/verify.ts';
-import {
-  formatMembershipBundle,
-  formatSnapshotBundle,
-  verifyBundle,
-} from '../../../src/client/saved-proof.ts';
-import { formatTlogProof, tlogProofOf, verifyTlogProof } from '../../../src/verify/saved/tlog-proof.ts';
+import { formatTlogProof, tlogProofOf } from '../../../src/verify/saved/tlog-proof.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
 import { claimFalseBatch } from '../../adversarial/forgeries/false-batch-claim.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
 import { input, assertSound, type Target } from './target.ts';
 import { mutated, mutatedText, randomValue } from './values.ts';
 import { checkHonest, checkMembershipResult, checkSnapshotResult, type Fixture } from './fixture.ts';
+import {
+  joinLines,
+  parseLines,
+  savedMembership,
+  savedText,
+  verifySaved,
+} from '../../fixtures/saved-proof.ts';
 
 export function verifierTargets(fixture: Fixture, others: readonly unknown[]): Target[] {
   const { trust } = fixture;
@@ -158,41 +160,44 @@ export function evidenceTarget({ log, trust, denials }: Fixture, others: readonl
 /** Saved proofs in both formats. */
 export function savedTargets(fixture: Fixture): Target[] {
   const { trust, log } = fixture;
-  const vkey = log.signer.vkey;
   const bundles = fixture.memberships.map(({ json, eventDigest }) => {
-    const { proof, signedSnapshot } = parseMembership(json);
-    const found = { proof, signedSnapshot, queryVersion: signedSnapshot.snapshot.version };
-    return { json: formatMembershipBundle(found, vkey), eventDigest, tlog: tlogProofOf(found) };
+    const found = parseMembership(json);
+    const tlog = found.proof.exists ? tlogProofOf(found) : undefined;
+    return { json: parseLines(savedMembership(json)), eventDigest, tlog };
   });
   const tlogs = bundles.flatMap(({ tlog, eventDigest }) => (tlog ? [{ tlog, eventDigest }] : []));
   const texts = tlogs.map(({ tlog }) => formatTlogProof(tlog));
   const others: unknown[] = [
     ...bundles.map(({ json }) => json),
-    ...fixture.signed.map((signed) => formatSnapshotBundle(parseSignedSnapshot(signed), vkey)),
+    ...fixture.signed.map((signed) => parseLines(savedText('snapshot', {}, signed))),
   ];
   return [
     {
-      name: 'verifyBundle',
+      name: 'verifyFile',
       weight: 4,
       kinds: ['verification', 'caller'],
       run(random) {
         const { json, eventDigest } = random.pick(bundles);
-        const found = verifyBundle(input(random, json, others), { eventDigest }, trust, NATIVE);
+        const found = verifySaved(joinLines(input(random, json, others)), { eventDigest }, trust, NATIVE);
         if (found.kind !== 'snapshot' && found.kind !== 'membership') return;
-        if (found.kind === 'snapshot') checkSnapshotResult(fixture, found.snapshot, found.cosignatures);
-        else checkMembershipResult(fixture, { eventDigest, version: found.queryVersion }, found);
+        if (found.kind === 'snapshot') checkSnapshotResult(fixture, found.snapshot, []);
+        else
+          checkMembershipResult(
+            fixture,
+            { eventDigest, version: found.queryVersion },
+            { ...found, cosignatures: [], quorumTime: null },
+          );
       },
     },
     {
-      name: 'verifyTlogProof',
+      name: 'verifyFile of a tlog-proof',
       weight: 4,
       kinds: ['verification'],
       run(random) {
         const { tlog, eventDigest } = random.pick(tlogs);
-        const text = random.chance(0.98)
-          ? mutatedText(random, formatTlogProof(tlog), texts)
-          : (randomValue(random) as string);
-        const { version, time } = verifyTlogProof(text, eventDigest, trust, NATIVE);
+        const found = verifySaved(mutatedText(random, formatTlogProof(tlog), texts), { eventDigest }, trust);
+        if (found.kind !== 'tlog-proof') throw new Error('accepted a proof of another kind');
+        const { version, time } = found;
         const entry = log.balloon.entry(version);
         assertSound(isDeepStrictEqual(Buffer.from(entry.eventDigest), Buffer.from(eventDigest)), 'an event');
         assertSound(entry.time === time, 'a time');

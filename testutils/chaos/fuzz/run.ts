@@ -44,7 +44,13 @@ export function fuzzVerifier(seed: number, inputs: number): FuzzCounts {
   return counts;
 }
 
-const INCOMPLETE = ['cosignatures-missing', 'header-missing', 'tenant-key-missing', 'result-incomplete'];
+const INCOMPLETE = [
+  'cosignatures-missing',
+  'header-missing',
+  'tenant-key-missing',
+  'result-incomplete',
+  'trust-outdated',
+];
 
 function outcome({ run, kinds }: Target, random: Random, where: string): string {
   try {

@@ -127,9 +127,9 @@ function Panel({ client, query, event: row, permalink, utc = true, onFilter, onV
   );
 }
 
-function saveProof({ event, verdict, json }: EventProof): void {
+function saveProof({ event, verdict, text }: EventProof): void {
   const mark = verdict.status === 'verified' ? '' : 'INCOMPLETE-';
-  saveAs(`${mark}event-${event.version}.qed.json`, `${JSON.stringify(json, null, 2)}\n`);
+  saveAs(`${mark}event-${event.version}.qed.json`, text);
 }
 
 function Fact({ name, value = '' }: { readonly name: string; readonly value: string | undefined }) {

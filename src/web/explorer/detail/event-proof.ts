@@ -15,23 +15,26 @@ export interface EventProof {
   readonly snapshot: Snapshot;
   readonly verdict: ClientVerdict;
   /** A saved proof of this event alone. */
-  readonly json: unknown;
+  readonly text: string;
 }
 
 export async function proveEvent(
   client: Client,
-  { clauses, tenant }: ExplorerQuery,
-  { version, kind }: LoggedEvent,
+  { clauses, tenant }: Pick<ExplorerQuery, 'clauses' | 'tenant'>,
+  row: LoggedEvent,
 ): Promise<EventProof> {
+  const { version, kind } = row;
   const labels = kind === KIND.client ? clauses : `qed:${kindName(kind) ?? kind}`;
   const found = client.find(labels, { tenant, since: version, until: version, keepProof: true });
   let event: LoggedEvent | undefined;
   for await (event of found);
+  // An unindexed event matches by its payload, and lacks the label.
+  if (!event && clauses.length > 0) return proveEvent(client, { clauses: [], tenant }, row);
   if (!event) throw new QedError('version-unknown', `the query has no event at version ${version}`);
-  const json = await found.proof();
-  const { content } = await verifyFile({ kind: 'proof', json }, { allowIncomplete: true }, client.trust!);
+  const text = await found.save();
+  const { content } = await verifyFile(text, { allowIncomplete: true }, client.trust!);
   if (content.kind !== 'label') throw new QedError('bug', 'a query returned another kind of proof');
-  return { event, snapshot: content.snapshot, verdict: found.verdict, json };
+  return { event, snapshot: content.snapshot, verdict: found.verdict, text };
 }
 
 /** The retention event that determined the expiry: the tenant's own, or else the default one. */

@@ -45,9 +45,7 @@ it('exports all matches, and neutralizes formulas', async () => {
   expect(csv.parts.join('')).toMatch(/^\uFEFF"Version".*\r\n1,.*"second".*\r\n0,.*"'=1\+1".*\r\n$/);
   const { name, parts, events } = await exportVerifiable(job);
   expect([name, events]).toEqual(['events-few.qed.ndjson', 2]);
-  expect((await verifyFile({ kind: 'export', parts }, { label: 'few' }, job.client.trust!)).verified).toBe(
-    true,
-  );
+  expect((await verifyFile(parts, { label: 'few' }, job.client.trust!)).verified).toBe(true);
 });
 
 it('marks a result with a withheld payload as incomplete', async () => {
@@ -59,10 +57,9 @@ it('marks a result with a withheld payload as incomplete', async () => {
   expect(csv.parts[2]).toMatch(/^"INCOMPLETE EXPORT.*2 withheld/);
   const { name, parts } = await exportVerifiable(job);
   expect(name).toBe('INCOMPLETE-events-few.qed.ndjson');
-  expect(
-    (await verifyFile({ kind: 'export', parts }, { allowIncomplete: true }, job.client.trust!)).verdict
-      .status,
-  ).toBe('incomplete');
+  expect((await verifyFile(parts, { allowIncomplete: true }, job.client.trust!)).verdict.status).toBe(
+    'incomplete',
+  );
   const { verdict, events } = await loadReport(job);
   expect(verdict.status).toBe('incomplete');
   expect((await proveEvent(job.client, job.query, events[0]!)).verdict.status).toBe('incomplete');
