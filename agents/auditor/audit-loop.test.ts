@@ -3,23 +3,25 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
-import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
+import {
+  formatSignedSnapshot,
+  parseSignedSnapshot,
+  type SignedSnapshot,
+} from '../../src/protocol/proofs/proof.ts';
+import { decodeHex, decodeJson, equalBytes } from '../../src/crypto/encoding.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { ENTRY_BYTES } from '../../src/trees/history/entry.ts';
-import { tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
+import { parseTilePath, tileBytes, type TileName } from '../../src/trees/history/tlog-tiles.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { trackReadiness } from '../runtime/readiness.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
-import { startAudit, type Audit } from './audit-loop.ts';
-import { openCoverage, type Coverage } from './coverage.ts';
-import { createRateLimiter } from './rate-limiter.ts';
-import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
-import { startProbes, type Probes } from './membership-probes.ts';
-import { openReplica } from '../../src/replay/audit-replica.ts';
+import { Registry } from 'prom-client';
+import { z } from 'zod';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
+import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { type Agent } from '../runtime/agent.ts';
+import { startAuditor, type AuditorOptions } from './auditor.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
@@ -27,11 +29,9 @@ import { forgeries, ForgedHyperTree } from '../../testutils/adversarial/forgerie
 import { withTime, forgedLog } from '../../testutils/adversarial/forgeries/forged-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { digestOf } from '../../testutils/reference/balloon.ts';
-import { type ArchivedEntries } from '../../src/replay/log-source.ts';
-import { readersOf, userRule } from '../../testutils/fixtures/replay-inputs.ts';
+import { userRule } from '../../testutils/fixtures/replay-inputs.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
-import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 
 /**
@@ -81,6 +81,8 @@ interface World {
   readonly alerts: AlertInput[];
   readonly cleared: string[];
   broken: unknown;
+  /** Other probes and linearizable reads hang, so that they raise no alert. */
+  answers: readonly ('probes' | 'timestamps')[];
   skewMs: number;
   readonly disk: MemoryDisk;
 }
@@ -97,6 +99,7 @@ const world = (more: Partial<World> = {}): World => ({
   alerts: [],
   cleared: [],
   broken: undefined,
+  answers: [],
   skewMs: 0,
   disk: memoryDisk(),
   ...more,
@@ -144,73 +147,110 @@ function clientOf(at: World): LogClient {
   };
 }
 
-interface Started {
-  readonly unmet: () => readonly string[];
-  readonly audit: Audit;
-  readonly coverage: Coverage;
+/** Routes the agent's requests to `clientOf`. */
+function sourceOf(at: World, hang: () => Promise<never>) {
+  const client = clientOf(at);
+  async function callJson({ path, body, linearizable }: ApiRequest): Promise<unknown> {
+    const query = (body && decodeJson(body)) as { start: number; end: number; eventDigest: string };
+    if (linearizable && !at.answers.includes('timestamps')) return hang();
+    if (path === '/proofs/incremental') return client.incremental(query.start, query.end);
+    if (path === '/proofs/membership')
+      return at.answers.includes('probes') ? client.membership(decodeHex(query.eventDigest)!) : hang();
+    const signed = await (path.endsWith('latest')
+      ? client.latest()
+      : client.covering(Number(path.split('/')[2])));
+    if (!signed) throw new QedError('log-empty', 'the log is empty');
+    return formatSignedSnapshot(signed);
+  }
+  async function call({ path }: ApiRequest) {
+    const name = parseTilePath(path.slice(1));
+    return name ? { bytes: await client.tile(name) } : filesOfLog(at.log).get(path.slice(1));
+  }
+  return { published: client.published, caller: () => ({ call, callJson, rotate: client.failover }) };
 }
 
-const open: (Audit | Probes)[] = [];
+const open: { readonly close: () => Promise<void> }[] = [];
 afterEach(async () => {
   await Promise.all(open.splice(0).map((one) => one.close()));
 });
 
-interface Options {
+const statusSchema = z.object({
+  verified: z.looseObject({ events: z.int() }),
+  behind: z.object({ events: z.int(), seconds: z.number() }),
+  states: z.object({ waiting: z.int() }),
+});
+
+interface Options extends Pick<AuditorOptions, 'bootstrapFrom'> {
   readonly path?: string;
-  readonly keepsFiles?: boolean;
-  readonly segmentEntries?: number;
-  readonly archived?: ArchivedEntries;
+  readonly trust?: TrustRoot;
 }
 
-async function start(
-  at: World,
-  { path, keepsFiles = true, segmentEntries, archived }: Options = {},
-): Promise<Started> {
-  const client: LogClient = clientOf(at);
-  const now = (): number => performance.now() + at.skewMs;
-  const state = openMemoryStore(at.disk);
+async function start(at: World, { path, bootstrapFrom, trust = trustKey(log.trust.log) }: Options = {}) {
+  const now = (): number => at.skewMs;
   const active = new Set<string>();
   const raise = (alert: AlertInput): void => {
     const key = `${alert.kind} ${alert.subject}`;
     if (!active.has(key)) at.alerts.push(alert);
     active.add(key);
   };
-  const prove = createConsistencyCheck(log.trust.log, client, NATIVE);
-  const random = seededRandom(3);
-  const below = (limit: number): number => random.below(limit);
-  const conditions = watchConditions({
-    raise,
-    clear(kind, subject) {
-      if (active.delete(`${kind} ${subject}`)) at.cleared.push(`${kind} ${subject}`);
-    },
+  const clear = (kind: string, subject: string): void => {
+    if (active.delete(`${kind} ${subject}`)) at.cleared.push(`${kind} ${subject}`);
+  };
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const [known, readiness, registry] = [{ trust, verifier: trust.log }, trackReadiness(now), new Registry()];
+  let listeners: Parameters<Agent['listen']> | undefined;
+  const ignore = (): void => undefined;
+  const agent = {
+    trustResolver: { log: known, known: Promise.resolve(known) },
+    source: sourceOf(at, () => released.then(() => Promise.reject(new QedError('unreachable', 'closed')))),
+    state: openMemoryStore(at.disk),
+    conditions: watchConditions({ raise, clear, now }),
+    logger: { info: ignore, warn: ignore, error: ({ err }: { err: unknown }) => (at.broken = err) },
+    primitives: NATIVE,
+    alert: raise,
+    readiness,
+    registry,
+    setStatus: ignore,
+    onUrls: ignore,
+    listen: (...given: Parameters<Agent['listen']>) => (listeners = given),
+  } as unknown as Agent;
+  const auditor = startAuditor(agent, {
+    pubUrls: [],
+    probeIntervalMs: 1,
+    pollMs: 10,
+    statePath: path,
+    bootstrapFrom,
     now,
   });
-  const watch = { log: log.trust.log, primitives: NATIVE, raise, conditions, now };
-  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
-  const parts = { ...watch, client, prove, state, below, onSigned };
-  const limiter = createRateLimiter({ widthMax: 4, slowMs: 1_000, now, sleep: () => Promise.resolve() });
-  const coverage = openCoverage({
-    ...parts,
-    files: { ...filesOfLog(log), get: (name) => filesOfLog(at.log).get(name) },
-    readers: readersOf(() => at.log),
-    limiter,
-    replica: await openReplica({ path, hash: nativeHash, onEvent: () => undefined }),
-    signal: new AbortController().signal,
-    keepsFiles,
-    segmentEntries,
-    archived,
+  open.push({
+    close() {
+      release();
+      return auditor.close();
+    },
   });
-  const readiness = trackReadiness(now);
-  const audit = startAudit({
-    readiness,
-    ...parts,
-    coverage,
-    onCompared: () => undefined,
-    onFatal: (error) => (at.broken = error),
-    timing: { pollMs: 10, backoffFirstMs: 1, backoffLastMs: 5 },
-  });
-  open.push(audit);
-  return { audit, coverage, unmet: () => readiness.unmet().map(({ check }) => check) };
+  await until('the start', () => 'verified' in auditor.status() || at.broken !== undefined);
+  if (at.broken instanceof Error) throw at.broken;
+  const [, receive, offer] = listeners!;
+  const status = () => statusSchema.parse(auditor.status());
+  const audit = {
+    ...auditor,
+    status,
+    offer,
+    recordHeartbeat: () => receive({ kind: 'repeated' } as Parameters<typeof receive>[0]),
+    get size() {
+      return status().verified.events;
+    },
+    /** The sum of a counter's series that have these label values. */
+    async count(name: 'compared' | 'probes', ...wanted: string[]) {
+      const { values } = await registry.getSingleMetric(`qed_auditor_${name}_total`)!.get();
+      const series = values.filter(({ labels }) =>
+        wanted.every((one) => Object.values(labels).includes(one)),
+      );
+      return series.reduce((sum, { value }) => sum + value, 0);
+    },
+  };
+  return { audit, unmet: () => readiness.unmet().map(({ check }) => check) };
 }
 
 /** Simulates a kill, but releases the disk lock. */
@@ -223,15 +263,15 @@ async function stop(at: World): Promise<void> {
 function withDisk(work: (path: string) => Promise<void>): Promise<void> {
   return withTempDir(async (directory) => {
     try {
-      await work(join(directory, 'replica'));
+      await work(directory);
     } finally {
       await Promise.all(open.splice(0).map((one) => one.close()));
     }
   });
 }
 
-const reaches = (coverage: Coverage, size: number): Promise<void> =>
-  until(`size ${size}`, () => coverage.size === size);
+const reaches = (audit: { readonly size: number }, size: number): Promise<void> =>
+  until(`size ${size}`, () => audit.size === size);
 
 function raised(at: World, kind: AlertInput['kind'], subject?: string): Promise<AlertInput> {
   return found(`${kind} ${subject ?? ''} among ${JSON.stringify(at.alerts)}`, () =>
@@ -255,7 +295,8 @@ const isOutage = (at: World, subject: string): boolean =>
 
 it('is ready only after it has replayed a signed head, and while the log serves it', async () => {
   const at = world({ size: 0, rejection: (query) => (query === 'tile' ? 'unreachable' : undefined) });
-  const { unmet } = await start(at);
+  const started = await start(at);
+  const unmet = () => started.unmet().filter((name) => name === 'log' || name === 'replay');
   await looksOn(at);
   expect(unmet()).toEqual(['log', 'replay']);
   at.size = 4;
@@ -272,6 +313,20 @@ it('is ready only after it has replayed a signed head, and while the log serves 
   expect(unmet()).toEqual(['log']);
 });
 
+it.each([
+  ['probes', ['timestamps']],
+  ['timestamps', ['presence probes', 'absence probes']],
+] as const)('is not ready while the log answers only %s', async (answered, expected) => {
+  const at = world({ answers: ['probes', 'timestamps'] });
+  const { unmet } = await start(at);
+  await until('it is ready', () => unmet().length === 0);
+  at.answers = [answered];
+  await looksOn(at);
+  at.skewMs += 120_000;
+  await until('the other checks pass', () => unmet().length <= expected.length);
+  expect([unmet(), at.alerts]).toEqual([expected, []]);
+});
+
 /** Verifies evidence as a third party, using only the vkey. */
 function verdict({ evidence }: AlertInput) {
   return verifyEvidence(JSON.parse(JSON.stringify(evidence)), log.trust, NATIVE);
@@ -286,47 +341,50 @@ function conclusive(alert: AlertInput): string {
 describe('an honest log', () => {
   it('is replayed completely without alerts', async () => {
     const at = world({ published: ends });
-    const { audit, coverage } = await start(at);
-    await reaches(coverage, last + 1);
-    await until('the list is compared', () => audit.stats().compared >= ends.length);
-    expect(coverage.stats()).toMatchObject({ events: last + 1, batches: COUNTS.length, stopped: null });
-    expect(coverage.stats()['distinct']).toBe(log.balloon.hyper.size);
-    expect([at.alerts, at.broken, audit.stats().behindEvents]).toEqual([[], undefined, 0]);
+    const { audit } = await start(at);
+    await reaches(audit, last + 1);
+    await until('the list is compared', async () => (await audit.count('compared')) >= ends.length);
+    expect(audit.status().verified).toMatchObject({
+      events: last + 1,
+      batches: COUNTS.length,
+      stopped: null,
+    });
+    await until(
+      'the checkpoint',
+      () => audit.status().verified['checkpoint'] === snapshotOf(last).checkpoint,
+    );
+    expect(audit.status().verified['distinct']).toBe(log.balloon.hyper.size);
+    expect([at.alerts, at.broken, audit.status().behind.events]).toEqual([[], undefined, 0]);
   });
 
   it('is followed batch by batch from out-of-order gossip', async () => {
     const at = world({ size: 0 });
-    const { audit, coverage } = await start(at);
+    const { audit } = await start(at);
     for (const [i, version] of ends.entries()) {
       at.size = version + 1;
-      audit.offer(snapshotOf(version), 'gossip');
-      if (i % 3 === 2) await reaches(coverage, version + 1);
+      audit.offer(snapshotOf(version));
+      if (i % 3 === 2) await reaches(audit, version + 1);
     }
-    for (const version of [...ends].reverse()) audit.offer(snapshotOf(version), 'gossip');
-    await until('all are compared', () => audit.stats().compared >= ends.length);
+    for (const version of [...ends].reverse()) audit.offer(snapshotOf(version));
+    await until('all are compared', async () => (await audit.count('compared')) >= ends.length);
     expect(kinds(at)).toEqual([]);
   });
 
   it('is queried directly, without an alert, when the archive is corrupt', async () => {
     const at = world();
-    let isTrusted = true;
-    const { coverage } = await start(at, {
-      archived: {
-        read: (from, to) =>
-          Promise.resolve(isTrusted ? new Uint8Array((to - from) * ENTRY_BYTES).fill(7) : undefined),
-        distrust: () => (isTrusted = false),
-      },
-    });
-    await reaches(coverage, last + 1);
-    expect([kinds(at), isTrusted]).toEqual([[], false]);
+    const files = filesOfLog(log);
+    const get = (path: string) => (path === 'checkpoint' ? files : filesOfLog(forked)).get(path);
+    const { audit } = await start(at, { bootstrapFrom: { ...files, get } });
+    await reaches(audit, last + 1);
+    expect(kinds(at)).toEqual([]);
   });
 
   it('verifies a batch that has only duplicates', async () => {
     const digest = new Uint8Array(32).fill(9);
     const twice = signedLog([[digest, digest], [digest]], { seed: 1 });
     const at = world({ log: twice, size: 3 });
-    const { coverage } = await start(at);
-    await reaches(coverage, 3);
+    const { audit } = await start(at);
+    await reaches(audit, 3);
     expect(kinds(at)).toEqual([]);
   });
 
@@ -334,13 +392,13 @@ describe('an honest log', () => {
     withDisk(async (path) => {
       const at = world({ size: ends.at(-2)! + 1 });
       const first = await start(at, { path });
-      await reaches(first.coverage, at.size);
+      await reaches(first.audit, at.size);
       await stop(at);
       at.tiles.splice(0);
       at.size = last + 1;
       const second = await start(at, { path });
-      expect(second.coverage.size).toBe(ends.at(-2)! + 1);
-      await reaches(second.coverage, last + 1);
+      expect(second.audit.size).toBe(ends.at(-2)! + 1);
+      await reaches(second.audit, last + 1);
       expect(at.tiles.filter((name) => name === 'entries/0')).toEqual([]);
       expect(kinds(at)).toEqual([]);
     }));
@@ -348,14 +406,20 @@ describe('an honest log', () => {
   it('is replayed from local entries when the hyper tree image is corrupt', () =>
     withDisk(async (path) => {
       const at = world({ size: ends[6]! + 1 });
-      await reaches((await start(at, { path })).coverage, at.size);
+      await reaches((await start(at, { path })).audit, at.size);
       await stop(at);
-      writeFileSync(join(path, 'hyper', 'image'), 'no image at all, but as long as one may be');
+      writeFileSync(
+        join(path, 'replica', 'full', 'hyper', 'image'),
+        'no image at all, but as long as one may be',
+      );
       at.size = last + 1;
-      const { coverage } = await start(at, { path });
-      expect(coverage.size).toBe(ends[6]! + 1);
-      await reaches(coverage, last + 1);
-      expect([kinds(at), existsSync(join(path, 'hyper', 'image.damaged'))]).toEqual([[], true]);
+      const { audit } = await start(at, { path });
+      expect(audit.size).toBe(ends[6]! + 1);
+      await reaches(audit, last + 1);
+      expect([kinds(at), existsSync(join(path, 'replica', 'full', 'hyper', 'image.damaged'))]).toEqual([
+        [],
+        true,
+      ]);
     }));
 });
 
@@ -365,9 +429,9 @@ describe('split views (threats 1 and 2)', () => {
     ['at an earlier replayed size', ends[8]!, 'inconsistent'],
   ])('are proven by the replica: %s', async (_name, version, kind) => {
     const at = world();
-    const { audit, coverage } = await start(at);
-    await reaches(coverage, last + 1);
-    audit.offer(snapshotOf(version, forked), 'gossip');
+    const { audit } = await start(at);
+    await reaches(audit, last + 1);
+    audit.offer(snapshotOf(version, forked));
     const alert = await raised(at, 'tampering');
     expect([alert.code, conclusive(alert)]).toEqual(['consistency-mismatch', kind]);
   });
@@ -375,8 +439,8 @@ describe('split views (threats 1 and 2)', () => {
   it('are proven before any replay', async () => {
     const at = world({ rejection: (query) => (query === 'tile' ? 'busy' : undefined) });
     const { audit } = await start(at);
-    audit.offer(snapshotOf(ends[8]!), 'gossip');
-    audit.offer(snapshotOf(ends[8]!, forked), 'store');
+    audit.offer(snapshotOf(ends[8]!));
+    audit.offer(snapshotOf(ends[8]!, forked));
     expect(conclusive(await raised(at, 'tampering'))).toBe('split-view');
   });
 
@@ -389,14 +453,14 @@ describe('split views (threats 1 and 2)', () => {
     ['size 2', 2],
   ])('are proven for a log rewritten after %s', async (_name, count) => {
     const at = world({ size: ends[count - 1]! + 1 });
-    const { coverage } = await start(at);
-    await reaches(coverage, at.size);
+    const { audit } = await start(at);
+    await reaches(audit, at.size);
     // The batches end at other sizes, so that no size is signed twice.
     at.log = forkOf(0, [3, 30, 50]);
     at.size = 83;
     const alert = await raised(at, 'tampering');
     expect([alert.code, conclusive(alert)]).toEqual(['consistency-mismatch', 'inconsistent']);
-    expect([coverage.size, at.broken]).toEqual([ends[count - 1]! + 1, undefined]);
+    expect([audit.size, at.broken]).toEqual([ends[count - 1]! + 1, undefined]);
   });
 
   it('stay unproven while the log returns invalid proofs', async () => {
@@ -404,8 +468,8 @@ describe('split views (threats 1 and 2)', () => {
     at.lies = {
       incremental: (start, end) => Promise.resolve({ start, end, hashes: [] }),
     };
-    const { coverage } = await start(at);
-    await reaches(coverage, 16);
+    const { audit } = await start(at);
+    await reaches(audit, 16);
     at.log = forkOf(0, [3, 30, 50]);
     at.size = 83;
     const alert = await raised(at, 'inconsistent', 'history');
@@ -415,20 +479,20 @@ describe('split views (threats 1 and 2)', () => {
 
   it('are proven when a gossiped snapshot conflicts with the served history', async () => {
     const at = world({ size: ends[5]! + 1 });
-    const { audit, coverage } = await start(at);
-    await reaches(coverage, at.size);
+    const { audit } = await start(at);
+    await reaches(audit, at.size);
     at.size = last + 1;
-    audit.offer(snapshotOf(99, forkOf(6, [1, 1, 2, 4, 3, 5, 84])), 'gossip');
+    audit.offer(snapshotOf(99, forkOf(6, [1, 1, 2, 4, 3, 5, 84])));
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
-    await reaches(coverage, last + 1);
+    await reaches(audit, last + 1);
     expect(kinds(at)).toEqual(['tampering history consistency-mismatch']);
   });
 
   it('are detected after a restart from the stored head', () =>
     withDisk(async (path) => {
       const at = world();
-      const { coverage } = await start(at, { path });
-      await reaches(coverage, last + 1);
+      const { audit } = await start(at, { path });
+      await reaches(audit, last + 1);
       await stop(at);
       at.log = forkOf(3, [...COUNTS, 40]);
       at.size = last + 41;
@@ -438,8 +502,8 @@ describe('split views (threats 1 and 2)', () => {
 
   it('are detected after the replica is deleted', async () => {
     const at = world();
-    const { coverage } = await start(at);
-    await reaches(coverage, last + 1);
+    const { audit } = await start(at);
+    await reaches(audit, last + 1);
     await stop(at);
     at.log = forked;
     await start(at);
@@ -450,33 +514,33 @@ describe('split views (threats 1 and 2)', () => {
 describe('an outdated snapshot (threat 3)', () => {
   it('raises stale, not tampering, and resolves when the log advances', async () => {
     const at = world();
-    const { coverage } = await start(at);
-    await reaches(coverage, last + 1);
+    const { audit } = await start(at);
+    await reaches(audit, last + 1);
     at.size = ends[8]! + 1;
     await until('another node is queried', () => at.turns > 0);
     expect(kinds(at)).toEqual([]);
-    at.skewMs += 10_000;
+    await until('the alert', () => (at.skewMs += 2_000) > 0 && at.alerts.length > 0);
     expect((await raised(at, 'stale')).code).toBe('head-rollback');
     await looksOn(at);
     at.size = last + 1;
-    await until('the alert clears', () => at.cleared.includes('stale head'));
-    expect(kinds(at)).toEqual(['stale head head-rollback']);
+    await until('the alert clears', () => at.cleared.includes('stale log'));
+    expect(kinds(at)).toEqual(['stale log head-rollback']);
   });
 
   it('is reported for a wiped log', async () => {
     const at = world();
-    const { coverage } = await start(at);
-    await reaches(coverage, last + 1);
+    const { audit } = await start(at);
+    await reaches(audit, last + 1);
     at.size = 0;
     await until('another node is queried', () => at.turns > 0);
-    at.skewMs += 10_000;
+    await until('the alert', () => (at.skewMs += 2_000) > 0 && at.alerts.length > 0);
     expect((await raised(at, 'stale')).code).toBe('head-rollback');
   });
 
   it('is reported for a stalled log', async () => {
     const at = world();
-    const { audit, coverage } = await start(at);
-    await reaches(coverage, last + 1);
+    const { audit } = await start(at);
+    await reaches(audit, last + 1);
     at.skewMs += 120_000;
     await looksOn(at);
     expect(kinds(at)).toEqual([]); // No heartbeat was ever received.
@@ -491,14 +555,13 @@ describe('an outdated snapshot (threat 3)', () => {
 describe('a hyper tree that does not match the entries (threat 6)', () => {
   const FROM = ends[5]! + 1;
 
-  it.each(Object.keys(forgeries) as (keyof typeof forgeries)[])(
-    'yields conclusive evidence: %s',
-    async (forgery) => {
+  it.each(Object.keys(forgeries) as (keyof typeof forgeries)[])('yields conclusive evidence: %s', (forgery) =>
+    withDisk(async (path) => {
       const lying = signedLog(batches(COUNTS.slice(0, 8)), {
         tree: new ForgedHyperTree(forgeries[forgery](FROM)),
       });
       const at = world({ log: lying, size: lying.balloon.size });
-      const { coverage } = await start(at);
+      const { audit } = await start(at, { path });
       const alert = await raised(at, 'tampering');
       expect([alert.subject, alert.code, conclusive(alert)]).toEqual([
         'hyper tree',
@@ -506,37 +569,30 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
         'false-batch',
       ]);
       // Everything before the invalid batch is verified, and nothing after it.
-      expect(coverage.size).toBe(FROM);
+      expect(audit.size).toBe(FROM);
       await looksOn(at);
       // The outage remains when the case is acknowledged.
       expect(kinds(at)).toEqual(['tampering hyper tree hyper-mismatch', 'outage auditor undefined']);
-    },
+    }),
   );
 
-  it('is proven when the end of the invalid batch is unsigned', async () => {
-    const lying = signedLog(batches(COUNTS, { shared: 99 }), {
-      tree: new ForgedHyperTree(forgeries.omission(FROM)),
-    });
-    const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) } });
-    const { coverage } = await start(at);
-    expect(conclusive(await raised(at, 'tampering'))).toBe('false-batch');
-    expect(coverage.size).toBe(FROM);
-  });
-
-  it('is proven for a log that signs once in more than a segment', async () => {
-    const counts = [3, 5, 140, 140];
-    const lying = signedLog(batches(counts), { tree: new ForgedHyperTree(forgeries.omission(3)) });
-    const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) }, size: 288 });
-    await start(at, { segmentEntries: 256 });
-    expect(conclusive(await raised(at, 'tampering'))).toBe('false-batch');
-  });
+  it('is proven when the end of the invalid batch is unsigned', () =>
+    withDisk(async (path) => {
+      const lying = signedLog(batches(COUNTS, { shared: 99 }), {
+        tree: new ForgedHyperTree(forgeries.omission(FROM)),
+      });
+      const at = world({ log: { ...lying, snapshots: lying.snapshots.slice(-1) } });
+      const { audit } = await start(at, { path });
+      expect(conclusive(await raised(at, 'tampering'))).toBe('false-batch');
+      expect(audit.size).toBe(FROM);
+    }));
 
   it('yields compact evidence when there is no state directory', async () => {
     const lying = signedLog(batches(COUNTS, { shared: 99 }), {
       tree: new ForgedHyperTree(forgeries.omission(FROM)),
     });
     const at = world({ log: lying });
-    await start(at, { keepsFiles: false });
+    await start(at);
     const alert = await raised(at, 'tampering');
     expect(verdict(alert)).toMatchObject({ kind: 'hyper-mismatch', conclusive: false });
   });
@@ -550,10 +606,10 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
   ] as const)('produces evidence for a timestamp %s', async (_name, code, changed, time) => {
     const lying = forgedLog(log, (entry, version) => (version === changed ? withTime(entry, time) : entry));
     const at = world({ log: lying });
-    const { coverage } = await start(at);
+    const { audit } = await start(at);
     const alert = await raised(at, 'tampering');
     expect([alert.subject, alert.code, conclusive(alert)]).toEqual(['hyper tree', code, 'false-time']);
-    expect([coverage.size, at.broken]).toEqual([changed, undefined]);
+    expect([audit.size, at.broken]).toEqual([changed, undefined]);
   });
 
   it('is found in the first batch, and again after a restart', () =>
@@ -566,11 +622,11 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
       await stop(at);
       at.alerts.splice(0);
       at.size = 8;
-      const { coverage } = await start(at, { path });
+      const { audit } = await start(at, { path });
       // The evidence stays the same, no matter what the log has signed since, so it counts as one
       // case.
       expect((await raised(at, 'tampering')).evidence).toEqual(alert.evidence);
-      expect([coverage.size, at.broken]).toEqual([0, undefined]);
+      expect([audit.size, at.broken]).toEqual([0, undefined]);
     }));
 });
 
@@ -579,13 +635,13 @@ it('proves a link that skips an event from before a restart (threat 28)', () =>
     const event = payloadRequest(['{"user":"alice"}'], { labels: [['a']] });
     const honest = signedLog([userRule, event, event, [digestOf('other')], event]);
     const at = world({ log: forgedEvents(honest, { 4: { link: { position: 2, previous: 1 } } }), size: 3 });
-    await reaches((await start(at, { path })).coverage, 3);
+    await reaches((await start(at, { path })).audit, 3);
     await stop(at);
     at.size = 5;
-    const { coverage } = await start(at, { path });
+    const { audit } = await start(at, { path });
     expect(conclusive(await raised(at, 'tampering'))).toBe('false-link');
     await looksOn(at);
-    expect([coverage.size, kinds(at)]).toEqual([
+    expect([audit.size, kinds(at)]).toEqual([
       4,
       ['tampering label index chain-broken', 'outage auditor undefined'],
     ]);
@@ -597,12 +653,12 @@ describe('invalid responses (threats 7 and 22)', () => {
     const true_ = snapshotOf(last);
     const forgery = { ...true_, snapshot: { ...true_.snapshot, hyperDigest: new Uint8Array(32) } };
     at.lies = { latest: () => Promise.resolve(forgery) };
-    const { coverage } = await start(at);
+    const { audit } = await start(at);
     expect(await raised(at, 'inconsistent')).toMatchObject({
-      subject: 'log: head',
+      subject: 'node example.org/log',
       code: 'snapshot-mismatch',
     });
-    expect([coverage.size, kinds(at).length]).toEqual([0, 1]);
+    expect([audit.size, kinds(at).length]).toEqual([0, 1]);
   });
 
   it('fails over when entries do not match the signed root', async () => {
@@ -612,57 +668,61 @@ describe('invalid responses (threats 7 and 22)', () => {
     at.lies = {
       async tile(name) {
         const bytes = await honest(name);
-        if (isCorrupt) bytes[100]! ^= 1;
+        if (isCorrupt && name.level === 'entries') bytes[100]! ^= 1;
         return bytes;
       },
     };
-    const { coverage } = await start(at);
+    const { audit } = await start(at);
     const alert = await raised(at, 'inconsistent');
-    expect([alert.subject, alert.code, alert.evidence]).toEqual(['entries', 'history-mismatch', undefined]);
-    expect([coverage.size, at.turns > 0]).toEqual([0, true]);
+    expect([alert.subject, alert.code, alert.evidence]).toEqual([
+      'log: entries',
+      'archive-damaged',
+      undefined,
+    ]);
+    expect([audit.size, at.turns > 0]).toEqual([0, true]);
     isCorrupt = false;
-    await reaches(coverage, last + 1);
-    expect(kinds(at)).toEqual(['inconsistent entries history-mismatch']);
+    await reaches(audit, last + 1);
+    expect(kinds(at)).toEqual(['inconsistent log: entries archive-damaged']);
   });
 
   it('knows a signed size whose entries are withheld', async () => {
     const at = world({ rejection: () => 'busy' });
-    const { audit, coverage } = await start(at);
-    audit.offer(snapshotOf(last), 'gossip');
-    expect([coverage.size, audit.knownSize()]).toEqual([0, last + 1]);
+    const { audit } = await start(at);
+    audit.offer(snapshotOf(last));
+    expect([audit.size, audit.knownSize()]).toEqual([0, last + 1]);
   });
 
-  it('treats malformed bundles as an outage', async () => {
+  it('does not treat malformed tiles as tampering', async () => {
     const at = world();
     at.lies = { tile: () => Promise.resolve(new Uint8Array(100)) };
     await start(at);
-    await until('a retry', () => (at.skewMs += 2_000) > 0 && isOutage(at, 'log: entries'));
-    expect(await raised(at, 'outage')).toMatchObject({ subject: 'log: entries', code: 'server-failed' });
+    await raised(at, 'inconsistent');
+    expect(kinds(at)).toEqual(['inconsistent log: entries archive-damaged']);
   });
 
   it.each<[string, ErrorCode, readonly (keyof LogClient)[], string]>([
-    ['everything', 'unreachable', ['latest', 'tile', 'covering', 'published'], 'log: head'],
+    ['everything', 'unreachable', ['latest', 'tile', 'covering', 'published'], 'log'],
     ['the entries', 'forbidden', ['tile'], 'log: entries'],
     ['the published snapshot list', 'not-found', ['published'], 'log: list'],
   ])('reports an outage when the log fails requests for %s', async (_name, code, probes, subject) => {
     const at = world({ published: ends });
     let isBroken = true;
     at.rejection = (query) => (isBroken && probes.includes(query) ? code : undefined);
-    const { audit, coverage } = await start(at);
-    audit.offer(snapshotOf(last), 'gossip');
-    await until('the failure', () => coverage.size > 0 || audit.stats().waiting > 0);
+    const { audit } = await start(at);
+    audit.offer(snapshotOf(last));
+    await until('the failure', () => audit.size > 0 || audit.status().behind.events > 0);
     expect(kinds(at)).toEqual([]);
     await until('a retry', () => (at.skewMs += 2_000) > 0 && isOutage(at, subject));
     expect(await raised(at, 'outage', subject)).toMatchObject({ code });
     isBroken = false;
-    await reaches(coverage, last + 1);
+    await reaches(audit, last + 1);
     await until('the alert clears', () => at.cleared.includes(`outage ${subject}`));
     expect(at.alerts.every(({ kind }) => kind === 'outage')).toBe(true);
   });
 
   it('does not attribute a corrupt local head to the log', async () => {
     const at = world();
-    await reaches((await start(at)).coverage, last + 1);
+    await reaches((await start(at)).audit, last + 1);
     await stop(at);
     for (const [key, line] of at.disk.values)
       if (line.length > 100)
@@ -676,18 +736,18 @@ describe('invalid responses (threats 7 and 22)', () => {
   it('does not attribute a corrupt replica to the log', () =>
     withDisk(async (path) => {
       const at = world({ log: forked });
-      await reaches((await start(at, { path })).coverage, last + 1);
+      await reaches((await start(at, { path })).audit, last + 1);
       await stop(at);
       // The stored head is of the true log, but the replica is of another one.
       const other = world({ size: last + 1 });
-      await reaches((await start(other)).coverage, last + 1);
+      await reaches((await start(other)).audit, last + 1);
       await stop(other);
       at.disk.values.clear();
       for (const [key, value] of other.disk.values) at.disk.values.set(key, value);
       at.log = log;
       at.size = last + 1;
       await expect(start(at, { path })).rejects.toMatchObject({ code: 'store-corrupt' });
-      expect(kinds(at)).toEqual([]);
+      expect(kinds(at)).toEqual(['outage auditor store-corrupt']);
     }));
 });
 
@@ -709,9 +769,9 @@ describe('a fork within a partly replayed segment, which only a proof can show',
 
   async function offerFork(more: Partial<World>): Promise<World> {
     const at = world({ log: partial, size: 3, ...more });
-    const { audit, coverage } = await start(at);
-    await reaches(coverage, 2);
-    audit.offer(fork, 'gossip');
+    const { audit } = await start(at);
+    await reaches(audit, 2);
+    audit.offer(fork);
     await looksOn(at);
     return at;
   }
@@ -720,11 +780,11 @@ describe('a fork within a partly replayed segment, which only a proof can show',
     const at = await offerFork({ rejection });
     await until(
       'an outage',
-      () => (at.skewMs += 2_000) > 0 && kinds(at).includes('outage log: pending proofs busy'),
+      () => (at.skewMs += 2_000) > 0 && kinds(at).includes('outage proofs version-unknown'),
     );
     at.rejection = () => undefined;
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
-    await until('the alert clears', () => at.cleared.includes('outage log: pending proofs'));
+    await until('the alert clears', () => at.cleared.includes('outage proofs'));
   });
 
   it('is kept across a restart while the proof is withheld', async () => {
@@ -739,6 +799,7 @@ describe('a fork within a partly replayed segment, which only a proof can show',
   it('is kept after an invalid proof, but not once it is settled', async () => {
     const at = await offerFork({
       lies: { incremental: (start, end) => Promise.resolve({ start, end, hashes: [] }) },
+      rejection: (query) => (query === 'covering' ? 'busy' : undefined),
     });
     await raised(at, 'inconsistent', 'history');
     await stop(at);
@@ -761,15 +822,6 @@ it('compares the valid snapshots of a list that has an unsigned one', async () =
   conclusive(await raised(at, 'tampering'));
 });
 
-it('compares the snapshot that the log returns as the end of a segment', async () => {
-  const [real, fork] = [1, 2].map((seed) => signedLog(batches([140, 140], { seed })));
-  const at = world({ log: real!, size: 280 });
-  at.lies = { covering: () => Promise.resolve(snapshotOf(279, fork)) };
-  const { coverage } = await start(at, { segmentEntries: 256 });
-  await reaches(coverage, 280);
-  conclusive(await raised(at, 'tampering'));
-});
-
 it('keeps a listed snapshot that is ahead of the replica', async () => {
   const at = world({ size: ends[2]! + 1 });
   const lists = [[snapshotOf(ends[2]!), snapshotOf(ends[4]!, forked)]];
@@ -783,88 +835,73 @@ it('keeps a listed snapshot that is ahead of the replica', async () => {
 describe('a restart', () => {
   const fork = snapshotOf(2, forkOf(0, [3]));
 
-  it('keeps a snapshot that awaits the replay', async () => {
-    const at = world({ rejection: (query) => (query === 'tile' ? 'busy' : undefined) });
+  it('keeps a fork until the replica proves it, if the log never does', async () => {
+    const at = world({ rejection: (query) => (query === 'latest' ? undefined : 'busy') });
     const { audit } = await start(at);
     await looksOn(at);
-    audit.offer(fork, 'gossip');
+    audit.offer(fork);
     await looksOn(at);
     await stop(at);
     expect(kinds(at)).toEqual([]);
-    at.rejection = () => undefined;
+    at.rejection = (query) => (query === 'incremental' ? 'busy' : undefined);
     await start(at);
     expect(conclusive(await raised(at, 'tampering'))).toBe('inconsistent');
   });
 
-  it('is an outage while the log withholds the entries of a saved snapshot', async () => {
+  it('is not ready while the log withholds the entries of a saved snapshot', async () => {
     const at = world({ size: 1 });
     const { audit } = await start(at);
-    audit.offer(fork, 'gossip');
+    audit.offer(snapshotOf(last));
     await looksOn(at);
     await stop(at);
-    await start(at);
+    const { unmet } = await start(at);
     await looksOn(at);
-    for (let step = 0; step < 2; step++) {
-      expect(kinds(at)).not.toContain('outage backlog undefined');
-      at.skewMs += 150_000;
-      await looksOn(at);
-    }
-    await raised(at, 'outage', 'backlog');
+    expect(unmet()).toContain('replay');
   });
 });
 
-it('is an outage while a slow log keeps the auditor behind, even before it has caught up', async () => {
+it('is not ready while a slow log keeps the auditor behind', async () => {
   const at = world();
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
   const { tile } = clientOf(at);
   at.lies = { tile: (name) => released.then(() => tile(name)) };
-  const { audit } = await start(at);
-  await until('the head', () => audit.stats().waiting > 0);
+  const { audit, unmet } = await start(at);
+  await until('the head', () => audit.status().behind.events > 0);
   at.skewMs += 300_000;
-  await raised(at, 'outage', 'backlog').finally(release);
-  await until('the alert clears', () => at.cleared.includes('outage backlog'));
+  release();
+  expect([audit.status().behind.seconds, unmet().includes('replay')]).toEqual([300, true]);
+  await until('it has caught up', () => !unmet().includes('replay'));
 });
 
 it('proves a fork from a bare checkpoint', async () => {
   const at = world();
-  const { coverage } = await start(at);
-  await reaches(coverage, last + 1);
+  const { audit } = await start(at);
+  await until('the pass', () => audit.head() !== undefined);
   for (const of of [log, forked]) {
     const { snapshot, checkpoint: note } = snapshotOf(ends[8]!, of);
-    coverage.observe({ size: snapshot.version + 1, root: snapshot.historyDigest, note });
+    audit.observe({
+      origin: log.trust.log.name,
+      size: snapshot.version + 1,
+      root: snapshot.historyDigest,
+      note,
+    });
     expect(at.alerts.map(conclusive)).toEqual(of === log ? [] : ['inconsistent']);
   }
 });
 
 describe('membership probes', () => {
-  async function client(at: World): Promise<Map<string, number>> {
-    const { audit, coverage } = await start(at);
-    await until('there is an event to probe', () => coverage.size > 0 || at.size === 0);
-    const ends = new Map<string, number>();
-    const probes = startProbes({
-      log: log.trust.log,
-      client: clientOf(at),
-      coverage,
-      audit,
-      primitives: NATIVE,
-      raise: (alert) => at.alerts.push(alert),
-      random: (length) => seededRandom(ends.size + length).bytes(length),
-      everyMs: 1,
-      onEnd: (kind, end) => ends.set(`${kind} ${end}`, (ends.get(`${kind} ${end}`) ?? 0) + 1),
-    });
-    open.push(probes);
-    return ends;
+  async function client(at: World) {
+    at.answers = ['probes'];
+    const { audit } = await start(at);
+    return (...labels: string[]) => audit.count('probes', ...labels);
   }
 
   it('verify against an honest log', async () => {
     const at = world();
     const ends = await client(at);
-    await until(
-      'both kinds',
-      () => (ends.get('presence verified') ?? 0) > 4 && (ends.get('absence verified') ?? 0) > 4,
-    );
-    expect([kinds(at), [...ends.keys()].sort()]).toEqual([[], ['absence verified', 'presence verified']]);
+    await until('both kinds', async () => (await ends('presence')) > 4 && (await ends('absence')) > 4);
+    expect([kinds(at), await ends('refused')]).toEqual([[], 0]);
   });
 
   it('raise no alert while a new log is empty', async () => {
@@ -891,8 +928,8 @@ describe('membership probes', () => {
     const ends = await client(at);
     // Time advances in small steps, with absence probes succeeding in between.
     for (let step = 1; step <= 5; step++) {
-      const seen = ends.get('absence verified') ?? 0;
-      await until('absence probes', () => (ends.get('absence verified') ?? 0) >= seen + 2);
+      const seen = await ends('absence', 'verified');
+      await until('absence probes', async () => (await ends('absence', 'verified')) >= seen + 2);
       if (step < 5) at.skewMs += 5_000;
     }
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
@@ -916,8 +953,8 @@ describe('membership probes', () => {
       },
     };
     const ends = await client(at);
-    await until('a result', () => evaded > 5 || ends.has('presence verified'));
-    expect(ends.has('presence verified')).toBe(false);
+    await until('a result', async () => evaded > 5 || (await ends('presence')) > 0);
+    expect(await ends('presence')).toBe(0);
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
   });
 
@@ -937,56 +974,33 @@ describe('membership probes', () => {
     const alert = await raised(at, 'inconsistent');
     expect(alert.code).toBe('query-mismatch');
     expect(verdict(alert)).toMatchObject({ kind: 'refused-proof', conclusive: false });
-    expect((ends.get('presence refused') ?? 0) + (ends.get('absence refused') ?? 0)).toBeGreaterThan(0);
+    expect(await ends('refused')).toBeGreaterThan(0);
   });
 });
 
-describe('a backlog', () => {
-  const long = logOf(1_100);
-  const signed = long.snapshots.map(({ version }) => snapshotOf(version, long));
-  const offerAll = (audit: Audit, from: number, to: number): void => {
-    for (const one of signed.slice(from, to)) audit.offer(one, 'gossip');
-  };
-  const isRaised = (at: World, what: string): boolean =>
-    at.alerts.some(({ kind, subject }) => `${kind} ${subject}` === what);
-
-  it('cannot push a fork out of the snapshots that await the replay', async () => {
-    const rejection = (query: keyof LogClient) => (query === 'tile' ? 'busy' : undefined);
-    const at = world({ log: long, size: 1_100, rejection });
-    const { audit } = await start(at);
-    audit.offer(snapshotOf(4, logOf(5, 7)), 'gossip');
-    offerAll(audit, 10, 600);
-    expect(audit.hasRoom()).toBe(false);
-    await until('they are pending', () => audit.stats().waiting === 592);
-    const looks = at.looks;
-    await until('the next poll', () => at.looks > looks + 1);
-    offerAll(audit, 600, 1_100);
-    await until('the fork', () => isRaised(at, 'tampering history'));
-    expect(audit.stats().dropped).toBe(0);
-  });
-
-  it('keeps its age when the oldest snapshots are evicted', async () => {
-    const at = world({ log: long, size: 1, rejection: (query) => (query === 'tile' ? 'busy' : undefined) });
-    const { audit } = await start(at);
-    await looksOn(at);
-    at.rejection = (query) => (query === 'incremental' ? undefined : 'busy');
-    at.skewMs += 10_000;
-    offerAll(audit, 1, 600);
-    await until('they are pending', () => audit.stats().newest === 599);
-    offerAll(audit, 600, 1_030);
-    await until('the eviction', () => audit.stats().newest === 1_029);
-    expect(audit.stats().behindMs).toBeGreaterThanOrEqual(10_000);
-  });
-
-  it('is an outage for a while if snapshots were dropped unchecked', async () => {
-    const at = world({ log: long, size: 1_100 });
-    const { audit } = await start(at);
-    offerAll(audit, 0, 1_100);
-    await until('the alert', () => isRaised(at, 'outage verification'));
-    at.skewMs += 60_000;
-    await until('its end', () => at.cleared.includes('outage verification'));
-  });
-});
+it.each([
+  ['reports a loss once and replays afresh', 3, 'history-lost'],
+  ['stops at a rewrite below the cut', 2, 'consistency-mismatch'],
+])('after a recovery, %s', (_name, shared, code) =>
+  withDisk(async (path) => {
+    const at = world({ size: 16 });
+    await reaches((await start(at, { path })).audit, 16);
+    await stop(at);
+    at.log = signedLog(batches([1, 1, 2, 5], { shared, seed: 77 }), { origin: 'example.org/log/2', seed: 2 });
+    at.size = 9;
+    const cut = { size: 4, root: at.log.snapshots[2]!.historyDigest };
+    const trust = parseTrust(continueTrust(log.signer.vkey, at.log.trust.log, cut, false));
+    for (let run = 0; run < 2; run++) {
+      await stop(at);
+      at.broken = undefined;
+      const started = start(at, { path, trust });
+      if (code === 'history-lost') await reaches((await started).audit, 9);
+      else await expect(started).rejects.toMatchObject({ code });
+    }
+    const codes = at.alerts.map((alert) => alert.code);
+    expect(codes).toEqual(code === 'history-lost' ? [code] : [code, code]);
+  }),
+);
 
 it('compares the snapshots before a withheld payload, and resumes once it is served', async () => {
   const honest = signedLog(['a', 'b', 'c'].map((event) => payloadRequest([event])));
@@ -994,10 +1008,10 @@ it('compares the snapshots before a withheld payload, and resumes once it is ser
   const withheld = stored.get(2)!;
   stored.delete(2);
   const at = world({ log: honest, size: 3 });
-  const { audit, coverage } = await start(at);
-  audit.offer(snapshotOf(0, honest), 'gossip');
-  await until('several retries', () => at.broken !== undefined || at.turns > 3);
-  expect([at.broken, coverage.size, audit.stats().waiting]).toEqual([undefined, 2, 1]);
+  const { audit } = await start(at);
+  audit.offer(snapshotOf(0, honest));
+  await until('several retries', () => at.broken !== undefined || (at.turns > 3 && audit.size === 2));
+  expect([at.broken, audit.size, audit.status().states.waiting]).toEqual([undefined, 2, 0]);
   stored.set(2, withheld);
-  await until('the replay has resumed', () => coverage.size === 3);
+  await until('the replay has resumed', () => audit.size === 3);
 });

@@ -1,31 +1,30 @@
 // The auditor replays the log and compares the result with the log's responses, gossip and snapshot
 // stores.
-import { randomBytes, randomInt } from 'node:crypto';
-import { join } from 'node:path';
-import { sleep } from '../../src/base/sleep.ts';
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { type Received } from '../../src/gossip/snapshots.ts';
-import { type BalloonEvent } from '../../src/state/hyper-disk/open-hyper.ts';
-import { type Agent } from '../runtime/agent.ts';
+import { randomBytes } from 'node:crypto';
+import { createBootstrap } from '../../src/archive/bootstrap.ts';
+import { openPrivateReaders } from '../../src/archive/private-reader.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
+import { sleep } from '../../src/base/sleep.ts';
+import { equalBytes } from '../../src/crypto/encoding.ts';
+import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { type BalloonEvent } from '../../src/state/hyper-disk/open-hyper.ts';
+import { type Files } from '../../src/storage/archive-files.ts';
+import { type Agent } from '../runtime/agent.ts';
+import { followLog } from '../runtime/log/follower.ts';
+import { createLogClient } from '../runtime/log/log-client.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
-import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type Approve, type SignedCheckpoint } from '../witness/witness.ts';
-import { createLogClient, type LogClient } from '../runtime/log/log-client.ts';
-import { startAudit, type Audit, type SnapshotOrigin } from './audit-loop.ts';
-import { createBootstrap } from '../../src/archive/bootstrap.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
-import { watchBackdating } from './backdating.ts';
-import { openCoverage, type Coverage } from './coverage.ts';
-import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
-import { createConsistencyCheck } from '../runtime/snapshots/check-consistency.ts';
-import { startProbes, type Probes } from './membership-probes.ts';
-import { openReplica } from '../../src/replay/audit-replica.ts';
+import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { watchStore, type StoreWatch } from '../store/cross-check.ts';
-import { PRIVATE_CHECKS, type AuditScope } from './private-data.ts';
+import { type Approve, type SignedCheckpoint } from '../witness/witness.ts';
+import { Audit } from './audit-loop.ts';
+import { createBackdatingCheck } from './backdating.ts';
+import { createChecks } from './checks.ts';
+import { createProbe } from './membership-probes.ts';
+import { openReplayer, PRIVATE_CHECKS, type AuditScope, type Replayer } from './pass.ts';
+import { createListCheck } from './published-list.ts';
+import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
 
 export interface AuditorOptions extends AuditScope {
   /** Snapshot stores. */
@@ -41,6 +40,9 @@ export interface AuditorOptions extends AuditScope {
   readonly bootstrapFrom?: Files | undefined;
   /** The time against which entries are checked for backdating. */
   readonly wallClock?: () => number;
+  /** Monotonic time in milliseconds. */
+  readonly now?: () => number;
+  readonly pollMs?: number;
 }
 
 export interface Auditor {
@@ -62,8 +64,12 @@ export interface Auditor {
 /** Maximum concurrent requests, and the latency above which a response is slow. */
 const CONCURRENCY_MAX = 8;
 const SLOW_MS = 500;
-/** Grace period before alerting, because agents often start before the log. */
-const UNKNOWN_MS = 60_000;
+const POLL_MS = 2_000;
+const TIMESTAMP_POLLS = 5;
+/** Time since the last heartbeat after which the log is considered stalled. */
+const STALE_MS = 60_000;
+/** Without a state directory, evidence must be small enough to be sent with its alert. */
+const SENT_EVENTS_MAX = 32;
 /** Approval timeout, and the intervals for polling the replica and the log meanwhile. */
 const APPROVAL_TIMEOUT_MS = 3_000;
 const APPROVAL_POLL_MS = 25;
@@ -71,10 +77,10 @@ const APPROVAL_RECHECK_MS = 500;
 
 /** The parts that run once the log is known. */
 interface Running {
-  readonly coverage: Coverage;
   readonly audit: Audit;
-  readonly probes: Probes;
-  readonly stopBackdatingWatch: () => Promise<void>;
+  readonly replica: Replayer['replica'];
+  readonly tracker: HeadTracker;
+  readonly recheck: () => void;
   readonly stores: readonly StoreWatch[];
   readonly limiter: RateLimiter;
 }
@@ -82,57 +88,49 @@ interface Running {
 export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
   const { logger, trustResolver, conditions } = agent;
   const stop = new AbortController();
+  const closers: Closer[] = [];
+  const failures: string[] = [];
   let running: Running | undefined;
-  let failure: string | undefined;
   const metrics = registerMetrics(agent, () => running);
-  const status = () => statusOf(running, [...(failure === undefined ? [] : [failure]), ...conditions.open()]);
+  const status = () => ({
+    wrong: [...failures, ...conditions.open()],
+    ...(running && statusOf(running, options)),
+  });
   agent.setStatus(status);
+  if (options.publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
+  else if (options.skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
 
   function onFatal(error: unknown): void {
-    failure = error instanceof Error ? error.message : String(error);
-    logger.error({ err: error }, 'audit stopped: internal auditor failure');
+    failures.push(reasonOf(error));
+    logger.error({ err: error }, 'audit stopped');
     const code = error instanceof QedError ? error.code : 'bug';
-    const message = `audit stopped, the log is no longer verified: internal auditor failure: ${failure}`;
-    agent.alert({ kind: 'outage', subject: 'auditor', code, message });
+    const message = `audit stopped, the log is no longer verified: ${reasonOf(error)}`;
+    agent.alert({
+      kind: code === 'consistency-mismatch' ? 'inconsistent' : 'outage',
+      subject: 'auditor',
+      code,
+      message,
+    });
   }
 
-  /** Alerts if the log's key is still unknown after the grace period. */
-  const waiting = setTimeout(() => {
-    const message = `cannot identify the log to audit: no vkey received from gossip or the endpoints (${agent.source.urls.join(', ') || 'no URL'})`;
-    conditions.set('outage', 'log', { code: 'vkey-unknown', message });
-  }, UNKNOWN_MS);
-
-  const begun = trustResolver.known.then(async (log) => {
-    clearTimeout(waiting);
-    conditions.set('outage', 'log');
-    if (stop.signal.aborted) return;
-    running = await start(agent, options, log, { metrics, signal: stop.signal, onFatal });
-    const { coverage } = running;
-    logger.info(`auditing ${log.verifier.name}, ${coverage.size} events already verified`);
-  });
-  begun.catch(onFatal);
+  const begun = trustResolver.known
+    .then(async (known) => {
+      if (stop.signal.aborted) return;
+      running = await start(agent, options, known, { metrics, closers, onFatal });
+      logger.info(`auditing ${known.verifier.name}, ${running.audit.size} events already verified`);
+    })
+    .catch(onFatal);
   return {
-    head() {
-      const { head, size = 0 } = running?.coverage ?? {};
-      return head && head.snapshot.version < size ? head : undefined;
-    },
-    knownSize: () => (running ? Math.max(running.coverage.size, running.audit.knownSize()) : 0),
+    head: () => running?.audit.head,
+    knownSize: () => (running ? Math.max(running.audit.size, running.tracker.knownSize()) : 0),
     approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
-    observe: (checkpoint) => running?.coverage.observe(checkpoint),
+    observe: (checkpoint) => running?.audit.observe(checkpoint),
     status,
     async close() {
-      clearTimeout(waiting);
       stop.abort();
       // Nothing is running while the log is not known.
-      if (trustResolver.log !== undefined) await begun.catch(() => undefined);
-      if (running === undefined) return;
-      const { probes, stores, audit, stopBackdatingWatch } = running;
-      await Promise.all([
-        probes.close(),
-        stopBackdatingWatch(),
-        audit.close(),
-        ...stores.map((one) => one.close()),
-      ]);
+      if (trustResolver.log !== undefined) await begun;
+      for (const close of closers.splice(0).reverse()) await close();
     },
   };
 }
@@ -143,22 +141,25 @@ async function approveCheckpoint(
   signal: AbortSignal,
 ): Promise<'yes' | 'later' | 'never'> {
   if (running === undefined) return 'later';
-  const { coverage, audit } = running;
+  const { audit, recheck } = running;
   for (let waitedMs = 0; waitedMs < APPROVAL_TIMEOUT_MS && !signal.aborted; waitedMs += APPROVAL_POLL_MS) {
-    const replayed = coverage.rootAt(checkpoint.size);
+    const replayed = audit.rootAt(checkpoint.size);
     if (replayed !== undefined) {
-      coverage.observe(checkpoint);
+      audit.observe(checkpoint);
       return equalBytes(replayed, checkpoint.root) ? 'yes' : 'never';
     }
-    if (waitedMs % APPROVAL_RECHECK_MS === 0) audit.recheck();
+    if (waitedMs % APPROVAL_RECHECK_MS === 0) recheck();
     await sleep(APPROVAL_POLL_MS, signal);
   }
   return 'later';
 }
 
+type Closer = () => Promise<void>;
+
 interface AuditorContext {
   readonly metrics: Metrics;
-  readonly signal: AbortSignal;
+  /** Called in reverse order, also after a failed start. */
+  readonly closers: Closer[];
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -168,134 +169,125 @@ async function start(
   known: TrustedLog,
   context: AuditorContext,
 ): Promise<Running> {
-  const { verifier: log } = known;
-  const { primitives, state, conditions, readiness, transport } = agent;
-  const { metrics, signal, onFatal } = context;
-  const now = (): number => performance.now();
-  const watch: WatchContext = { log, primitives, conditions, raise: agent.alert, now };
+  const { verifier: log, trust } = known;
+  const { primitives, conditions, readiness, transport, logger } = agent;
+  const { now = () => performance.now(), wallClock = Date.now, pollMs = POLL_MS, bootstrapFrom } = options;
+  const { metrics, closers, onFatal } = context;
+  // First, so that a rewrite below the cut of a recovery is not reported as a mere loss.
+  const replayer = await openReplayer({
+    ...options,
+    trust,
+    hash: primitives.hash,
+    now: Date.now,
+    onEvent: (event) => logger.info(describe(event)),
+  });
+  closers.push(replayer.close);
+  let onVerified = (): void => undefined;
+  const follower = await followLog(agent, known, {
+    now,
+    timing: { everyMs: pollMs },
+    onVerified: () => onVerified(),
+  });
+  closers.push(follower.close);
+
+  const [{ tracker, recheck }, { replica }] = [follower, replayer];
   const client = createLogClient(agent.source, Date.now);
+  const shared = { log, primitives, conditions, readiness, raise: agent.alert, now, client, replica };
+  const checks = createChecks({ ...shared, onFatal });
+  closers.push(checks.close);
+  const { signal } = checks;
   const limiter = createRateLimiter({
     widthMax: CONCURRENCY_MAX,
     slowMs: SLOW_MS,
-    now,
+    now: () => performance.now(),
     sleep: (ms) => sleep(ms, signal),
   });
-  const onSigned = (signed: SignedSnapshot): void => audit.offer(signed, 'log');
-  const coverage = await openAgentCoverage(agent, options, watch, { client, limiter, signal, onSigned });
-  const onCompared = (origin: SnapshotOrigin): void => metrics.compared.inc({ from: origin });
-  const prove = createConsistencyCheck(log, client, primitives);
-  const audit = startAudit({ ...watch, client, prove, coverage, state, readiness, onCompared, onFatal });
-  const probes = startProbes({
-    ...watch,
-    client,
-    coverage,
-    audit,
-    random: (length) => new Uint8Array(randomBytes(length)),
-    everyMs: options.probeIntervalMs,
-    onEnd: (kind, end) => metrics.probes.inc({ kind, end }),
+  const get: Files['get'] = (path) =>
+    limiter.run(() => {
+      signal.throwIfAborted();
+      return client.files.get(path);
+    });
+  const files = { ...client.files, get };
+  const onFallback = (err: unknown) =>
+    logger.warn({ err }, 'cannot read --bootstrap-from; falling back to the log');
+  const audit = new Audit({
+    ...shared,
+    tracker,
+    replayer,
+    signal,
+    files,
+    readers: openPrivateReaders(files),
+    archived: bootstrapFrom && createBootstrap(bootstrapFrom, log, onFallback),
+    evidenceEventsMax: options.statePath === undefined ? SENT_EVENTS_MAX : undefined,
   });
+  onVerified = () => audit.wake();
+  audit.start(checks, readiness, pollMs);
+
+  function offer(signed: SignedSnapshot, from: 'gossip' | 'log' | 'store' = 'log'): void {
+    if (signal.aborted) return;
+    metrics.compared.inc({ from });
+    try {
+      audit.offer(signed);
+    } catch (error) {
+      onFatal(error);
+    }
+  }
+
+  checks.every(pollMs, 'list', createListCheck({ ...shared, offer }));
+  const timestamps = {
+    ...shared,
+    offer,
+    wallClock,
+    reads: client.linearizable,
+    newest: () => tracker.knownSize() - 1,
+  };
+  checks.every(TIMESTAMP_POLLS * pollMs, 'timestamps', createBackdatingCheck(timestamps));
+  for (const kind of ['presence', 'absence'] as const) {
+    const probe = createProbe(kind, {
+      ...shared,
+      offer,
+      isStopped: () => audit.stopped !== undefined,
+      random: (length) => new Uint8Array(randomBytes(length)),
+      onEnd: (end) => metrics.probes.inc({ kind, end }),
+    });
+    checks.every(2 * options.probeIntervalMs, `${kind} probes`, probe);
+  }
+  const access = { apiKey: options.storeKey, transport, now: Date.now, jitter: Math.random };
   const stores = options.pubUrls.map((url) =>
     watchStore({
-      ...watch,
+      ...shared,
       url,
-      readiness,
-      store: createSnapshotSource({
-        urls: [url],
-        apiKey: options.storeKey,
-        transport,
-        now: Date.now,
-        jitter: Math.random,
-      }),
-      onSigned: (signed) => audit.offer(signed, 'store'),
-      hasRoom: audit.hasRoom,
+      store: createSnapshotSource({ ...access, urls: [url] }),
+      onSigned: (signed) => offer(signed, 'store'),
+      hasRoom: () => tracker.hasRoom(),
     }),
   );
-  agent.onUrls(() => audit.recheck());
+  closers.push(...stores.map(({ close }) => close));
+
+  /** Unset until the first heartbeat, because a log may have no gossip. */
+  let heartbeat: { readonly size: number; readonly at: number } | undefined;
+  const recordHeartbeat = () => void (heartbeat = { size: tracker.knownSize(), at: now() });
+  checks.loop(() => {
+    if (heartbeat && tracker.knownSize() > heartbeat.size) recordHeartbeat();
+    const message = `no heartbeat or new snapshot from ${log.name}; expected one every 10 s`;
+    const isSilent = heartbeat && now() - heartbeat.at >= STALE_MS;
+    conditions.set('stale', 'head', isSilent ? { code: 'head-stale', message } : undefined);
+    return sleep(pollMs, signal);
+  });
+  agent.onUrls(recheck);
   agent.listen(
     known,
-    (received) => onGossip(received, audit, stores),
-    (head) => audit.offer(head, 'gossip'),
-    () => [coverage.head],
-  );
-  const stopBackdatingWatch = watchBackdating(
-    {
-      ...watch,
-      reads: client.linearizable,
-      audit,
-      newest: () => audit.stats().newest,
-      wallClock: options.wallClock ?? Date.now,
+    ({ kind, signedSnapshot, other }) => {
+      recordHeartbeat();
+      if (kind === 'repeated') return;
+      if (other) offer(other, 'gossip');
+      offer(signedSnapshot, 'gossip');
+      for (const store of stores) store.expect(signedSnapshot);
     },
-    onFatal,
+    (head) => offer(head, 'gossip'),
+    () => [tracker.head],
   );
-  return { coverage, audit, probes, stopBackdatingWatch, stores, limiter };
-}
-
-function onGossip(
-  { kind, signedSnapshot, other }: Received,
-  audit: Audit,
-  stores: readonly StoreWatch[],
-): void {
-  audit.recordHeartbeat();
-  if (kind === 'repeated') return;
-  if (other !== undefined) audit.offer(other, 'gossip');
-  audit.offer(signedSnapshot, 'gossip');
-  for (const store of stores) store.expect(signedSnapshot);
-}
-
-interface FetchContext {
-  readonly client: LogClient & { readonly files: Files };
-  readonly limiter: RateLimiter;
-  readonly signal: AbortSignal;
-  readonly onSigned: (signed: SignedSnapshot) => void;
-}
-
-async function openAgentCoverage(
-  agent: Agent,
-  { statePath, memory, bootstrapFrom, publicOnly, skipsPayloads }: AuditorOptions,
-  watch: WatchContext,
-  { client, limiter, signal, onSigned }: FetchContext,
-): Promise<Coverage> {
-  const { state, logger } = agent;
-  const prove = createConsistencyCheck(watch.log, client, watch.primitives);
-  if (publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
-  else if (skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
-  const replica = await openReplica({
-    publicOnly,
-    path: statePath === undefined ? undefined : join(statePath, 'replica'),
-    memory,
-    hash: watch.primitives.hash,
-    onEvent: (event) => logger.info(describe(event)),
-  });
-  try {
-    const archived =
-      bootstrapFrom &&
-      createBootstrap(bootstrapFrom, watch.log, (error) =>
-        logger.warn(
-          { err: error },
-          `cannot read entries from ${bootstrapFrom.name}; falling back to the log`,
-        ),
-      );
-    return openCoverage({
-      ...watch,
-      client,
-      prove,
-      state,
-      below: (below) => randomInt(below),
-      publicOnly,
-      skipsPayloads,
-      files: { ...client.files, get: (path) => limiter.run(() => client.files.get(path)) },
-      limiter,
-      replica,
-      signal,
-      onSigned,
-      archived,
-      statePath,
-      keepsFiles: statePath !== undefined,
-    });
-  } catch (error) {
-    await replica.close();
-    throw error;
-  }
+  return { audit, replica, tracker, recheck, stores, limiter };
 }
 
 function describe(event: BalloonEvent): string {
@@ -312,17 +304,14 @@ function registerMetrics({ registry }: Agent, getRunning: () => Running | undefi
     registry,
     'qed_agent_verified_events',
     'Log size in the latest verified snapshot.',
-    () => getRunning()?.coverage.size,
+    () => getRunning()?.audit.size,
   );
-  gauge(
-    registry,
-    'qed_auditor_behind_events',
-    'Events that are signed and not verified yet.',
-    () => getRunning()?.audit.stats().behindEvents,
+  gauge(registry, 'qed_auditor_behind_events', 'Events that are signed and not verified yet.', () =>
+    getRunning()?.audit.behindEvents(),
   );
   gauge(registry, 'qed_auditor_behind_seconds', 'Age of the oldest unverified snapshot.', () => {
     const running = getRunning();
-    return running && running.audit.stats().behindMs / 1000;
+    return running && running.audit.behindMs() / 1000;
   });
   gauge(
     registry,
@@ -347,22 +336,24 @@ function registerMetrics({ registry }: Agent, getRunning: () => Running | undefi
   };
 }
 
-function statusOf(running: Running | undefined, wrong: readonly string[]): Readonly<Record<string, unknown>> {
-  if (running === undefined) return { wrong };
-  const { coverage, audit, stores, limiter } = running;
-  const { newest, behindEvents, behindMs, compared, waiting, dropped } = audit.stats();
+function statusOf({ audit, replica, tracker, stores, limiter }: Running, scope: AuditScope) {
+  const versionOf = (size: number) => (size === 0 ? null : size - 1);
+  const snapshot = tracker.head?.snapshot;
   return {
-    wrong,
-    verified: { version: coverage.size === 0 ? null : coverage.size - 1, ...coverage.stats() },
-    head: headOf(coverage.head),
-    newest: newest < 0 ? null : newest,
-    behind: { events: behindEvents, seconds: Math.round(behindMs / 100) / 10 },
-    states: { compared, waiting, dropped },
+    verified: {
+      version: versionOf(replica.size),
+      coverage: scope.publicOnly ? 'public' : scope.skipsPayloads ? 'headers' : 'full',
+      checkpoint: audit.head?.checkpoint ?? null,
+      events: replica.size,
+      distinct: replica.distinct,
+      batches: replica.batches,
+      stopped: audit.stopped ?? null,
+    },
+    head: snapshot ? { version: snapshot.version, time: snapshot.time } : null,
+    newest: versionOf(tracker.knownSize()),
+    behind: { events: audit.behindEvents(), seconds: Math.round(audit.behindMs() / 100) / 10 },
+    states: { waiting: tracker.pending().length, dropped: tracker.drops.total() },
     stores: stores.map((one) => one.stats()),
     fetchWidth: limiter.width,
   };
-}
-
-function headOf(head: SignedSnapshot | undefined): unknown {
-  return head === undefined ? null : { version: head.snapshot.version, time: head.snapshot.time };
 }

@@ -23,10 +23,7 @@ function watch({ app, node }: TestApi, wallClock: () => number, forged: Partial<
     primitives: NATIVE,
     reads: { ...createLogClient(source, Date.now).linearizable, ...forged },
     newest: () => Math.max(-1, ...offered),
-    audit: {
-      attempt: (_what, query) => query(),
-      offer: ({ snapshot }) => void offered.push(snapshot.version),
-    },
+    offer: ({ snapshot }) => void offered.push(snapshot.version),
     raise: ({ code }) => void codes.push(code),
     wallClock,
   });

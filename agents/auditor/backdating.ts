@@ -2,18 +2,18 @@
 // payload lifetimes and the delay of a lower minimum age, and a later replay cannot detect it.
 //
 // Reads are linearizable, because a lagging node lacks entries that are correctly dated.
-import { repeat } from '../../src/base/sleep.ts';
 import { SKEW_MS } from '../../src/protocol/limits.ts';
 import { parseList, verifyList } from '../../src/protocol/proofs/list-proof.ts';
+import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../src/protocol/proofs/verify.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type LinearizableReads } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type Audit } from './audit-loop.ts';
+import { type RunCheck } from './checks.ts';
 
 export interface BackdatingOptions extends Pick<WatchContext, 'log' | 'primitives' | 'raise'> {
   readonly reads: LinearizableReads;
-  readonly audit: Pick<Audit, 'attempt' | 'offer'>;
+  readonly offer: (signed: SignedSnapshot) => void;
   /** The highest signed version from any source, or -1. */
   readonly newest: () => number;
   readonly wallClock: () => number;
@@ -25,20 +25,9 @@ interface Observation {
   readonly time: number;
 }
 
-const POLL_MS = 10_000;
-
-/** Polls until the returned function is called. */
-export function watchBackdating(
-  options: BackdatingOptions,
-  onFatal: (error: unknown) => void,
-): () => Promise<void> {
-  const check = createBackdatingCheck(options);
-  return repeat(POLL_MS, () => options.audit.attempt('timestamps', check).catch(onFatal));
-}
-
 /** Each call checks the entries appended since the last successful call. */
-export function createBackdatingCheck(options: BackdatingOptions): () => Promise<void> {
-  const { log, primitives, reads, audit, raise, wallClock } = options;
+export function createBackdatingCheck(options: BackdatingOptions): RunCheck {
+  const { log, primitives, reads, offer, raise, wallClock } = options;
   let observed: Observation | undefined;
 
   /** Entry times never decrease, so the first new entry is the oldest. */
@@ -48,7 +37,7 @@ export function createBackdatingCheck(options: BackdatingOptions): () => Promise
     const [entry] = verifyList(json, query, { log }, primitives).entries;
     if (!entry) throw new QedError('version-unknown', `the node has not reached version ${size}`);
     // Otherwise the log could prove a correct time on a fork.
-    audit.offer(parseList(json).signedSnapshot, 'log');
+    offer(parseList(json).signedSnapshot);
     if (entry.time >= time - SKEW_MS) return;
     const message = `${log.name} dated version ${size} ${new Date(entry.time).toISOString()}, but did not contain it at ${new Date(time).toISOString()}; the entry is backdated or a clock is wrong`;
     raise({ kind: 'inconsistent', subject: 'timestamps', code: 'entry-backdated', message });
@@ -62,11 +51,12 @@ export function createBackdatingCheck(options: BackdatingOptions): () => Promise
     if (latest) {
       checkSignedSnapshot(latest, { log }, primitives);
       // Otherwise a larger fork would end these checks unnoticed.
-      audit.offer(latest, 'log');
+      offer(latest);
     }
     const size = (latest?.snapshot.version ?? -1) + 1;
     // The log could hide its growth from these reads only.
     if (observed && Math.max(size, knownSize) > observed.size) await checkFirstAfter(observed);
     observed = { size, time };
+    return true;
   };
 }

@@ -1,10 +1,12 @@
 // A log can hide a hold behind an old head until the auditor has accepted a missing payload as
 // expired. Such payloads are therefore checked against the policies that are replayed later.
-import { isHeldIn } from '../../src/archive/holds.ts';
+import { isHeldIn, withPolicy } from '../../src/archive/holds.ts';
+import { eventsAfter, type PrivateSource } from '../../src/archive/private-source.ts';
+import { QedError } from '../../src/base/errors.ts';
+import { KIND } from '../../src/protocol/entry-kinds.ts';
 import { concatAll, encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
 import { type Header } from '../../src/protocol/header.ts';
-import { type AuditReplica } from '../../src/replay/audit-replica.ts';
-import { type Store } from '../../src/storage/store.ts';
+import { AUDIT_ENTRIES, type AuditReplica } from '../../src/replay/audit-replica.ts';
 
 const EXPIRED = Uint8Array.of(0x78, 0x70); // x p
 /** u64(expiresAt), u64(size), tenantId[16]. */
@@ -16,38 +18,64 @@ interface LastExpiry extends Pick<Header, 'tenantId' | 'expiresAt'> {
   readonly size: number;
 }
 
-export function openExpiredPayloads(state: Store, replica: Pick<AuditReplica, 'size' | 'config'>) {
+export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
   const byTenant = new Map<string, LastExpiry>();
-  // An empty replica reads all payloads again.
-  const saved = replica.size === 0 ? undefined : state.get(EXPIRED);
+  const saved = replica.store.get(EXPIRED);
   for (let at = 0; saved && at < saved.length; at += ROW_BYTES) {
     const row = saved.slice(at, at + ROW_BYTES);
     const [expiresAt, size] = [readU64(row.slice(0, 8))!, readU64(row.slice(8, 16))!];
     const tenantId = row.slice(16);
     byTenant.set(encodeHex(tenantId), { tenantId, expiresAt, size });
   }
-  let isSaved = replica.size > 0;
+  let isSaved = true;
+  /** Policies beyond the replica. Kept across passes, so that a retry does not read them again. */
+  let ahead = { size: replica.size, config: replica.config };
 
-  return {
-    add({ tenantId, expiresAt }: Header, size: number): void {
-      const tenant = encodeHex(tenantId);
-      if (expiresAt <= (byTenant.get(tenant)?.expiresAt ?? 0)) return;
-      byTenant.set(tenant, { tenantId: Uint8Array.from(tenantId), expiresAt, size });
+  async function readPolicies(source: PrivateSource, signal?: AbortSignal): Promise<void> {
+    const whole = { ...source, newestTree: () => Promise.resolve(source.tree) };
+    if (ahead.size < replica.size) ahead = { size: replica.size, config: replica.config };
+    while (ahead.size < source.tree.size) {
+      signal?.throwIfAborted();
+      const size = Math.min(source.tree.size, ahead.size + AUDIT_ENTRIES);
+      let { config } = ahead;
+      for await (const [, event] of eventsAfter(whole, size, [KIND.retention], ahead.size))
+        config = withPolicy(config, event);
+      ahead = { size, config };
+    }
+  }
+
+  /** Judges a missing payload by the latest policies of the source, and records it if expired. */
+  async function isHeld(header: Header, source: PrivateSource, signal?: AbortSignal): Promise<boolean> {
+    await readPolicies(source, signal);
+    if (isHeldIn(ahead.config, header, now())) return true;
+    const { tenantId, expiresAt } = header;
+    const tenant = encodeHex(tenantId);
+    if (expiresAt > (byTenant.get(tenant)?.expiresAt ?? 0)) {
+      byTenant.set(tenant, { tenantId: Uint8Array.from(tenantId), expiresAt, size: ahead.size });
       isSaved = false;
-    },
-    /** Must complete before the replica grows. */
-    async save(): Promise<void> {
-      if (isSaved) return;
-      const rows = [...byTenant.values()];
-      const value = concatAll(
-        rows.flatMap((one) => [encodeU64(one.expiresAt), encodeU64(one.size), one.tenantId]),
-      );
-      await state.write([{ type: 'put', key: EXPIRED, value }]);
-      isSaved = true;
-    },
-    isAnyHeld: (): boolean =>
-      [...byTenant.values()].some(
-        (one) => one.size <= replica.size && isHeldIn(replica.config, one, Date.now()),
-      ),
-  };
+    }
+    return false;
+  }
+
+  /** Must complete before the replica grows. */
+  async function save(): Promise<void> {
+    if (isSaved) return;
+    const rows = [...byTenant.values()].flatMap((one) => [
+      encodeU64(one.expiresAt),
+      encodeU64(one.size),
+      one.tenantId,
+    ]);
+    await replica.store.write([{ type: 'put', key: EXPIRED, value: concatAll(rows) }]);
+    isSaved = true;
+  }
+
+  function withheld(): QedError | undefined {
+    const isOwed = (one: LastExpiry) => one.size <= replica.size && isHeldIn(replica.config, one, now());
+    if (![...byTenant.values()].some(isOwed)) return undefined;
+    return new QedError('payload-withheld', 'a payload was withheld as expired, but a hold covers it', {
+      hint: 'Once the payload is served, remove "replica" from the state directory.',
+    });
+  }
+
+  return { isHeld, save, withheld };
 }

@@ -1,30 +1,31 @@
 // Probes the log with membership queries: random logged events must be proven present, and random
 // digests absent. Responses are verified as in the client, and their snapshots are audited.
-import { repeat } from '../../src/base/sleep.ts';
 import { refusedProof, type Evidence } from '../../src/verify/evidence/evidence.ts';
-import { parseMembership } from '../../src/protocol/proofs/proof.ts';
+import { parseMembership, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { verifyMembership, type VerifiedMembership } from '../../src/protocol/proofs/verify.ts';
+import { type AuditReplica } from '../../src/replay/audit-replica.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
-import { type Audit } from './audit-loop.ts';
-import { type Coverage, type Picked } from './coverage.ts';
+import { type RunCheck } from './checks.ts';
 
 export type ProbeKind = 'presence' | 'absence';
 export type ProbeOutcome = 'verified' | 'refused';
 
 export interface ProbeOptions extends Pick<WatchContext, 'log' | 'primitives' | 'raise'> {
-  readonly client: Pick<LogClient, 'membership' | 'failover'>;
-  readonly coverage: Pick<Coverage, 'pick' | 'size'>;
-  readonly audit: Pick<Audit, 'attempt' | 'offer'>;
+  readonly client: Pick<LogClient, 'membership'>;
+  readonly replica: Pick<AuditReplica, 'distinct' | 'eventNear'>;
+  /** Evidence against an invalid batch leaves the replica's hyper tree unusable. */
+  readonly isStopped: () => boolean;
+  readonly offer: (signed: SignedSnapshot) => void;
   readonly random: (length: number) => Uint8Array;
-  /** Interval between probes, which alternate between presence and absence. */
-  readonly everyMs: number;
-  readonly onEnd: (kind: ProbeKind, end: ProbeOutcome) => void;
+  readonly onEnd: (end: ProbeOutcome) => void;
 }
 
-export interface Probes {
-  readonly close: () => Promise<void>;
+/** A logged event and its first version. */
+interface Picked {
+  readonly eventDigest: Uint8Array;
+  readonly version: number;
 }
 
 const DIGEST_BYTES = 32;
@@ -38,34 +39,23 @@ function isShallow(json: unknown, depthMax: number): boolean {
   return depthMax > 0 && Object.values(json).every((one) => isShallow(one, depthMax - 1));
 }
 
-export function startProbes(options: ProbeOptions): Probes {
-  const { log, client, coverage, audit, primitives, raise } = options;
+export function createProbe(kind: ProbeKind, options: ProbeOptions): RunCheck {
+  const { log, client, replica, offer, primitives, raise } = options;
   /** Repeated until the log responds, so that it cannot evade the probes of one event. */
-  let outstanding: Picked | undefined;
+  let outstanding: ReturnType<typeof pick> | undefined;
 
-  async function put(kind: ProbeKind): Promise<void> {
-    // An empty log has no signed state, so it can prove nothing.
-    if (coverage.size === 0) return;
-    // Each kind has its own alert, so that absence proofs cannot hide withheld presence proofs.
-    const end = await audit.attempt(`${kind} probes`, async () => {
-      const picked =
-        kind === 'presence'
-          ? (outstanding ??= coverage.pick())
-          : { eventDigest: options.random(DIGEST_BYTES) };
-      if (picked === undefined) return undefined;
-      const response = await client.membership(picked.eventDigest);
-      return verifyResponse(response, picked);
-    });
-    if (end === undefined) return;
-    if (kind === 'presence') outstanding = undefined;
-    options.onEnd(kind, end);
+  function pick(): Picked | Pick<Picked, 'eventDigest'> {
+    const eventDigest = options.random(DIGEST_BYTES);
+    if (kind === 'absence') return { eventDigest };
+    const { key, version } = replica.eventNear(eventDigest);
+    return { eventDigest: key, version };
   }
 
   function verifyResponse(response: unknown, picked: Picked | Pick<Picked, 'eventDigest'>): ProbeOutcome {
     const { eventDigest } = picked;
     try {
       const found = verifyMembership(response, { eventDigest }, { log }, primitives);
-      audit.offer(parseMembership(response).signedSnapshot, 'log');
+      offer(parseMembership(response).signedSnapshot);
       return checkFound(found, picked);
     } catch (error) {
       if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
@@ -88,7 +78,6 @@ export function startProbes(options: ProbeOptions): Probes {
       return 'refused';
     }
     if (snapshot.version < picked.version) {
-      client.failover();
       throw new QedError('version-unknown', `the node has not reached version ${picked.version}`);
     }
     if (version === picked.version) return 'verified';
@@ -102,8 +91,12 @@ export function startProbes(options: ProbeOptions): Probes {
     raise({ kind: 'inconsistent', subject: `probes ${code}`, code, message, evidence });
   }
 
-  let count = 0;
-  return {
-    close: repeat(options.everyMs, () => put(count++ % 2 === 0 ? 'presence' : 'absence')),
+  return async () => {
+    if (replica.distinct === 0 || options.isStopped()) return false;
+    outstanding ??= pick();
+    const end = verifyResponse(await client.membership(outstanding.eventDigest), outstanding);
+    outstanding = undefined;
+    options.onEnd(end);
+    return end === 'verified';
   };
 }

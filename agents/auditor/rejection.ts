@@ -3,13 +3,29 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { sleep } from '../../src/base/sleep.ts';
 
 const FILE = 'rejected.txt';
 const RETRY_MS = 1_000;
 
-export function writeRejection(directory: string, message: string): void {
-  const path = join(directory, FILE);
+export function openRejection(directory: string | undefined) {
+  const path = directory === undefined ? undefined : join(directory, FILE);
+  const closing = new AbortController();
+  let writing: Promise<void> | undefined;
+  return {
+    earlier: path === undefined ? undefined : read(path),
+    keep(message: string): void {
+      if (path !== undefined) writing ??= writeWithRetry(path, message, closing.signal);
+    },
+    close: async (): Promise<void> => {
+      closing.abort();
+      await writing;
+    },
+  };
+}
+
+function write(path: string, message: string): void {
   try {
     writeFileAtomicSync(path, `${message}\n`);
   } catch {
@@ -19,19 +35,20 @@ export function writeRejection(directory: string, message: string): void {
 }
 
 /** Retries until the write succeeds, and once more after the signal aborts. */
-export async function keepRejection(directory: string, message: string, signal: AbortSignal): Promise<void> {
+async function writeWithRetry(path: string, message: string, signal: AbortSignal): Promise<void> {
   for (;;) {
     try {
-      writeRejection(directory, message);
+      write(path, message);
       return;
-    } catch (error) {
-      if (signal.aborted) throw error;
+    } catch (cause) {
+      if (signal.aborted)
+        throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
     }
     await sleep(RETRY_MS, signal);
   }
 }
 
-export function readRejection(directory: string | undefined): string | undefined {
-  if (directory === undefined || !existsSync(join(directory, FILE))) return undefined;
-  return readFileSync(join(directory, FILE), 'utf8').trim() || 'an event has false derived labels';
+function read(path: string): string | undefined {
+  if (!existsSync(path)) return undefined;
+  return readFileSync(path, 'utf8').trim() || 'an event has false derived labels';
 }

@@ -9,10 +9,8 @@ import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { restore } from '../../src/recovery/restore.ts';
 import { isOwed } from '../../src/node/read/withheld-payloads.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { openReplica } from '../../src/replay/audit-replica.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
-import { tileBytes } from '../../src/trees/history/tlog-tiles.ts';
 import { forgedLog } from '../../testutils/adversarial/forgeries/forged-log.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { applyRecord } from '../../testutils/fixtures/records.ts';
@@ -20,9 +18,9 @@ import { batchOf, type SignedLog, NATIVE, signedLog } from '../../testutils/fixt
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type AlertInput } from '../runtime/alerts/alerts.ts';
 import { watchConditions } from '../runtime/alerts/conditions.ts';
-import { openCoverage, type CoverageOptions } from './coverage.ts';
+import { trustKey } from '../../src/verify/trust.ts';
+import { Audit } from './audit-loop.ts';
 import { type AuditOptions, audit } from './one-shot/audit.ts';
-import { createRateLimiter } from './rate-limiter.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { versionsFrom } from '../../src/state/payloads.ts';
@@ -31,7 +29,7 @@ import { entryAt } from '../../src/trees/history/reader.ts';
 import { readersOf } from '../../testutils/fixtures/replay-inputs.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
 import { ruleViolations, type Scenario } from '../../testutils/adversarial/forgeries/rule-violations.ts';
-import { type AuditScope } from './private-data.ts';
+import { openReplayer, type AuditScope } from './pass.ts';
 
 const { hash } = NATIVE;
 const { signal } = new AbortController();
@@ -80,63 +78,61 @@ type Reported = readonly {
 }[];
 
 const openState = () => openStateMachine({ tables: TABLES, store: openMemoryStore(), hash, durable: false });
-const unexpected = (): Promise<never> => Promise.reject(new Error('unexpected request'));
 
 export const auditOf = ({ log, files, readers }: Forged, options: Partial<AuditOptions> = {}) =>
-  audit({ files, readers, log, hash, others: [], now: Date.now, onProgress: () => undefined, ...options });
+  audit({
+    files,
+    readers,
+    trust: trustKey(log),
+    hash,
+    others: [],
+    now: Date.now,
+    onProgress: () => undefined,
+    ...options,
+  });
 
 export async function openAgent(
-  { log, signed, served, files, readers }: Forged,
+  { log, signed, files, readers }: Pick<Forged, 'log' | 'signed' | 'files' | 'readers'>,
   scope: AuditScope = {},
-  saved: Partial<Pick<CoverageOptions, 'replica' | 'state' | 'statePath'>> = {},
+  statePath?: string,
 ) {
   const alerts: AlertInput[] = [];
   const raise = (alert: AlertInput): void => void alerts.push(alert);
-  const coverage = openCoverage({
+  const now = Date.now;
+  const replayer = await openReplayer({ ...scope, trust: trustKey(log), hash, now, statePath });
+  const tracker = { head: signed, offer: () => undefined, pending: () => [], knownSize: () => 0 };
+  const conditions = watchConditions({ raise, clear: () => undefined, now });
+  const agent = new Audit({
     log,
     raise,
-    signal,
-    onSigned: () => undefined,
+    now,
     files,
     readers,
-    ...scope,
+    replayer,
+    tracker,
+    conditions,
     primitives: NATIVE,
-    conditions: watchConditions({ raise, clear: () => undefined, now: Date.now }),
-    client: {
-      tile: (name) => Promise.resolve(tileBytes(served.balloon.view, name)),
-      covering: () => Promise.resolve(signed),
-      latest: () => Promise.resolve(signed),
-      failover: () => undefined,
-      published: unexpected,
-      incremental: unexpected,
-      membership: unexpected,
-    },
-    limiter: createRateLimiter({
-      widthMax: 1,
-      slowMs: Infinity,
-      now: Date.now,
-      sleep: () => Promise.resolve(),
-    }),
-    prove: () => Promise.resolve(undefined),
-    replica: await openReplica({ hash, publicOnly: scope.publicOnly, onEvent: () => undefined }),
-    state: openMemoryStore(),
-    below: () => 0,
-    keepsFiles: true,
-    statePath: saved.statePath,
-    ...saved,
   });
-  return { coverage, alerts };
+
+  /** The tracker reaches the end of the log during the pass. */
+  function advance(target = signed): Promise<boolean> {
+    tracker.head = target;
+    const pass = agent.advance();
+    tracker.head = signed;
+    return pass.finally(() => agent.watch());
+  }
+  return { agent, advance, alerts, close: replayer.close };
 }
 
 async function runAgent(forged: Forged, ends: readonly number[], scope?: AuditScope): Promise<Reported> {
-  const { coverage, alerts } = await openAgent(forged, scope);
+  const { agent, advance, alerts, close } = await openAgent(forged, scope);
   const problems = await reported(async () => {
-    for (const version of ends) await coverage.advance(forged.snapshotAt(version));
+    for (const version of ends) await advance(forged.snapshotAt(version));
     return alerts;
   });
   // The agent cosigns exactly the sizes for which it has a root.
-  expect(coverage.rootAt(forged.size) === undefined).toBe(problems.length > 0);
-  await coverage.close();
+  expect(agent.rootAt(forged.size) === undefined).toBe(problems.length > 0);
+  await close();
   return problems;
 }
 

@@ -1,13 +1,10 @@
 // Rule violations, scopes and missing payloads, as the callers of the replay pipeline report them.
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { QedError } from '../../src/base/errors.ts';
-import { openReplica } from '../../src/replay/audit-replica.ts';
 import { type PayloadReader } from '../../src/replay/log-source.ts';
-import { openMemoryStore } from '../../src/storage/memory.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
 import { erasureOf, retention } from '../../testutils/fixtures/replay-inputs.ts';
@@ -21,8 +18,6 @@ import {
   testViolations,
   type Forged,
 } from './replay-matrix.suite.ts';
-
-const { hash } = NATIVE;
 
 testViolations('fast');
 
@@ -73,12 +68,15 @@ it('remembers a false derived label when its payload is no longer read', () =>
     const agentPath = join(statePath, 'agent');
     for (const scope of [{}, { skipsPayloads: true }]) {
       expect((await auditOf(forged, { ...scope, statePath })).status).toBe('failed');
-      const { coverage, alerts } = await openAgent(forged, scope, { statePath: agentPath });
-      expect(await coverage.advance(forged.signed)).toBe('stopped');
-      expect([alerts, coverage.rootAt(forged.size)]).toMatchObject([[{ code: 'log-invalid' }], undefined]);
+      const { agent, advance, alerts, close } = await openAgent(forged, scope, agentPath);
       // The first write fails, and is retried.
-      mkdirSync(agentPath, { recursive: true });
-      await coverage.close();
+      const obstacle = mkdirSync(join(agentPath, scope.skipsPayloads ? '' : 'rejected.txt'), {
+        recursive: true,
+      });
+      expect(await advance()).toBe(false);
+      expect([alerts, agent.rootAt(forged.size)]).toMatchObject([[{ code: 'log-invalid' }], undefined]);
+      if (obstacle !== undefined) rmdirSync(obstacle);
+      await close();
     }
   }));
 
@@ -119,11 +117,11 @@ it('accepts payloads that are erased or expire during the audit', async () => {
 
 it('resumes cosigning once a withheld payload is served', async () => {
   const forged = build({ batches: [event, event], payload: [1, null] });
-  const { coverage, alerts } = await openAgent(forged);
-  await expect(coverage.advance(forged.signed)).rejects.toMatchObject({ code: 'payload-withheld' });
+  const { agent, advance, alerts } = await openAgent(forged);
+  await expect(advance()).rejects.toMatchObject({ code: 'payload-withheld' });
   const { stored } = forged.served.state;
   stored.set(1, { ...stored.get(0)!, version: 1 });
-  expect([await coverage.advance(forged.signed), coverage.size, alerts]).toEqual(['grown', 2, []]);
+  expect([await advance(), agent.size, alerts]).toEqual([true, 2, []]);
 });
 
 it.each(['audit', 'agent'] as const)('the %s requires an expired payload under a hold', async (caller) => {
@@ -140,23 +138,23 @@ it.each(['audit', 'agent'] as const)('the %s requires an expired payload under a
   expect(await judge(free, event, postdated)).toMatch(/^payload-withheld/);
 });
 
-it('reports a missing payload whose hold was hidden behind an old head', async () => {
-  const lifetimeMs = 60_000;
-  const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
-  const forged = build({ batches: [free, event, held, free], payload: [1, null] });
-  const saved = { replica: await openReplica({ hash, onEvent: () => undefined }), state: openMemoryStore() };
-  const first = await openAgent(forged, {}, saved);
-  await first.coverage.advance(forged.snapshotAt(1));
-  expect([first.coverage.rootAt(2) !== undefined, first.alerts]).toEqual([true, []]);
+it('reports a missing payload whose hold was hidden behind an old head', () =>
+  withTempDir(async (statePath) => {
+    const lifetimeMs = 60_000;
+    const [free, held] = [retention({ lifetimeMs }), retention({ lifetimeMs, hold: true })];
+    const forged = build({ batches: [free, event, held, free], payload: [1, null] });
+    for (const publicOnly of [false, true]) {
+      const earlier = await openAgent(forged, { publicOnly }, statePath);
+      await earlier.advance(forged.snapshotAt(1));
+      expect([earlier.agent.rootAt(2) !== undefined, earlier.alerts]).toEqual([true, []]);
+      await earlier.close();
+    }
 
-  // A public replay has its own replica, which starts empty, but shares the state.
-  const publicOnly = await openAgent(forged, { publicOnly: true }, { state: saved.state });
-  expect(await publicOnly.coverage.advance(forged.snapshotAt(1))).toBe('grown');
-
-  const { coverage, alerts } = await openAgent(forged, {}, saved);
-  await coverage.advance(forged.snapshotAt(2));
-  expect(alerts).toMatchObject([{ kind: 'outage', code: 'payload-withheld' }]);
-  expect(coverage.rootAt(3)).toBeUndefined();
-  await coverage.advance(forged.snapshotAt(3));
-  expect(coverage.rootAt(4)).toBeDefined();
-});
+    const { agent, advance, alerts, close } = await openAgent(forged, {}, statePath);
+    await advance(forged.snapshotAt(2));
+    expect(alerts).toMatchObject([{ kind: 'outage', code: 'payload-withheld' }]);
+    expect(agent.rootAt(3)).toBeUndefined();
+    await advance(forged.snapshotAt(3));
+    expect(agent.rootAt(4)).toBeDefined();
+    await close();
+  }));

@@ -12,6 +12,7 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
 import { buildStoreApi, createStoreMetrics } from './api.ts';
 import { openSnapshotDatabase, type SnapshotDatabase, type SnapshotDatabaseOptions } from './database.ts';
+import { trustKey } from '../../src/verify/trust.ts';
 import { audit } from '../auditor/one-shot/audit.ts';
 import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
@@ -288,7 +289,7 @@ describe('an audit that compares a store', () => {
     const { checks } = await audit({
       files,
       others,
-      log: log.trust.log,
+      trust: trustKey(log.trust.log),
       hash: NATIVE.hash,
       now: Date.now,
       onProgress: () => undefined,

@@ -1,6 +1,6 @@
 // The flags that `qed audit` and `qed agent auditor` share.
 import { type InferredOptionTypes } from 'yargs';
-import type { AuditScope } from '../../agents/auditor/private-data.ts';
+import type { AuditScope } from '../../agents/auditor/pass.ts';
 import { usage } from '../cli/flags.ts';
 
 export const scopeOptions = {

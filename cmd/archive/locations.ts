@@ -89,7 +89,7 @@ export async function localVkey(
 ): Promise<Verifier> {
   const endpoints = isUrl(target) ? readUrls(splitList(target), '--from') : [];
   if (endpoints.length === 0 || !endpoints.every(isLoopbackUrl))
-    throw usage('--vkey must be given, unless --from is a node on this machine');
+    throw usage('--trust must be given, unless --from is a node on this machine');
   const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
   const { loopbackTrust } = await import('../client/connect.ts');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });

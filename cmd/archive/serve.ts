@@ -6,10 +6,12 @@ import { openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { software } from '../version/version.ts';
 import { checkArchiveFormat } from '../../src/archive/format-file.ts';
 
 const options = {
+  trust: { ...trustOption, describe: `${trustOption.describe}, to verify the checkpoint at startup` },
   'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: '127.0.0.1:8900' },
   'with-events': {
     type: 'boolean',
@@ -32,7 +34,7 @@ export const serve: Command<typeof options> = {
     command.positional('archive', { type: 'string', describe: 'A directory, or s3://bucket/prefix' }),
   examples: [
     ['$0 archive serve /mnt/nas/audit --http-addr :8900', 'run a public mirror; no secrets needed'],
-    ['$0 audit http://127.0.0.1:8900 --vkey log.pub', 'verify the mirror'],
+    ['$0 audit http://127.0.0.1:8900 --trust log.pub', 'verify the mirror'],
     [
       'QED_API_KEY=… $0 archive serve s3://backups/audit --http-addr :8900 --with-events',
       'also serve payloads to authenticated clients',
@@ -46,8 +48,10 @@ export const serve: Command<typeof options> = {
     const eventKeys = readEventKeys(flags);
     const { buildMirror } = await import('../../src/archive/mirror-server.ts');
     const { formatAddress, listen } = await import('../../src/http/listen.ts');
+    const { readHead } = await import('../../src/archive/signed-notes.ts');
     const files = await openFiles(target, 'ARCHIVE', {});
     await checkArchiveFormat(files);
+    if (flags.trust !== undefined) await readHead(files, readTrust(flags.trust), 'saved');
     const app = await buildMirror({ files, eventKeys, logger: createLogger(flags.log) });
     const address = await listen(app, wanted);
     context.out(`${software} serves the archive ${files.name} at http://${formatAddress(address)}`);

@@ -3,7 +3,8 @@ import type { Archived, Archiver } from '../../src/archive/archiver.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
-import { readSeconds, readVkey, usage } from '../cli/flags.ts';
+import { readSeconds, usage } from '../cli/flags.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { waitForShutdown } from '../cli/daemon.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import {
@@ -25,10 +26,7 @@ const options = {
     describe: 'Source: comma-separated node URLs, or another archive',
   },
   to: { type: 'string', describe: 'Destination: a directory or s3://bucket/prefix' },
-  vkey: {
-    type: 'string',
-    describe: 'Verifier key or key file of the log; required unless --from is a local node',
-  },
+  trust: { ...trustOption, describe: `${trustOption.describe}; required unless --from is a local node` },
   ...scopeOptions,
   follow: { type: 'boolean', default: false, describe: 'Keep archiving until interrupted' },
   every: { type: 'number', default: 5, describe: 'With --follow: seconds between archive runs' },
@@ -49,15 +47,16 @@ export const sync: Command<typeof options> = {
     ),
   examples: [
     [
-      '$0 archive sync --to /mnt/nas/audit --vkey qed-data/log_key.pem.pub',
+      '$0 archive sync --to /mnt/nas/audit --trust qed-data/log_key.pem.pub',
       'archive everything published so far',
     ],
-    ['$0 archive sync --to s3://backups/audit --vkey log.pub --follow', 'archive continuously'],
+    ['$0 archive sync --to s3://backups/audit --trust log.pub --follow', 'archive continuously'],
   ],
   async run(flags, context) {
     context.hideArguments('qed archive sync');
     if (flags.to === undefined) throw usage('--to is missing: a directory, or s3://bucket/prefix');
-    const log = flags.vkey === undefined ? await localVkey(flags.from, flags, context) : readVkey(flags.vkey);
+    const log =
+      flags.trust === undefined ? await localVkey(flags.from, flags, context) : readTrust(flags.trust).log;
     const everyMs = readSeconds(flags.every, '--every', 0.1);
     const { createArchiver } = await import('../../src/archive/archiver.ts');
     const { waitForArchiver } = await import('../../src/archive/largest-checkpoint.ts');

@@ -1,6 +1,7 @@
 // Tampers with each file of an archive, then audits, copies and restores it.
 // Invariant: a result is true of the real log or is not a success, and nothing yields evidence.
 import { join } from 'node:path';
+import { trustKey } from '../../src/verify/trust.ts';
 import { audit } from '../../agents/auditor/one-shot/audit.ts';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { openTileSource } from '../../src/node/archive/tile-source.ts';
@@ -107,10 +108,9 @@ const operations = {
     const others = [{ files, paths: ['next'], publishes: false }];
     const result = await audit({
       files,
-      log,
+      trust: trustKey(log, policy),
       hash,
       others,
-      policy,
       isArchive: true,
       now: Date.now,
       onProgress,

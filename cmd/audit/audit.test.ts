@@ -1,8 +1,12 @@
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openSqliteSink } from '../../agents/publisher/sqlite-sink.ts';
 import { createArchiver } from '../../src/archive/archiver.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
+import { recoveryEvent } from '../../src/protocol/system-events/recovery.ts';
+import { systemRequest } from '../../src/state/request.ts';
+import { continueTrust } from '../../src/verify/trust.ts';
+import { salt } from '../../testutils/fixtures/replay-inputs.ts';
 import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
@@ -109,4 +113,54 @@ describe('--compare with a sink', () => {
       await sink.close();
       expect(await compare(sink.name)).toEqual([0, expect.stringContaining('1 snapshot listed')]);
     }));
+});
+
+describe('a recovered log', () => {
+  const [kept, ahead] = [logOf('a', 'b'), logOf('a', 'b', 'lost')];
+  const previousVkey = kept.signer.vkey;
+  const second = { origin: 'example.org/log/2', seed: 2 };
+  const { vkey, verifier } = signedLog([], second).signer;
+  const record = { salt, previousVkey, vkey, cut: 2, acceptsDataLoss: true, isRevoked: false };
+  const recoveredFrom = (...events: string[]) =>
+    signedLog(
+      [...events.map((event) => payloadRequest([event])), systemRequest(hash, recoveryEvent, record)],
+      second,
+    );
+  const [recovered, rewritten] = [recoveredFrom('a', 'b'), recoveredFrom('x', 'b')];
+  const trustOf = (log = kept, isRevoked = false) =>
+    continueTrust(previousVkey, verifier, { size: 2, root: log.snapshots[1]!.historyDigest }, isRevoked);
+
+  async function run(directory: string, log: typeof kept, trust: string, ...flags: string[]) {
+    const { path } = await archive(directory, `archive-${readdirSync(directory).length}`, log);
+    writeFileSync(`${path}.txt`, trust);
+    const { exitCode, out } = await runCommand(addAudit, ['audit', path, '--trust', `${path}.txt`, ...flags]);
+    return `${exitCode} ${out}`;
+  }
+
+  it.each([
+    ['its archive', recovered, trustOf(), /^0.*recovered at version 2.*may be lost/s],
+    ['an outdated trust file', recovered, previousVkey, /^2.*trust-outdated/s],
+    ['another past root', rewritten, trustOf(), /^1.*contradicts the past line/s],
+    ['a copy below the cut', signedLog([payloadRequest(['a'])], second), trustOf(), /^2.*truncated/s],
+    ['the old archive', kept, trustOf(), /^0.*has replaced/s],
+    ['an old archive beyond the cut', ahead, trustOf(), /^1.*history-lost/s],
+    ['the archive of a revoked key', kept, trustOf(kept, true), /^2.*key-revoked/s],
+  ])('is judged with %s', (_name, log, trust, expected) =>
+    withTempDir(async (directory) => expect(await run(directory, log, trust)).toMatch(expected)),
+  );
+
+  it.each([
+    ['resumes at the cut', kept, /^0.*1 entry from version 2/s],
+    ['reports a loss once', ahead, /^1.*history-lost.*lost-\d+\.json/s],
+  ])('%s, but rejects a rewrite', (_name, before, expected) =>
+    withTempDir(async (directory) => {
+      const state = ['--state-dir', join(directory, 'state')];
+      expect(await run(directory, before, previousVkey, ...state)).toMatch(/^0/);
+      expect(await run(directory, rewritten, trustOf(rewritten), ...state)).toMatch(
+        /^1.*consistency-mismatch/s,
+      );
+      expect(await run(directory, recovered, trustOf(), ...state)).toMatch(expected);
+      expect(await run(directory, recovered, trustOf(), ...state)).toMatch(/^0.*0 entries from version 3/s);
+    }),
+  );
 });

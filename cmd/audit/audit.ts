@@ -12,14 +12,15 @@ import { isUrl, openFiles, locationOptions } from '../archive/locations.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { commandAdder, formatJson, type Command } from '../cli/command.ts';
-import { readPolicy, readSeconds, readVkey, splitList, usage } from '../cli/flags.ts';
+import { readSeconds, splitList, usage } from '../cli/flags.ts';
+import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { software } from '../version/version.ts';
 import { printVerdict } from '../archive/print-verdict.ts';
 import { readScope, scopeOptions } from '../agent/audit-flags.ts';
 
 const options = {
-  vkey: { type: 'string', demandOption: true, describe: 'Verifier key or key file of the log' },
+  trust: { ...trustOption, demandOption: true },
   compare: {
     type: 'string',
     array: true,
@@ -38,7 +39,6 @@ const options = {
     describe: 'Output file for verifiable evidence of tampering',
   },
   ...scopeOptions,
-  policy: { type: 'string', describe: 'Policy file whose quorum must have cosigned the checkpoint' },
   wait: {
     type: 'number',
     default: 10,
@@ -60,10 +60,10 @@ const auditCommand: Command<typeof options> = {
       })
       .epilogue('Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.'),
   examples: [
-    ['$0 audit http://log:8800 --vkey log.pub', 'a node'],
-    ['$0 audit s3://backups/audit --vkey log.pub --report audit.html', 'an archive, with an HTML report'],
+    ['$0 audit http://log:8800 --trust trust.txt', 'a node'],
+    ['$0 audit s3://backups/audit --trust trust.txt --report audit.html', 'an archive, with an HTML report'],
     [
-      '$0 audit http://log:8800 --vkey log.pub --state-dir ./audited --compare http://store:8888',
+      '$0 audit http://log:8800 --trust trust.txt --state-dir ./audited --compare http://store:8888',
       'every night, by cron',
     ],
   ],
@@ -73,8 +73,7 @@ const auditCommand: Command<typeof options> = {
     if (typeof named !== 'string') throw usage('<target> is required');
     // Use an absolute path, since the report is read elsewhere.
     const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
-    const log = readVkey(flags.vkey);
-    const policy = readPolicy(flags.policy, '--policy');
+    const trust = readTrust(flags.trust);
     const waitMs = readSeconds(flags.wait, '--wait', 0);
     const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
@@ -100,11 +99,10 @@ const auditCommand: Command<typeof options> = {
       }
       const audited = await audit({
         files,
-        log,
+        trust,
         hash,
         others,
         ...scope,
-        policy,
         waitMs,
         sleep: context.network?.sleep,
         isArchive: 'list' in files,
@@ -138,11 +136,10 @@ async function sinkSourceOf(name: string): Promise<ExternalSource> {
 type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };
 
 /** The command that repeats this audit with the same scope. */
-function commandLine(vkey: string, flags: ReportFlags): string {
+function commandLine(flags: ReportFlags): string {
   return [
-    `qed audit ${shellQuote(flags.target)} --vkey '${vkey}'`,
+    `qed audit ${shellQuote(flags.target)} --trust ${shellQuote(flags.trust)}`,
     ...splitList(flags.compare).map((location) => `--compare ${shellQuote(location)}`),
-    ...(flags.policy === undefined ? [] : [`--policy ${shellQuote(flags.policy)}`]),
     ...(flags.events === undefined ? [] : [flags.events ? '--events' : '--no-events']),
     ...(flags['public-only'] ? ['--public-only'] : []),
   ].join(' ');
@@ -169,7 +166,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
     // The log may never serve it again.
     else context.err(formatJson(one));
   }
-  const command = commandLine(audit.vkey, flags);
+  const command = commandLine(flags);
   const by = `${userName()} on ${hostname()}`;
   const isReported =
     flags.report !== undefined &&
@@ -185,7 +182,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
       footer: [
         verdictOf(audit),
         ...evidencePaths.map(
-          (path) => `Evidence is in ${path}. To check it: qed client verify ${path} --vkey …`,
+          (path) => `Evidence is in ${path}. To check it: qed client verify ${path} --trust …`,
         ),
       ],
     },

@@ -1,7 +1,10 @@
 // The signed notes at the top of an archive.
 import { QedError } from '../base/errors.ts';
+import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeUtf8 } from '../crypto/encoding.ts';
 import { type File, type Files } from '../storage/archive-files.ts';
+import { openHead, type Head, type HeadUse } from '../verify/head.ts';
+import { type TrustRoot } from '../verify/trust.ts';
 
 export const CHECKPOINT = 'checkpoint';
 export const NEXT = 'next';
@@ -9,6 +12,25 @@ export const NEXT = 'next';
 export async function readNote(files: Files, path: string): Promise<string | undefined> {
   const file = await files.get(path);
   return file && textOf(file, `${path} of ${files.name}`);
+}
+
+/** Opens the checkpoint of an archive, mirror or node. */
+export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Promise<Head> {
+  const note = await readNote(files, CHECKPOINT);
+  if (note === undefined)
+    throw new QedError('unreachable', `no checkpoint found at ${files.name}`, {
+      hint: 'Specify a directory, s3://bucket/prefix, or a URL that serves /checkpoint.',
+    });
+  try {
+    return openHead(trust, note, use, nativeVerify);
+  } catch (error) {
+    if (!(error instanceof QedError)) throw error;
+    // The default hints of these codes are for saved proofs.
+    const isReplaced = error.code === 'key-revoked' || error.code === 'history-lost';
+    throw new QedError(error.code, `the checkpoint of ${files.name}: ${error.message}`, {
+      hint: isReplaced ? `Use an archive of ${trust.log.name}.` : error.hint,
+    });
+  }
 }
 
 export function textOf({ bytes }: File, path: string): string {

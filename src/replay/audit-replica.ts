@@ -40,10 +40,12 @@ export interface ReplicaOptions {
   /** Bytes of memory for the hyper tree and the index. */
   readonly memory?: number | undefined;
   readonly hash: Hash;
-  readonly onEvent: (event: BalloonEvent) => void;
+  readonly onEvent?: (event: BalloonEvent) => void;
 }
 
 export interface AuditReplica extends Replica {
+  /** Keys that start with `x` are free for rows that must be deleted with the replica. */
+  readonly store: ReplicaStorage['store'];
   /** The number of verified events. */
   readonly size: number;
   /** The number of distinct events. */
@@ -66,9 +68,7 @@ const YIELD_MS = 20;
 export const AUDIT_ENTRIES = 16_384;
 
 export async function openReplica(options: ReplicaOptions): Promise<AuditReplica> {
-  const { memory, hash, onEvent, publicOnly = false } = options;
-  // Separate directories, so that public checks never count as a full replay.
-  const path = publicOnly && options.path !== undefined ? join(options.path, 'public') : options.path;
+  const { path, memory, hash, onEvent = () => undefined, publicOnly = false } = options;
   const storage = await openStorage(hash, path, !publicOnly);
   try {
     const view = openView(hash, storage);
@@ -200,6 +200,7 @@ function createReplica(parts: Parts): AuditReplica {
       assert(found !== undefined, 'cannot pick an event from an empty replica');
       return found;
     },
+    store: storage.store,
     hasEntries,
     configChanges,
     apply,

@@ -1,4 +1,4 @@
-// What a replay reads from: tiles (tile-source.ts), a peer, or the HTTP API of a log.
+// What a replay reads from: tiles (tile-source.ts) or a peer.
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type BatchEnd } from '../state/state-machine.ts';
 import { type Tree } from './tile-reader.ts';

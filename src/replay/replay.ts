@@ -20,25 +20,18 @@ import {
 } from './payload-rules.ts';
 import { earlierEntry, type Mismatch, type Replica } from './replica.ts';
 import { checkBatches, timeOf, violation, type Violation } from './public-rules.ts';
-import {
-  endOf,
-  entriesOf,
-  fetchSegment,
-  type ReplayBatch,
-  type Segment,
-  type SegmentOptions,
-} from './segments.ts';
+import { endOf, entriesOf, fetchSegment, type Segment, type SegmentOptions } from './segments.ts';
 import { settled } from './tile-reader.ts';
 import { readEvents, readWellFormed, type ReplayedEvent } from './events.ts';
 import { checkHeaders, configLookup } from './header-rules.ts';
 import { type NewPayload } from '../storage/segments/types.ts';
+import { EMPTY_VIEW } from '../protocol/system-events/index.ts';
+import { type AuditReplica } from './audit-replica.ts';
 import { type Link } from '../protocol/header.ts';
 
 export interface ReplayOptions extends SegmentOptions, AccountingOptions {
   /** Requests evidence. The source needs a `tree`, or segments that end at their heads. */
   readonly evidence?: EvidenceOptions;
-  /** Called once a segment matches this head, before any of it is applied. */
-  readonly onAuthenticated?: (head: SignedHead) => Promise<void>;
   /** Called after a segment's payloads are checked, before the replica grows. */
   readonly beforeApply?: (() => Promise<void>) | undefined;
   readonly signal?: AbortSignal;
@@ -48,7 +41,8 @@ export interface ReplayOptions extends SegmentOptions, AccountingOptions {
 export interface Progress {
   readonly kind: 'progress';
   readonly size: number;
-  readonly batches: readonly ReplayBatch[];
+  /** The entries that led to `size`, concatenated. */
+  readonly entries: Uint8Array;
 }
 
 export type ReplayEvent = (Progress | Violation) & { readonly head: SignedHead };
@@ -80,13 +74,33 @@ export async function* replay(
         continue;
       }
       next = fetchFrom(to, segment.rest);
-      await options.onAuthenticated?.(head);
       const event = await replaySegment({ ...options, source, into, segment, appended, checkPayloads });
       yield { ...event, head };
       if (event.kind === 'violation') return;
     }
   } finally {
     await next?.catch(() => undefined);
+  }
+}
+
+/** Checks the files of replayed entries again. The source must verify its entries. */
+export async function* recheck(
+  source: LogSource,
+  replica: AuditReplica,
+  first: number,
+  options: ReplayOptions,
+): AsyncGenerator<Progress | Violation, undefined> {
+  if (first >= replica.size) return;
+  const { hash } = replica.view;
+  const checkPayloads = createPayloadCheck({ ...options, source, hash });
+  const configAt = configLookup(EMPTY_VIEW, await replica.configChanges());
+  for (let from = first; from < replica.size;) {
+    const size = Math.min(replica.size, from - (from % GROUP_EVENTS) + GROUP_EVENTS);
+    const entries = await source.entries(from, size);
+    const events = source.headers ? await readEvents(source.headers, hash, from, entries) : [];
+    const invalid = await checkPayloads(events, { tenantSecret: replica.config.tenantSecret, configAt });
+    yield invalid ?? { kind: 'progress', size, entries };
+    from = size;
   }
 }
 
@@ -130,9 +144,11 @@ async function replaySegment(context: SegmentContext): Promise<Progress | Violat
   );
   signal?.throwIfAborted();
   if (mismatch) invalid = mismatchViolation(mismatch);
-  if (!invalid) return { kind: 'progress', size: segment.to, batches };
+  if (!invalid) return { kind: 'progress', size: segment.to, entries: segment.entries };
   if (!context.evidence) return invalid;
-  const proofs = source.tree ?? proofsAfter(into.view, appended);
+  // The source cannot withhold proofs that are computed locally.
+  const proofs =
+    source.tree && segment.to < segment.head.size ? source.tree : proofsAfter(into.view, appended);
   const events = await readEvents(
     { items: (from, to) => Promise.resolve(itemsOf(from, to)) },
     into.view.hash,

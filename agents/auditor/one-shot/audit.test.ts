@@ -22,6 +22,7 @@ import { openCheckpoint } from '../../../src/crypto/checkpoint.ts';
 import { parsePolicy } from '../../../src/crypto/policy.ts';
 import { addSignatures, formatNote } from '../../../src/crypto/note.ts';
 import { QedError } from '../../../src/base/errors.ts';
+import { trustKey } from '../../../src/verify/trust.ts';
 import { audit, type Audit, type AuditOptions } from './audit.ts';
 import { formatReport } from './html-report.ts';
 import { erasureOf, retention } from '../../../testutils/fixtures/replay-inputs.ts';
@@ -36,7 +37,15 @@ const { trust } = log;
 
 function auditFiles(files: Files, options: Partial<AuditOptions> = {}): Promise<Audit> {
   const now = (): number => 1_800_000_000_000;
-  return audit({ files, log: trust.log, hash, others: [], now, onProgress: () => undefined, ...options });
+  return audit({
+    files,
+    trust: trustKey(trust.log),
+    hash,
+    others: [],
+    now,
+    onProgress: () => undefined,
+    ...options,
+  });
 }
 
 const auditLog = (of: SignedLog, options: Partial<AuditOptions> = {}): Promise<Audit> =>
@@ -128,7 +137,7 @@ describe('an audit', () => {
       const cosigner = witness(5);
       const policy = parsePolicy(`witness w ${cosigner.vkey}\nquorum w\n`);
       const cosigned = addSignatures(before, cosigner.cosign(openCheckpoint(before, trust.log), 1));
-      const audited = await auditFiles(serving(cosigned, after), { policy });
+      const audited = await auditFiles(serving(cosigned, after), { trust: trustKey(trust.log, policy) });
       expect(complaints(audited)[0]).toContain('cosignatures-missing');
       expect(audited.size).toBe(4);
     });

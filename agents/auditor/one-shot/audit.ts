@@ -2,16 +2,15 @@
 // against them. The result is a list of checks worded for non-specialists.
 //
 // The options alone decide which checks are required. Nothing that the log serves can remove one.
-import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts';
-import { type Policy } from '../../../src/crypto/policy.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { formatVkey, type Verifier } from '../../../src/crypto/vkey.ts';
-import { openReplica } from '../../../src/replay/audit-replica.ts';
+import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { historyLost, openHead, pastOf, type Head } from '../../../src/verify/head.ts';
+import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
   compareCheckpoints,
@@ -22,16 +21,15 @@ import {
   type ExternalSource,
 } from './external-checkpoints.ts';
 import { comparePublished } from './published-snapshots.ts';
-import { readSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
-import { readRejection, writeRejection } from '../rejection.ts';
-import { checkOwner, checkQuorum, openTarget, readTarget, signed, type Target } from './target.ts';
+import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
+import { checkOwner, checkQuorum, signed } from './target.ts';
 import { growTimeline, type GrowingTimeline, type Timeline } from './histogram.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
-import { openPrivateReaders } from '../../../src/archive/private-reader.ts';
-import { isAccessDenied, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../private-data.ts';
-import { CHECKPOINT } from '../../../src/archive/signed-notes.ts';
+import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
+import { isAccessDenied, openReplayer, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../pass.ts';
+import { CHECKPOINT, readHead } from '../../../src/archive/signed-notes.ts';
 import { checkArchiveFormat } from '../../../src/archive/format-file.ts';
 
 export interface Audit {
@@ -58,10 +56,10 @@ export interface Audit {
 }
 
 export interface AuditOptions extends AuditScope {
-  readonly log: Verifier;
+  readonly trust: TrustRoot;
   readonly files: Files;
-  /** Requires this policy's quorum on the audited checkpoint. */
-  readonly policy?: Policy | undefined;
+  /** Default: the private files in `files`. */
+  readonly readers?: PrivateReaders | undefined;
   /** How long to wait for the audited copy to reach the largest compared checkpoint. */
   readonly waitMs?: number | undefined;
   readonly hash: Hash;
@@ -78,7 +76,7 @@ export interface AuditOptions extends AuditScope {
 
 /** What an audit has established so far. An error ends the audit but does not discard this. */
 interface Findings {
-  target?: Target;
+  target?: Head;
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
   /** The first version that was read. */
@@ -97,21 +95,6 @@ const NO_PROGRESS = {
   timeline: { from: 0, widthMs: 1_000, counts: [] },
 };
 
-function rememberRejection(statePath: string, { walked, checks }: Findings): void {
-  if (walked?.falseLabels !== undefined) {
-    writeRejection(statePath, walked.falseLabels);
-    return;
-  }
-  const earlier = readRejection(statePath);
-  if (earlier !== undefined)
-    checks.push({
-      name: 'headers',
-      status: 'failed',
-      code: 'log-invalid',
-      message: `An earlier audit failed: ${earlier}`,
-    });
-}
-
 export async function audit(options: AuditOptions): Promise<Audit> {
   const [time, started] = [options.now(), performance.now()];
   const found: Findings = { first: 0, timeline: growTimeline(), heads: [], checks: [] };
@@ -120,19 +103,17 @@ export async function audit(options: AuditOptions): Promise<Audit> {
   } catch (error) {
     found.checks.push(errorCheck(found.target ? 'entries' : 'signature', error));
   }
-  try {
-    if (options.statePath !== undefined) rememberRejection(options.statePath, found);
-  } catch (error) {
-    found.checks.push(errorCheck('since', error));
-  }
   const decide = () => decideVerdict(requiredChecks(options), found.checks);
-  const { log } = options;
   const { target, before, walked, heads } = found;
+  const log = target?.key ?? options.trust.log;
   const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];
   // A source of comparison that is down does not invalidate the work on the log itself.
+  // Nor does a declared loss, which is reported once.
   const isResumable = decide().checks.every(
     ({ name, status }) =>
-      status === 'verified' || (status === 'incomplete' && ['compare', 'snapshots'].includes(name)),
+      status === 'verified' ||
+      name === 'recovery' ||
+      (status === 'incomplete' && ['compare', 'snapshots'].includes(name)),
   );
   // Later audits must extend a verified history, or withholding a file would permit a rewrite.
   const isHistoryVerified =
@@ -150,7 +131,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
           timeline: { ...timeline, counts: [...timeline.counts] },
         }
       : (before ?? NO_PROGRESS);
-    await writeSavedAudit(options.statePath, { ...progress, vkey, time, note: target.note }).catch(
+    await writeSavedAudit(options.statePath, { ...progress, time, note: target.note }).catch(
       (error: unknown) => found.checks.push(errorCheck('since', error)),
     );
   }
@@ -176,21 +157,22 @@ export async function audit(options: AuditOptions): Promise<Audit> {
   };
 }
 
-function requiredChecks({ publicOnly, skipsPayloads, policy, statePath, others }: AuditOptions): CheckName[] {
+function requiredChecks({ publicOnly, skipsPayloads, trust, statePath, others }: AuditOptions): CheckName[] {
   const required: CheckName[] = ['signature', 'entries', 'map'];
   if (!publicOnly) required.push('headers');
   if (required.includes('headers') && !skipsPayloads) required.push('payloads');
-  if (policy) required.push('policy');
+  if (trust.policy) required.push('policy');
   if (statePath !== undefined) required.push('since');
   if (others.some(({ paths }) => paths.includes(CHECKPOINT))) required.push('compare');
   return required;
 }
 
 async function runChecks(options: AuditOptions, found: Findings): Promise<void> {
-  const { files, log, hash, statePath, policy } = options;
+  const { files, trust, hash, statePath } = options;
+  const { policy } = trust;
   const { checks } = found;
   if (options.isArchive) await checkArchiveFormat(files);
-  const observations = await observe(options.others, log);
+  const observations = await observe(options.others, trust);
   const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
 
   /** Runs a check whose failure does not prevent the others. */
@@ -203,14 +185,14 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   }
 
   /** Makes this the audited checkpoint, and replaces the checks of any earlier one. */
-  async function adopt(target: Target): Promise<CompareOptions> {
+  async function adopt(target: Head): Promise<CompareOptions> {
     found.target = target;
-    const kept = checks.splice(0).filter(({ name }) => name === 'since');
-    checks.push(signed(target, log));
-    if (policy) await attempt('policy', () => [checkQuorum(target, log, policy)]);
-    if (options.isArchive) await attempt('metadata', () => checkOwner(files, log));
+    const kept = checks.splice(0).filter(({ name }) => name === 'since' || name === 'recovery');
+    checks.push(signed(target));
+    if (policy) await attempt('policy', () => [checkQuorum(target, policy)]);
+    if (options.isArchive) await attempt('metadata', () => checkOwner(files, target.key));
     const tree = await openTree({ files, hash, checkpoint: target });
-    const adopted = { log, hash, target, tree };
+    const adopted = { hash, target, tree };
     const compared = await compareCheckpoints(observations, { ...adopted, files });
     found.heads = compared.heads;
     checks.push(...compared.checks, ...kept);
@@ -239,87 +221,96 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   }
 
   const context = await adopt(await awaitTarget(options, sizes));
-  if (statePath !== undefined) {
-    found.before = readSavedAudit(statePath, formatVkey(log));
-    found.timeline = growTimeline(found.before?.timeline);
-    checks.push(await checkSince(found.before, context));
-  }
+  if (statePath !== undefined) checks.push(await resume({ ...options, ...context, statePath }, found));
   if (isBlocked()) return;
   const replayed: ReplayContext = { ...options, ...context, extend };
   const isReplayed = !options.publicOnly && (await replayPrivate(replayed, found));
-  if (!isReplayed) await replayWith({}, replayed, found);
+  if (!isReplayed) await replayWith({ publicOnly: true }, replayed, found);
 }
 
 /** `extend` replaces its `target` and `tree`. */
-type ReplayContext = AuditOptions & CompareOptions & Pick<ReplayLogOptions, 'target' | 'extend'>;
+type ReplayContext = AuditOptions & CompareOptions & Pick<ReplayLogOptions, 'extend'>;
 
 /** False if the private data is unavailable. The public checks can still find a failure then. */
 async function replayPrivate(context: ReplayContext, found: Findings): Promise<boolean> {
-  const { files, tree, skipsPayloads } = context;
-  const scan = new AbortController();
-  const readers = context.readers ?? openPrivateReaders(files, { end: tree.size, signal: scan.signal });
   try {
-    await replayWith(skipsPayloads ? { headers: readers.headers } : readers, context, found);
+    await replayWith({}, context, found);
   } catch (error) {
     const check = errorCheck('headers', error);
     if (check.status === 'failed') throw error;
     const hint = isAccessDenied(error) || check.code === 'header-missing' ? ` (${READ_KEY_HINT})` : '';
     found.checks.push({ ...check, message: check.message + hint });
     return false;
-  } finally {
-    scan.abort();
   }
   return true;
 }
 
-async function replayWith(
-  privateSource: ReplayLogOptions['privateSource'],
-  context: ReplayContext,
-  found: Findings,
-): Promise<void> {
-  const { hash, statePath } = context;
-  const path = statePath === undefined ? undefined : join(statePath, 'replica');
-  const replica = await openReplica({
-    path,
-    hash,
-    publicOnly: !privateSource.headers,
-    onEvent: () => undefined,
-  });
+async function replayWith(scope: AuditScope, context: ReplayContext, found: Findings): Promise<void> {
+  const options = { ...context, ...scope };
+  const { files, tree, publicOnly, skipsPayloads } = options;
+  const replayer = await openReplayer(options);
+  const { replica } = replayer;
+  const scan = new AbortController();
   try {
+    const readers = options.readers ?? openPrivateReaders(files, { end: tree.size, signal: scan.signal });
     const { before, timeline, checks } = found;
-    const audited = (privateSource.payloads ? before?.payloadsSize : before?.size) ?? 0;
+    const audited = (publicOnly || skipsPayloads ? before?.size : before?.payloadsSize) ?? 0;
     const first = (found.first = Math.min(audited, replica.size));
     const progress = { first, timeline, firstTime: before?.firstTime ?? undefined };
-    found.walked = await replayLog({ ...context, ...progress, privateSource, replica });
+    found.walked = await replayLog(replayer, { ...options, ...progress, readers });
     checks.push(...found.walked.checks);
     if (found.walked.distinct === undefined) return;
     for (const other of context.others)
       if (other.publishes) checks.push(...(await comparePublished(other, context, replica.rootAt)));
   } finally {
-    await replica.close();
+    scan.abort();
+    await replayer.close();
   }
 }
 
 /** A follower or an archive may lag behind the compared sources for a few seconds. */
-async function awaitTarget(options: AuditOptions, sizes: readonly number[]): Promise<Target> {
+async function awaitTarget(options: AuditOptions, sizes: readonly number[]): Promise<Head> {
   const size = sizes.reduce((max, one) => Math.max(max, one), 0);
   const { files, waitMs = 0, sleep = setTimeout } = options;
+  // A state directory follows the current origin. No line says where a `next` key took over.
+  const use = options.isArchive && options.statePath === undefined ? 'saved' : 'live';
+  const trust = { ...options.trust, next: undefined };
   for (let waited = 0; ; waited += POLL_MS) {
-    const target = await readTarget(files, options.log);
+    const target = await readHead(files, trust, use);
     if (target.size >= size || waited >= waitMs) return target;
     await sleep(POLL_MS);
   }
 }
 
-async function checkSince(before: SavedAudit | undefined, context: CompareOptions): Promise<Check> {
+/** Compares the checkpoint with that of the previous audit, and continues from there. */
+async function resume(
+  context: AuditOptions & CompareOptions & { statePath: string },
+  found: Findings,
+): Promise<Check> {
+  const { trust, statePath } = context;
   const name = 'since';
+  const before = readSavedAudit(statePath);
   if (!before)
     return {
       name,
       status: 'verified',
       message: 'No earlier audit is recorded, so this one starts at version 0.',
     };
-  const known = openTarget(before.note, context.log);
+  const known = openHead(trust, before.note, 'stored');
+  const cut = pastOf(trust, known);
+  if (cut && known.size > cut.size) {
+    // Opening a replica compares it with the past roots, so a rewrite cannot pass as a loss.
+    for (const publicOnly of [false, true]) await (await openReplayer({ ...context, publicOnly })).close();
+    found.checks.push(errorCheck('recovery', historyLost(known, cut)));
+    const path = await setAsideSavedAudit(statePath, before);
+    return {
+      name,
+      status: 'verified',
+      message: `This audit starts at version 0. The earlier checkpoint is in ${path}.`,
+    };
+  }
+  found.before = before;
+  found.timeline = growTimeline(before.timeline);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
   if (known.size > context.tree.size) {
     const message = `Events are missing: on ${date} the log had ${entries}.`;
@@ -332,9 +323,12 @@ async function checkSince(before: SavedAudit | undefined, context: CompareOption
 }
 
 /** What a reader must not conclude from the verdict. */
-function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly string[] {
+function limitsOf(options: AuditOptions, { first, walked, target }: Findings): readonly string[] {
   const required = requiredChecks(options);
+  const { trust } = options;
   const limits: string[] = [];
+  if (target && pastOf(trust, target))
+    limits.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
   if (options.publicOnly) limits.push(`${PRIVATE_CHECKS}, because of --public-only`);
   else if (options.skipsPayloads)
     limits.push('payloads and the labels derived from them, because of --no-events');
@@ -343,7 +337,7 @@ function limitsOf(options: AuditOptions, { first, walked }: Findings): readonly 
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
   if (required.includes('compare')) limits.push('whether compared sources have every published snapshot');
-  if (!options.policy) limits.push('cosignatures (see --policy)');
+  if (!trust.policy) limits.push('cosignatures, because --trust lists no witnesses');
   limits.push(
     required.includes('compare')
       ? 'whether sources that were not compared have a longer or different history'

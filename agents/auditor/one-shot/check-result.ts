@@ -8,6 +8,7 @@ export type CheckName =
   | 'policy'
   | 'metadata'
   | 'since'
+  | 'recovery'
   | 'entries'
   | 'map'
   | 'headers'

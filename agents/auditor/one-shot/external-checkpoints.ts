@@ -5,11 +5,12 @@ import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
+import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
+import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
-import { openTarget, type Target } from './target.ts';
+import { openHead, type Head } from '../../../src/verify/head.ts';
 import { CHECKPOINT, NEXT, readNote } from '../../../src/archive/signed-notes.ts';
 
 export interface ExternalSource {
@@ -31,21 +32,20 @@ export interface ComparedCheckpoint {
 
 /** A checkpoint from another source, or the reason why it could not be read. */
 export type Observation = { readonly files: Files; readonly from: string } & (
-  | { readonly checkpoint: Target }
+  | { readonly checkpoint: Head }
   | { readonly problem: Check }
 );
 
 export interface CompareOptions {
-  readonly log: Verifier;
   readonly tree: Tree;
-  readonly target: Target;
+  readonly target: Head;
   readonly hash: Hash;
 }
 
 /** Call this before reading the audited checkpoint, so that growth cannot look like truncation. */
 export async function observe(
   others: readonly ExternalSource[],
-  log: Verifier,
+  trust: TrustRoot,
 ): Promise<readonly Observation[]> {
   const observations: Observation[] = [];
   for (const { files, paths } of others)
@@ -53,7 +53,8 @@ export async function observe(
       const from = path === CHECKPOINT ? files.name : `${files.name}/${path}`;
       try {
         const note = await readNote(files, path);
-        if (note !== undefined) observations.push({ files, from, checkpoint: openTarget(note, log) });
+        if (note !== undefined)
+          observations.push({ files, from, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
         else if (path !== NEXT) throw new QedError('unreachable', 'not found');
       } catch (error) {
         const check = errorCheck('compare', error, `${path} of ${files.name}`);
@@ -96,7 +97,7 @@ export async function compareCheckpoints(
 async function compareOne(
   files: Files,
   from: string,
-  other: Target,
+  other: Head,
   options: CompareOptions,
 ): Promise<Check | undefined> {
   const { target, hash } = options;
@@ -117,16 +118,20 @@ async function compareOne(
 export async function findFork(
   name: CheckName,
   from: string,
-  older: Target,
-  { tree, target, log }: CompareOptions,
+  older: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
+  { tree, target }: CompareOptions,
 ): Promise<Check | undefined> {
   if (older.size === 0) return undefined;
   const startRoot = await tree.rootAt(older.size);
   if (equalBytes(startRoot, older.root)) return undefined;
   const message = `The audited history differs from that of ${from}. The log has signed both.`;
+  const check = { name, status: 'failed', code: 'consistency-mismatch', message } as const;
+  // Evidence holds the signatures of one key.
+  if (older.origin !== target.origin) return check;
+  const log = target.key;
   const evidence =
     older.size === tree.size
       ? splitView(log, older.note, target.note)
       : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
-  return { name, status: 'failed', code: 'consistency-mismatch', message, evidence };
+  return { ...check, evidence };
 }

@@ -22,7 +22,8 @@ export async function comparePublished(
   options: CompareOptions & { readonly files: Files },
   rootAt: (size: number) => Uint8Array,
 ): Promise<readonly Check[]> {
-  const { tree, log, hash } = options;
+  const { tree, hash } = options;
+  const { key: log, origin } = options.target;
   const isTarget = files === options.files;
   /** Snapshots beyond the audited checkpoint can only be compared with each other. */
   const ahead = new Map<number, SignedSnapshot>();
@@ -35,7 +36,7 @@ export async function comparePublished(
     if (size <= tree.size) {
       found.compared += 1;
       if (!equalBytes(rootAt(size), root))
-        found.fork ??= await findFork(name, files.name, { size, root, note }, options);
+        found.fork ??= await findFork(name, files.name, { origin, size, root, note }, options);
       return;
     }
     const known = ahead.get(version) ?? signed;

@@ -1,124 +1,111 @@
-// Runs the replay of a one-shot audit and reports its outcome as checks.
-import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
-import { type Tree } from '../../../src/replay/tile-reader.ts';
-import { concatAll, equalBytes } from '../../../src/crypto/encoding.ts';
-import { type Hash } from '../../../src/crypto/hash.ts';
-import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
-import { TILE_WIDTH } from '../../../src/trees/history/position.ts';
-import { AUDIT_ENTRIES, type AuditReplica } from '../../../src/replay/audit-replica.ts';
-import { type CheckName, errorCheck, type Check } from './check-result.ts';
-import { type Target } from './target.ts';
-import { type GrowingTimeline } from './histogram.ts';
-import { count } from './format.ts';
-import { type LogSource } from '../../../src/replay/log-source.ts';
-import { replay } from '../../../src/replay/replay.ts';
-import { implicatesLog, type Rule, timeOf, type Violation } from '../../../src/replay/public-rules.ts';
-import { readEntries, tileSource } from '../../../src/replay/tile-source.ts';
+// Runs the pass of `qed audit` and reports its outcome as checks.
 import { openNewestTree } from '../../../src/archive/newest-tree.ts';
-import { type Files } from '../../../src/storage/archive-files.ts';
-import { EMPTY_VIEW } from '../../../src/protocol/system-events/index.ts';
-import {
-  createPayloadCheck,
-  emptyCounts,
-  payloadsCheck,
-  type PayloadCounts,
-} from '../../../src/replay/payload-rules.ts';
-import { type ReplayBatch } from '../../../src/replay/segments.ts';
-import { readEvents } from '../../../src/replay/events.ts';
-import { configLookup } from '../../../src/replay/header-rules.ts';
+import { type PrivateReaders } from '../../../src/archive/private-reader.ts';
+import { checkErased, eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
 import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { recountHeld } from '../../../src/archive/holds.ts';
-import { checkErased, eventsIn } from '../../../src/archive/private-source.ts';
+import { recoveryEvent } from '../../../src/protocol/system-events/recovery.ts';
+import { emptyCounts, payloadsCheck, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
+import { implicatesLog, type Rule, timeOf, type Violation } from '../../../src/replay/public-rules.ts';
+import { type Progress } from '../../../src/replay/replay.ts';
+import { type Tree } from '../../../src/replay/tile-reader.ts';
+import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
+import { type Files } from '../../../src/storage/archive-files.ts';
+import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
+import { type AuditScope, type Replayer } from '../pass.ts';
+import { type CheckName, errorCheck, type Check } from './check-result.ts';
+import { type CompareOptions } from './external-checkpoints.ts';
+import { count, dateOf } from './format.ts';
+import { type GrowingTimeline } from './histogram.ts';
 
 export interface ReplayResult {
   readonly checks: readonly Check[];
-  /** Set if the derived labels of an event do not follow from its payload. */
-  readonly falseLabels?: string | undefined;
   readonly payloads?: PayloadCounts | undefined;
   readonly distinct?: number | undefined;
   readonly firstTime?: number | undefined;
   readonly lastTime?: number | undefined;
 }
 
-export interface ReplayLogOptions {
+export interface ReplayLogOptions extends AuditScope, CompareOptions {
   readonly files: Files;
   readonly isArchive?: boolean | undefined;
-  readonly privateSource: Pick<LogSource, 'headers' | 'payloads'>;
-  readonly now: () => number;
+  readonly readers: PrivateReaders;
   /** An earlier audit verified the entries before this version, and they are not read again. */
   readonly first: number;
-  readonly log: Verifier;
-  readonly hash: Hash;
   readonly onProgress: (events: number, of: number) => void;
-  readonly tree: Tree;
-  readonly target: Target;
-  readonly replica: AuditReplica;
   readonly timeline: GrowingTimeline;
   readonly firstTime: number | undefined;
   /** Moves the audit to a checkpoint that extends all these trees. Undefined if there is none. */
-  readonly extend: (trees: readonly Tree[]) => Promise<Pick<ReplayLogOptions, 'tree' | 'target'> | undefined>;
+  readonly extend: (trees: readonly Tree[]) => Promise<CompareOptions | undefined>;
 }
 
 /** Bounds the audit of a log that keeps erasing payloads. */
 const EXTENSIONS_MAX = 5;
 
-export async function replayLog(initial: ReplayLogOptions): Promise<ReplayResult> {
-  let options = initial;
-  const { log, first, replica, timeline, onProgress, now } = options;
-  if (!(await continues(replica, options.tree))) return { checks: [prefixMismatch(replica.size)] };
-  let { firstTime } = options;
-  const counts = emptyCounts();
+export async function replayLog(replayer: Replayer, options: ReplayLogOptions): Promise<ReplayResult> {
+  const { files, hash, readers, first, timeline, publicOnly } = options;
+  const { replica } = replayer;
+  let { firstTime, tree, target } = options;
+  const payloads = publicOnly || options.skipsPayloads ? undefined : emptyCounts();
   // A later erasure counts only once it is audited: it could break a rule, or be on a private fork.
   const unaudited: Tree[] = [];
-  async function newestTree(version?: number): Promise<Tree> {
-    const newest = await openNewestTree(options, options.tree, version);
-    if (newest !== options.tree) unaudited.push(newest);
+  const erasures: number[] = [];
+  const recoveries: number[] = [];
+  const charted = timeline.shown().counts.reduce((sum, events) => sum + events, 0);
+
+  async function newestTree(version: number): Promise<Tree> {
+    const newest = await openNewestTree({ files, hash, log: target.key }, tree, version);
+    if (newest !== tree) unaudited.push(newest);
     return newest;
   }
-  let source = sourceOf(options, newestTree);
-  const payloads = source.payloads && counts;
-  const charted = timeline.shown().counts.reduce((sum, events) => sum + events, 0);
-  const erasures: number[] = [];
-  function record({ versionFirst, entries }: Run): void {
-    const time = timeOf({ entries })!;
-    if (entries[ENTRY_KIND_AT] === KIND.erasure) erasures.push(versionFirst);
-    if (versionFirst === 0) firstTime = time;
-    if (versionFirst >= charted) timeline.add(time, entries.length / ENTRY_BYTES);
-  }
 
-  function failed(violation: Violation): ReplayResult {
-    const falseLabels = violation.rule === 'derived-labels' ? violation.error.message : undefined;
-    return { checks: [violationCheck(violation)], falseLabels, payloads, firstTime };
-  }
-
-  const invalid = await rereadFiles(options, source, counts, record);
-  if (invalid) return failed(invalid);
-  const settings = { counts, now, rejectsExtraItems: true, segmentEntries: AUDIT_ENTRIES, evidence: { log } };
-  for (let extensions = 0; ; extensions++) {
-    const { hash, tree } = options;
-    for await (const event of replay(source, replica, settings)) {
-      if (event.kind === 'violation') return failed(event);
-      for (const batch of event.batches) record(batch);
-      onProgress(event.size, tree.size);
+  function onProgress({ size, entries }: Progress): void {
+    for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
+      const version = size - (entries.length - at) / ENTRY_BYTES;
+      const time = timeOf({ entries: entries.subarray(at) })!;
+      if (entries[at + ENTRY_KIND_AT] === KIND.erasure) erasures.push(version);
+      if (entries[at + ENTRY_KIND_AT] === KIND.recovery) recoveries.push(version);
+      if (version === 0) firstTime = time;
+      if (version >= charted) timeline.add(time, 1);
     }
-    if (source.headers && source.payloads)
-      await recountHeld(
-        { headers: source.headers, payloads: source.payloads, hash, tree, newestTree },
-        { view: replica.config, counts, from: first, time: now() },
-      );
-    if (unaudited.length === 0) break;
-    const later = extensions < EXTENSIONS_MAX ? await options.extend(unaudited) : undefined;
+    options.onProgress(size, tree.size);
+  }
+
+  for (let extensions = 0; ; extensions++) {
+    const invalid = await replayer.run({
+      head: target,
+      // The audit of a copy also covers the files that a replay does not need.
+      tree: { ...tree, bundles: (from, to) => verifyTiles(tree, from, to) },
+      rejectsExtraItems: true,
+      recheckFrom: extensions === 0 ? first : replica.size,
+      counts: payloads,
+      readers,
+      newestTree,
+      onProgress,
+    });
+    if (invalid) return { checks: [violationCheck(invalid)], payloads, firstTime };
+    const later = unaudited.length > 0 && extensions < EXTENSIONS_MAX && (await options.extend(unaudited));
     if (!later) break;
     unaudited.length = 0;
-    options = { ...options, ...later };
-    source = sourceOf(options, newestTree);
+    ({ tree, target } = later);
   }
-  const checks: Check[] = [entriesCheck(first, options.tree.size)];
-  checks.push({ name: 'map', status: 'verified', message: MAP_VERIFIED });
-  if (source.headers) checks.push({ name: 'headers', status: 'verified', message: HEADERS_VERIFIED });
+
+  const source = { ...readers, hash, tree };
+  const checks = [
+    verified(
+      'entries',
+      `The signed root matches ${count(tree.size - first, 'entry')} from version ${first}.`,
+    ),
+    verified('map', MAP_VERIFIED),
+  ];
+  for (const version of recoveries) {
+    const details = publicOnly ? '' : await describeRecovery(source, version);
+    checks.push(verified('recovery', `The log was recovered at version ${version}${details}.`));
+  }
+  if (!publicOnly) checks.push(verified('headers', HEADERS_VERIFIED));
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
-  if (payloads) checks.push((await findUnerased(options, erasures, payloads)) ?? payloadsCheck(payloads));
+  if (payloads) checks.push(await checkPayloads(source, erasures, payloads, options.isArchive));
+  const withheld = replayer.withheld();
+  if (payloads && withheld) checks.push(errorCheck('payloads', withheld));
   return { checks, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
 }
 
@@ -127,75 +114,36 @@ const HEADERS_VERIFIED =
   'Every label chain is complete, and all expiry times and erasures follow the logged policies.';
 const ERASED_LATER = 'A tombstone names an erasure after the audited checkpoint: repeat the audit.';
 
-type Run = Pick<ReplayBatch, 'versionFirst' | 'entries'>;
-
-function sourceOf(options: ReplayLogOptions, newestTree: (version: number) => Promise<Tree>): LogSource {
-  const { tree, target, privateSource } = options;
-  const source = tileSource(tree, target.note, { ...privateSource, newestTree });
-  // An audit also verifies the hash tiles, which a replay does not need.
-  const allTiles: Tree = { ...tree, bundles: (from, to) => verifyTiles(tree, from, to) };
-  return { ...source, entries: (from, to) => readEntries(allTiles, from, to) };
+function verified(name: CheckName, message: string): Check {
+  return { name, status: 'verified', message };
 }
 
-/** Checks the files of entries that need no replay, as after an unfinished audit. */
-async function rereadFiles(
-  { tree, hash, first, replica, onProgress, now }: ReplayLogOptions,
-  source: LogSource,
-  counts: PayloadCounts,
-  onEntry: (run: Run) => void,
-): Promise<Violation | undefined> {
-  const end = replica.size;
-  const checkPayloads = createPayloadCheck({ hash, source, counts, now, rejectsExtraItems: true });
-  const configAt = configLookup(EMPTY_VIEW, await replica.configChanges());
-  for await (const bundle of verifyTiles(tree, Math.floor(first / TILE_WIDTH), end)) {
-    const start = bundle.name.index * TILE_WIDTH;
-    const from = Math.max(first, start);
-    const own = bundle.entries.slice(from - start, end - start);
-    onProgress(from + own.length, tree.size);
-    const events = source.headers ? await readEvents(source.headers, hash, from, concatAll(own)) : [];
-    const invalid = await checkPayloads(events, { tenantSecret: replica.config.tenantSecret, configAt });
-    if (invalid) return invalid;
-    own.forEach((entries, at) => onEntry({ versionFirst: from + at, entries }));
-  }
-  return undefined;
+/** The replay has validated the event. */
+async function describeRecovery(source: PrivateSource, version: number): Promise<string> {
+  const { time, payload } = (await eventsIn(source, version, version + 1))[0]!;
+  const { previousVkey, isRevoked, acceptsDataLoss } = recoveryEvent.decode(payload!)!;
+  const consent = acceptsDataLoss ? '. The operator accepted that later events may be lost' : '';
+  return ` on ${dateOf(time)}, replacing the ${isRevoked ? 'revoked key' : 'key'} ${previousVkey}${consent}`;
 }
 
 /**
  * An archive deletes erased payloads before its checkpoint covers the erasure. A URL may lead to a
- * node that lags, so the result is then only incomplete.
+ * node that lags, so a payload that it still serves makes the result only incomplete.
  */
-async function findUnerased(
-  { isArchive, hash, tree, privateSource: { headers, payloads } }: ReplayLogOptions,
+async function checkPayloads(
+  source: PrivateSource,
   erasures: readonly number[],
-  { withheld }: PayloadCounts,
-): Promise<Check | undefined> {
-  if (!headers || !payloads) return undefined;
-  const source = { hash, tree, headers, payloads };
+  counts: PayloadCounts,
+  isArchive = false,
+): Promise<Check> {
   try {
     for (const version of erasures)
-      await checkErased(source, (await eventsIn(source, version, version + 1))[0]!, withheld);
-    return undefined;
+      await checkErased(source, (await eventsIn(source, version, version + 1))[0]!, counts.withheld);
+    return payloadsCheck(counts);
   } catch (error) {
     const check = errorCheck('payloads', error);
-    return isArchive || check.status !== 'failed' ? check : { ...check, status: 'incomplete' };
+    return isArchive ? check : { ...check, status: 'incomplete' };
   }
-}
-
-/** An interrupted audit may have replayed further than the last completed one. */
-async function continues(replica: AuditReplica, tree: Tree): Promise<boolean> {
-  const { size } = replica;
-  if (size === 0) return true;
-  return size <= tree.size && equalBytes(await tree.rootAt(size), replica.rootAt(size));
-}
-
-function prefixMismatch(size: number): Check {
-  const message = `The log no longer begins with the ${count(size, 'entry')} that an unfinished audit read.`;
-  return { name: 'since', status: 'failed', code: 'consistency-mismatch', message };
-}
-
-function entriesCheck(first: number, size: number): Check {
-  const message = `The signed root matches ${count(size - first, 'entry')} from version ${first}.`;
-  return { name: 'entries', status: 'verified', message };
 }
 
 const CHECK_OF_RULE: Readonly<Record<Rule, CheckName>> = {

@@ -1,5 +1,6 @@
 // Persists the last verified checkpoint next to the replica, for incremental audits.
 import { readFileSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
@@ -8,7 +9,6 @@ import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
 const size = z.int().min(0);
 const auditedSchema = z.strictObject({
   format: z.literal('qed audit v2'),
-  vkey: z.string(),
   /** Unix time in milliseconds, from the auditor's clock. */
   time: size,
   /** The size of the last complete audit. `note` is larger after an incomplete one. */
@@ -25,7 +25,7 @@ export type SavedAudit = Omit<z.output<typeof auditedSchema>, 'format'>;
 const FILE = 'audited.json';
 
 /** Undefined before the first audit. */
-export function readSavedAudit(directory: string, vkey: string): SavedAudit | undefined {
+export function readSavedAudit(directory: string): SavedAudit | undefined {
   const path = join(directory, FILE);
   let text: string;
   try {
@@ -36,10 +36,7 @@ export function readSavedAudit(directory: string, vkey: string): SavedAudit | un
     throw new QedError('store-failed', `cannot read ${path}: ${reasonOf(cause)}`, { cause });
   }
   const { format: _, ...audited } = parse(path, text);
-  if (audited.vkey === vkey) return audited;
-  throw new QedError('node-mismatch', `${directory} belongs to the log ${audited.vkey}, not ${vkey}`, {
-    hint: 'Use a separate --state-dir directory for each log.',
-  });
+  return audited;
 }
 
 function parse(path: string, text: string): z.output<typeof auditedSchema> {
@@ -60,4 +57,13 @@ export async function writeSavedAudit(directory: string, audited: SavedAudit): P
   await writeFileAtomic(path, text).catch((cause: unknown) => {
     throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
   });
+}
+
+/** Keeps the checkpoint of a lost history as evidence. Returns the path of its file. */
+export async function setAsideSavedAudit(directory: string, { time }: SavedAudit): Promise<string> {
+  const path = join(directory, `lost-${time}.json`);
+  await rename(join(directory, FILE), path).catch((cause: unknown) => {
+    throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
+  });
+  return path;
 }

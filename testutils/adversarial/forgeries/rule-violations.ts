@@ -4,10 +4,11 @@ import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
 import { type EvidenceKind } from '../../../src/verify/evidence/evidence.ts';
 import { type LabelLink } from '../../../src/protocol/header.ts';
 import { labelDigest } from '../../../src/protocol/labels.ts';
-import { type AppendRequest } from '../../../src/state/request.ts';
+import { recoveryEvent } from '../../../src/protocol/system-events/recovery.ts';
+import { systemRequest, type AppendRequest } from '../../../src/state/request.ts';
 import { type StoredPayload } from '../../../src/storage/segments/types.ts';
 import { payloadRequest } from '../../fixtures/records.ts';
-import { erasureOf, retention, secret, userRule } from '../../fixtures/replay-inputs.ts';
+import { erasureOf, retention, salt, secret, userRule } from '../../fixtures/replay-inputs.ts';
 import { type BatchInput } from '../../fixtures/signed-log.ts';
 import { type EventForgery } from './forged-events.ts';
 import { withTime } from './forged-log.ts';
@@ -36,6 +37,15 @@ const chain = [event, event, other, event, event];
 const pair = [event, payloadRequest(['one', 'two'])];
 const erased = [event, erasureOf(0)];
 const late = [retention(), event, erasureOf(1)];
+const recoveryAt = (cut: number) =>
+  systemRequest(hash, recoveryEvent, {
+    salt,
+    cut,
+    previousVkey: 'a',
+    vkey: 'b',
+    acceptsDataLoss: true,
+    isRevoked: false,
+  });
 const tenantId = new Uint8Array(16).fill(3);
 const CENTURY = 100 * 365 * 86_400_000;
 
@@ -202,6 +212,11 @@ export const ruleViolations: readonly [
     'a policy under a false tenant id',
     { batches: [secret, retention({ tenant: 'acme' })], forge: { 1: { header: { tenantId } } } },
     /^log-invalid.*tenant id/,
+  ],
+  [
+    'a recovery that is not at its cut',
+    { batches: [event, recoveryAt(1)], forge: { 1: as(recoveryAt(0)) } },
+    /^log-invalid.*its cut/,
   ],
   [
     'an event under a false tenant id',

@@ -1,0 +1,184 @@
+// One pass of the auditor: replays a log up to a verified head. `qed audit` runs it once, and the
+// agent whenever its head advances. The replica grows only by batches that pass all checks.
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type PrivateReaders } from '../../src/archive/private-reader.ts';
+import { QedError } from '../../src/base/errors.ts';
+import { decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { type Hash } from '../../src/crypto/hash.ts';
+import { type Verifier } from '../../src/crypto/vkey.ts';
+import {
+  AUDIT_ENTRIES,
+  openReplica,
+  type AuditReplica,
+  type ReplicaOptions,
+} from '../../src/replay/audit-replica.ts';
+import { type LogSource, type SignedHead } from '../../src/replay/log-source.ts';
+import { violation, type Violation } from '../../src/replay/public-rules.ts';
+import { recheck, replay, type Progress, type ReplayOptions } from '../../src/replay/replay.ts';
+import { type Tree } from '../../src/replay/tile-reader.ts';
+import { tileSource } from '../../src/replay/tile-source.ts';
+import { pastOf, unlistedOrigin } from '../../src/verify/head.ts';
+import { type PastKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { openExpiredPayloads } from './expired-payloads.ts';
+import { openRejection } from './rejection.ts';
+
+/** What is checked beyond the public data. */
+export interface AuditScope {
+  /** Reads neither headers nor payloads. */
+  readonly publicOnly?: boolean | undefined;
+  readonly skipsPayloads?: boolean | undefined;
+}
+
+export interface ReplayerOptions extends AuditScope, Pick<ReplicaOptions, 'memory' | 'onEvent'> {
+  readonly trust: TrustRoot;
+  readonly hash: Hash;
+  /** Without a directory, the replica is kept in memory. */
+  readonly statePath?: string | undefined;
+  /** Unix time in milliseconds. */
+  readonly now: () => number;
+}
+
+export interface Pass extends Pick<
+  ReplayOptions,
+  'archived' | 'counts' | 'rejectsExtraItems' | 'requiresPayloads' | 'signal'
+> {
+  readonly head: SignedHead & { readonly key: Verifier };
+  /** The tiles of `head`. */
+  readonly tree: Tree;
+  readonly readers: PrivateReaders;
+  /** A tombstone may name an erasure after `head`. The caller must audit that tree next. */
+  readonly newestTree: (version: number) => Promise<Tree>;
+  /** Also checks the files of the replayed entries from this version on. */
+  readonly recheckFrom?: number;
+  /** Larger batches get a compact form of evidence. */
+  readonly evidenceEventsMax?: number | undefined;
+  readonly onProgress?: (progress: Progress) => void;
+}
+
+export interface Replayer {
+  readonly replica: AuditReplica;
+  /** Resolves with the first violation. Rejects if the source fails or has another history. */
+  readonly run: (pass: Pass) => Promise<Violation | undefined>;
+  /** Set while a hold covers a payload that an earlier pass accepted as expired. */
+  readonly withheld: () => QedError | undefined;
+  readonly close: () => Promise<void>;
+}
+
+export const PRIVATE_CHECKS = 'headers, links, the label index, retention, erasures and payloads';
+export const READ_KEY_HINT =
+  'A full audit needs the private data, and on a node an unbound API key with the read scope. Pass --public-only to check only the public data.';
+
+/** The origin that the replica follows. */
+const ORIGIN = encodeUtf8('xo');
+
+export async function openReplayer(options: ReplayerOptions): Promise<Replayer> {
+  const { trust, hash, now, publicOnly, skipsPayloads } = options;
+  const rejection = openRejection(options.statePath);
+  const replica = await openContinued(options);
+  const expired = openExpiredPayloads(replica, now);
+
+  async function run(pass: Pass): Promise<Violation | undefined> {
+    const { head, tree, readers, newestTree, signal } = pass;
+    if (rejection.earlier !== undefined)
+      return violation('derived-labels', replica.size, 'log-invalid', rejection.earlier);
+    await checkPrefixes(trust, replica, pass);
+    const source: LogSource = {
+      ...tileSource(tree, head.note, { newestTree }),
+      bounds: (_from, to) => Promise.resolve({ to, head }),
+      headers: publicOnly ? undefined : readers.headers,
+      payloads: publicOnly || skipsPayloads ? undefined : readers.payloads,
+    };
+    const settings: ReplayOptions = {
+      ...pass,
+      now,
+      segmentEntries: AUDIT_ENTRIES,
+      evidence: { log: head.key, eventsMax: pass.evidenceEventsMax },
+      isHeld: (header) => expired.isHeld(header, { ...readers, hash, tree }, signal),
+      beforeApply: expired.save,
+    };
+    const stages = [
+      recheck(source, replica, pass.recheckFrom ?? replica.size, settings),
+      replay(source, replica, settings),
+    ];
+    for (const stage of stages)
+      for await (const event of stage) {
+        if (event.kind === 'violation') {
+          if (event.rule === 'derived-labels') rejection.keep(event.error.message);
+          return event;
+        }
+        pass.onProgress?.(event);
+      }
+    await expired.save();
+    return undefined;
+  }
+
+  return { replica, run, withheld: expired.withheld, close: () => replica.close().finally(rejection.close) };
+}
+
+/** Opens the replica, or an empty one if a recovery has dropped some of its entries. */
+async function openContinued(options: ReplayerOptions): Promise<AuditReplica> {
+  const { trust, statePath, publicOnly } = options;
+  if (statePath === undefined) return openReplica(options);
+  // Separate directories, so that public checks never count as a full replay.
+  const path = join(statePath, 'replica', publicOnly ? 'public' : 'full');
+  const replica = await openReplica({ ...options, path });
+  try {
+    if (survivingSize(trust, replica) === replica.size) {
+      await replica.store.write([{ type: 'put', key: ORIGIN, value: encodeUtf8(trust.log.name) }]);
+      return replica;
+    }
+  } catch (error) {
+    await replica.close();
+    throw error;
+  }
+  await replica.close();
+  await rm(path, { recursive: true });
+  return openContinued(options);
+}
+
+/** Throws for a rewrite below the cut, which only the replica can show. */
+function survivingSize(trust: TrustRoot, replica: AuditReplica): number {
+  if (replica.size === 0) return 0;
+  const origin = decodeUtf8(replica.store.get(ORIGIN) ?? new Uint8Array(0)) ?? '';
+  const cut = pastOf(trust, { origin });
+  if (!cut && origin !== trust.log.name) throw unlistedOrigin(trust, origin);
+  const size = Math.min(replica.size, cut?.size ?? Infinity);
+  for (const past of trust.past)
+    if (past.size > 0 && past.size <= size)
+      checkPastRoot(past, replica.rootAt(past.size), 'the history audited earlier');
+  return size;
+}
+
+/** The tree must extend the replica, and the trees that all earlier keys have left. */
+async function checkPrefixes(trust: TrustRoot, replica: AuditReplica, { head, tree }: Pass): Promise<void> {
+  const { size } = replica;
+  if (size > tree.size || (size > 0 && !equalBytes(await tree.rootAt(size), replica.rootAt(size))))
+    throw new QedError(
+      'consistency-mismatch',
+      `the log no longer begins with the ${size} entries audited earlier`,
+    );
+  const own = trust.past.findIndex(({ verifier }) => verifier.name === head.key.name);
+  for (const past of trust.past.slice(own + 1)) {
+    if (past.size > tree.size)
+      throw new QedError(
+        'version-unknown',
+        `the checkpoint has ${tree.size} entries, but ${past.verifier.name} left ${past.size}`,
+        { hint: 'This copy lags or was truncated.' },
+      );
+    if (past.size > size) checkPastRoot(past, await tree.rootAt(past.size), 'the audited history');
+  }
+}
+
+function checkPastRoot(past: PastKey, root: Uint8Array, subject: string): void {
+  if (equalBytes(past.root, root)) return;
+  throw new QedError(
+    'consistency-mismatch',
+    `${subject} contradicts the past line of ${past.verifier.name} at size ${past.size}`,
+    { hint: 'The history was rewritten, or the trust file is wrong. Keep the file and the state directory.' },
+  );
+}
+
+export function isAccessDenied(error: unknown): error is QedError {
+  return error instanceof QedError && (error.code === 'unauthorized' || error.code === 'forbidden');
+}
