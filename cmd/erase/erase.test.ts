@@ -238,7 +238,7 @@ it('proves the snapshot of its verdict if an event arrives before the query for 
     await add(JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]), 'acme', []);
     let late: Promise<number> | undefined;
     const find: Client['find'] = (query, options) => {
-      if (options?.byField === false) late = add('["alice", "late"]', 'acme', []);
+      if (options?.keepProof === true) late = add('["alice", "late"]', 'acme', []);
       return reader.find(query, options);
     };
     const inject = injectTransport(api.app);

@@ -226,7 +226,7 @@ describe('an export', () => {
   it('rejects a truncated or modified export', async () => {
     await openWith(5);
     const text = await exported({ from: 1, to: 15 });
-    const entry = /\{[^{]*"last"\},/;
+    const entry = /\{[^{]*"last"[^}]*\},/;
     const changed: [string, string][] = [
       ['cut off', linesOf(text)[0]!],
       ['cut off within a line', text.slice(0, -50)],

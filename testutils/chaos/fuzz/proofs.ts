@@ -26,7 +26,7 @@ import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/
 import { claimFalseBatch } from '../../adversarial/forgeries/false-batch-claim.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
 import { input, assertSound, type Target } from './target.ts';
-import { mutated, mutatedText, randomValue } from './values.ts';
+import { mutated, mutatedText } from './values.ts';
 import { checkHonest, checkMembershipResult, checkSnapshotResult, type Fixture } from './fixture.ts';
 import {
   joinLines,
