@@ -1,4 +1,4 @@
-// Architecture rules: import direction, purity, determinism and browser compatibility.
+// Architecture rules: import direction, purity, determinism, browser support and single owners.
 
 /**
  * From the bottom up: the folders of src, then agents and cmd. A file may import from its own
@@ -46,6 +46,37 @@ const BROWSER = /^src\/(client\/(?!.*-node\.ts$)|web\/[^/]+\/main\.tsx$)/;
 const NODE_GLOBAL = /\b(Buffer\b|setImmediate\b|process\.|__dirname\b)/;
 const BROWSER_PACKAGE = /^(?:@noble|preact|zod)(?:\/|$)/;
 
+const OPEN_HEAD = 'src/verify/head.ts';
+const TRACKER = 'src/verify/tracker.ts';
+
+/** Code that only its owners may contain, so that each trust rule has one implementation. */
+const EXCLUSIVE = [
+  {
+    rule: 'must get a Head from openHead',
+    pattern: /\b(as|is) (Head|OpenedSnapshot)\b/,
+    owners: [OPEN_HEAD],
+  },
+  {
+    rule: 'must let openHead select the key',
+    pattern: /(\bkeysOf\([^)]*\)|\bpast)\s*\.find\(/,
+    owners: [OPEN_HEAD],
+  },
+  {
+    rule: 'must let the tracker advance heads',
+    pattern: /\.\.\.[\w.#]*[sS]tate,[^}]*\b(verified|recent)\b/,
+    owners: [TRACKER],
+  },
+  {
+    rule: 'must use an existing driver of the tracker',
+    pattern: /\b(step|initialState)\b[^;]*\/tracker\.ts'/,
+    owners: ['src/client/verified-head.ts', 'agents/runtime/snapshots/head-tracker.ts'],
+  },
+];
+
+/** Clients accept several keys. Nodes and agents have one, and may check signatures directly. */
+const CLIENTS = /^(src\/(client|gateway|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
+const SINGLE_KEY = /\b(open(Checkpoint|Note)|(check|verify)SignedSnapshot|verify(Memberships?|List|Chain))\(/;
+
 const IMPORT =
   /^(?:import|export)\b(?<type> type\b)?[^;'"]*?\bfrom '(?<from>[^']+)'|^import '(?<bare>[^']+)'|\bimport\('(?<dynamic>[^']+)'\)/gm;
 
@@ -80,6 +111,14 @@ export function layerViolations(sources: ReadonlyMap<string, string>): string[] 
     ...forbid(product, /\btestutils\b(?!\/notifierstore)/, 'refers to test code'),
     ...forbid(matching(PURE), SIDE_EFFECT, 'must be pure'),
     ...forbid(matching(SIMULATED), NONDETERMINISM, 'must be deterministic'),
+    ...forbid(matching(CLIENTS), SINGLE_KEY, 'must verify signatures with openHead'),
+    ...EXCLUSIVE.flatMap(({ rule, pattern, owners }) =>
+      forbid(
+        product.filter((file) => !owners.includes(file)),
+        pattern,
+        rule,
+      ),
+    ),
     ...forbid(browser, NODE_GLOBAL, 'must load in a browser'),
     ...browser.flatMap((file) => nodeOnlyImports(file, imports.get(file)!)),
     // Simulated members and their fault injectors depend on each other.
