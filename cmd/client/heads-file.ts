@@ -14,6 +14,7 @@ import { editFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { checkUnchanged, type HeadStore } from '../../src/client/verified-head.ts';
 import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { listedKey, pastOf } from '../../src/verify/head.ts';
 import { keysOf, type TreeHead, type TrustRoot } from '../../src/verify/trust.ts';
 
 const FORMAT = 'qed-heads/v1';
@@ -59,8 +60,8 @@ export function liveKey({ log, next }: TrustRoot, head: unknown): Verifier {
 
 /** Where a recovery ended the key that `owner` was saved under. Undefined for a current key. */
 export function cutOf(trust: TrustRoot, vkey: string, owner: string): TreeHead | undefined {
-  if (keysOf(trust).map(formatVkey).includes(vkey))
-    return trust.past.find(({ verifier }) => formatVkey(verifier) === vkey);
+  const key = listedKey(trust, vkey);
+  if (key) return pastOf(trust, { origin: key.name });
   throw usage(`${owner} belongs to a different log: ${vkey}`, {
     hint: 'If the log was recovered, pass its new trust file with --trust. Otherwise start with a new file.',
   });

@@ -7,7 +7,6 @@ import { QedError, reasonOf } from '../base/errors.ts';
 import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
 import { inspectEpoch } from '../consensus/etcd/registration.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { formatVkey } from '../crypto/vkey.ts';
 import { lastPublishedHead } from '../node/publish/outbox.ts';
 import { type Mirror } from '../node/publish/publishing.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
@@ -19,16 +18,16 @@ import { SKEW_MS } from '../protocol/limits.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
-import { openHead } from '../verify/head.ts';
+import { listedKey, openHead, pastOf } from '../verify/head.ts';
 import { type PastKey, type TrustRoot } from '../verify/trust.ts';
 
 const TIMEOUT_MS = 30_000;
 const SCAN_BYTES = 4 * 1024 * 1024;
 
 /** The `past` line of the key that the data belongs to, or undefined for the `log` line. */
-export function lineOf({ log, past }: TrustRoot, vkey: string): PastKey | undefined {
-  const line = past.find(({ verifier }) => formatVkey(verifier) === vkey);
-  if (line || formatVkey(log) === vkey) return line;
+export function lineOf(trust: TrustRoot, vkey: string): PastKey | undefined {
+  const key = listedKey(trust, vkey);
+  if (key && key !== trust.next) return pastOf(trust, { origin: key.name });
   throw new QedError('node-mismatch', `cannot recover: --trust has no log or past line for ${vkey}`, {
     hint: 'Pass the newest trust file of this log. A recovery saves it as trust.txt in the data directory.',
   });
@@ -36,8 +35,8 @@ export function lineOf({ log, past }: TrustRoot, vkey: string): PastKey | undefi
 
 export function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTree): string[] {
   const line = lineOf(trust, vkey);
-  const conflict = trust.past.find((past) => relationOf(past, tree) === 'other');
-  if (conflict) throw otherHistory(`the past line of ${conflict.verifier.name}`);
+  for (const past of trust.past)
+    if (relationOf(past, tree) === 'other') throw otherHistory(`the past line of ${past.verifier.name}`);
   if (!line) return [];
   if (tree.size > line.size) throw otherHistory(`the cut of ${line.verifier.name} at size ${line.size}`);
   return [`the data is from ${line.verifier.name}, and lacks all events of ${trust.log.name}`];

@@ -4,7 +4,7 @@ import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/chec
 import { portableVerify, type Verify } from '../crypto/ed25519.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { parseNote } from '../crypto/note.ts';
-import { type Verifier } from '../crypto/vkey.ts';
+import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { keysOf, type PastKey, type TreeHead, type TrustRoot } from './trust.ts';
 
 declare const opened: unique symbol;
@@ -45,6 +45,11 @@ export function openHead(
       hint: 'Link the proof to the current log with qed client verify --refresh.',
     });
   return head;
+}
+
+/** For files that name their key, such as evidence and cursors. */
+export function listedKey(trust: TrustRoot, vkey: unknown): Verifier | undefined {
+  return keysOf(trust).find((key) => formatVkey(key) === vkey);
 }
 
 export function pastOf({ past }: TrustRoot, { origin }: Pick<Checkpoint, 'origin'>): PastKey | undefined {

@@ -19,8 +19,8 @@ import {
 } from '../checks.ts';
 import { EVIDENCE_BYTES_MAX, EVIDENCE_FORMAT } from '../evidence/evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from '../evidence/verify.ts';
-import { pastOf, type Head } from '../head.ts';
-import { keysOf, type TrustRoot } from '../trust.ts';
+import { listedKey, pastOf, type Head } from '../head.ts';
+import { type TrustRoot } from '../trust.ts';
 import { PROOF_FORMAT, startsProof } from './format.ts';
 import { FileHistory } from './history.ts';
 import { type Expected, type Statement } from './kind.ts';
@@ -92,7 +92,7 @@ const unknownFormat = (): QedError =>
 
 function openEvidence(json: unknown, { trust, primitives }: FileContext): OpenedFile {
   if (fieldOf(json, 'format') !== EVIDENCE_FORMAT) throw unknownFormat();
-  const log = keysOf(trust).find((key) => formatVkey(key) === fieldOf(json, 'vkey')) ?? trust.log;
+  const log = listedKey(trust, fieldOf(json, 'vkey')) ?? trust.log;
   const evidence = verifyEvidence(json, { log }, primitives);
   const content = { kind: 'evidence', origin: log.name, evidence } as const;
   if (pastOf(trust, content)?.isRevoked)
