@@ -155,3 +155,21 @@ func TestSavedProofsAfterRecovery(t *testing.T) {
 		wantCode(t, err, c.code)
 	}
 }
+
+func TestSavedVectors(t *testing.T) {
+	var vectors struct {
+		Cases []struct{ Why, Trust, File, Code string }
+	}
+	readVectors(t, "saved", &vectors)
+	equal(t, len(vectors.Cases) > 0, true)
+	for _, c := range vectors.Cases {
+		t.Run(c.Why, func(t *testing.T) {
+			verifier, file := Verifier{Trust: []byte(c.Trust)}, []byte(c.File)
+			_, err := verifier.Membership(file, []byte("b"))
+			if bytes.Contains(file, []byte(`"kind":"incremental"`)) {
+				_, err = verifier.Incremental(file)
+			}
+			wantCode(t, err, c.Code)
+		})
+	}
+}
