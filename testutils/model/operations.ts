@@ -5,6 +5,7 @@ import { addRetention } from '../../cmd/retention/retention.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { digestOf } from '../../src/ingest/http/append-bodies.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
+import { runCommand } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
 import { NODES, TIMEOUT_MS } from './deployment.ts';
