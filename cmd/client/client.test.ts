@@ -69,7 +69,7 @@ async function replay(transcript: string, log: TestServer): Promise<string> {
 /**
  * The node's cosignature, as text or JSON. Stripped because early responses may not have it yet.
  */
-const COSIGNATURE = /— example\.org\/log\/node0 [\w+/=]+(?:\n|\\n)/g;
+const COSIGNATURE = /— node0 [\w+/=]+(?:\n|\\n)/g;
 
 /** A file with a newer head than the log has, as after a rollback. */
 function headsAhead({ vkey }: TestServer): string {

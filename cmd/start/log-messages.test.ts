@@ -4,13 +4,20 @@ import { startServer } from '../../src/server/server.ts';
 import { type StartFlags } from './flags.ts';
 import { formatBanner } from './log-messages.ts';
 
-it('links to the API documentation only if it is served', () =>
+it('suggests only what the node serves', () =>
   withTempDir(async (path) => {
     const server = await startServer(serverOptions(path));
     const [served, absent] = [true, false].map((hasConsole) =>
       formatBanner(server, { path } as StartFlags, { isTls: false, hasConsole }),
     );
+    const readOnly = formatBanner(
+      { ...server, node: { ...server.node, isReadOnly: true } },
+      { path } as StartFlags,
+      { isTls: false, hasConsole: false },
+    );
     await server.close();
+    expect(served).toContain('client add');
+    expect(readOnly).not.toContain('client add');
     expect(served).toContain('/docs');
     expect(absent).not.toContain('/docs');
   }));

@@ -2,6 +2,8 @@
 import { QedError } from '../../base/errors.ts';
 import { type CommittedRecord } from '../engine.ts';
 import { parseMemberState } from '../peers/members.ts';
+import { decodeChange } from '../raft/conf-change-codec.ts';
+import { type Entry } from '../raft/message.ts';
 import { type WriteAheadLog } from '../wal/wal.ts';
 import { RaftStorage } from './raft-storage.ts';
 
@@ -36,15 +38,15 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
     }
   }
 
-  function hasUnappliedChange(after: number): boolean {
+  function hasUnappliedVoter(after: number): boolean {
     for (const entries of read(Math.max(after, wal.firstIndex - 1), wal.last.index))
-      if (entries.some(({ type }) => type !== 'EntryNormal')) return true;
+      if (entries.some(addsVoter)) return true;
     return false;
   }
 
   const voters = new Set([...membership.voters, ...membership.votersOutgoing]);
   return {
-    isOnlyVoter: voters.size === 1 && voters.has(memberState.id) && !hasUnappliedChange(memberState.index),
+    isOnlyVoter: voters.size === 1 && voters.has(memberState.id) && !hasUnappliedVoter(memberState.index),
     // After a catch-up from peers, the database can be ahead of the WAL.
     last: { term: wal.last.term, index: Math.max(wal.last.index, appliedIndex) },
     commitIndex: storage.initialState().hardState.commit,
@@ -55,4 +57,9 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
           .map(({ index, data }) => ({ index, payload: data }));
     },
   };
+}
+
+function addsVoter({ type, data }: Entry): boolean {
+  if (type === 'EntryNormal') return false;
+  return decodeChange(data)?.changes.some((change) => change.type === 'voter') ?? true;
 }

@@ -100,7 +100,7 @@ async function straight(peer: TestMember, path: string): Promise<Uint8Array> {
 }
 
 const namesIn = ({ lines }: { readonly lines: string }): string[] =>
-  Array.from(lines.matchAll(/^— \S+\/(node\d)/gm), ([, name]) => name!).sort();
+  Array.from(lines.matchAll(/^— (node\d)/gm), ([, name]) => name!).sort();
 const growAll = (places: readonly TestMember[], times = 1): void => {
   for (let i = 0; i < times; i++) for (const place of places) place.grow();
 };
