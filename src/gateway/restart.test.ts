@@ -39,7 +39,7 @@ it('rejects a spool that lost its newest writes after a crash', () =>
   withTempDir(async (directory) => {
     const [spool, copy] = [join(directory, 'spool'), join(directory, 'copy')];
     const transport: Transport = () => Promise.reject(new Error('connection refused'));
-    const options = { to: ['http://log'], transport };
+    const options = { to: ['http://127.0.0.1'], transport };
     const gateway = await createGateway({ ...options, spool });
     try {
       await gateway.add('x'.repeat(1000));

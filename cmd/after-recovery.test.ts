@@ -1,0 +1,159 @@
+// Commands and gateways continue after a recovery that has lost the newest events.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fieldsOf } from '../src/base/json.ts';
+import { createClient } from '../src/client/index-node.ts';
+import { fetchTransport, type Transport } from '../src/client/transport/transport.ts';
+import { decodeJson } from '../src/crypto/encoding.ts';
+import { createKeyFiles } from '../src/crypto/keys.ts';
+import { LOG_KEY } from '../src/crypto/vkey.ts';
+import { createGateway } from '../src/gateway/gateway.ts';
+import { jsonResponse } from '../testutils/fakes/log-transport.ts';
+import { runCommand } from '../testutils/fixtures/run-client.ts';
+import { OPERATOR_KEY, withTestCluster, type TestCluster } from '../testutils/fixtures/servers.ts';
+import { until } from '../testutils/fixtures/wait-until.ts';
+import { modules } from './main.ts';
+
+async function openLog(cluster: TestCluster) {
+  const file = (name: string): string => join(cluster.path, name);
+  let server = await cluster.start('a', { storeEvents: true });
+  const { vkey } = server.node.identity.signer;
+  const next = createKeyFiles(file('next.pem'), { name: 'log/2', type: LOG_KEY }).vkey;
+  writeFileSync(file('old'), vkey);
+  writeFileSync(file('standby'), `log ${vkey}\nnext ${next}\nquorum none\n`);
+  const transport: Transport = (method, url, ...rest) =>
+    fetchTransport()(method, url.replace(/^http:\/\/[^/]+/, `http://${server.addresses.httpAddr}`), ...rest);
+  /** `@name` is a file. Each user has separate heads. */
+  async function qed(line: string, user = 'user', through = transport) {
+    const args = line.split(' ').map((arg) => (arg.startsWith('@') ? file(arg.slice(1)) : arg));
+    const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
+    const key = args[0] === 'recover' ? [] : ['-k', OPERATOR_KEY];
+    return runCommand(add, [...args, ...key], { configHome: file(user), network: { transport: through } });
+  }
+  return {
+    file,
+    transport,
+    qed,
+    /** Later events will be lost. */
+    async cut() {
+      await cluster.stop(server);
+      await cluster.copy('a');
+      server = await cluster.start('a', { storeEvents: true });
+    },
+    async recover() {
+      await cluster.stop(server);
+      await cluster.restore('a');
+      const ran = await qed('recover --trust @old -y @next.pem -p @a --accept-data-loss');
+      expect(ran).toMatchObject({ exitCode: 0 });
+      writeFileSync(file('new'), ran.out);
+      server = await cluster.start('a', { storeEvents: true, logKeyPath: file('next.pem') });
+    },
+    async texts(prefix: string) {
+      const client = createClient({
+        endpoints: ['http://log'],
+        trust: next,
+        apiKey: OPERATOR_KEY,
+        transport,
+      });
+      const texts = [];
+      for await (const { text } of client.list({})) if (text?.startsWith(prefix)) texts.push(text);
+      return texts;
+    },
+  };
+}
+
+const failure = (exitCode: number, code: string) => ({
+  exitCode,
+  err: expect.stringContaining(code) as string,
+});
+const OK = { exitCode: 0 };
+
+it('reports a lost head once, rewinds a feed, and erases under no other origin', () =>
+  withTestCluster(async (cluster) => {
+    const log = await openLog(cluster);
+    const { qed } = log;
+    for (const user of ['kept', 'standby']) await qed(`client add --event e-${user} --trust @old`, user);
+    await log.cut();
+    for (const user of ['lost', 'bare']) await qed(`client add --event e-${user} --trust @old`, user);
+    const feed = 'client tail --cursor @cursor --trust';
+    expect((await qed(`${feed} @old`)).out).toContain('e-lost');
+    await log.recover();
+
+    expect(await qed('client add --event e-new --trust @old', 'kept')).toMatchObject(
+      failure(2, 'trust-outdated'),
+    );
+    expect(await qed('client add --event e-new --trust @new', 'kept')).toMatchObject(OK);
+
+    const erase = 'erase --version 3 --reason r --trust';
+    expect(await qed(`${erase} @standby`, 'standby')).toMatchObject(failure(2, 'trust-outdated'));
+    expect(await qed('retention set --no-hold --trust @standby', 'standby')).toMatchObject(OK);
+    const reported = await qed(`${erase} @new`, 'lost');
+    expect(reported).toMatchObject(failure(1, 'versions 2 to 2 of log were lost'));
+    const evidence = readFileSync(/saved in (\S+\.json)/.exec(reported.err)![1]!, 'utf8');
+    expect(JSON.parse(evidence)).toMatchObject({ snapshot: { version: 2 } });
+    expect(await qed('client get --trust @new', 'lost')).toMatchObject(OK);
+    expect(await log.texts('e-')).toEqual(['e-kept', 'e-standby', 'e-new']);
+
+    // A head of the new key does not hide the lost one.
+    expect(await qed('client get --trust @next.pem.pub', 'bare')).toMatchObject(OK);
+    expect(await qed('client get --trust @new', 'bare')).toMatchObject(failure(1, 'history-lost'));
+    expect(await qed('client get --trust @new', 'bare')).toMatchObject(OK);
+
+    expect(await qed(`${feed} @new`)).toMatchObject(failure(1, 'history-lost'));
+    expect((await qed(`${feed} @new`)).out.match(/\be-\w+/g)).toEqual(['e-new']);
+  }));
+
+it('resumes an import at the cut', () =>
+  withTestCluster(async (cluster) => {
+    const log = await openLog(cluster);
+    const lines = Array.from({ length: 8 }, (_, i) => `line ${i}`);
+    writeFileSync(log.file('lines'), `${lines.join('\n')}\n`);
+    const line = 'client import @lines --format text --chunk 2 --trust';
+    let chunks = 0;
+    await log.qed(`${line} @old`, 'user', async (...request) => {
+      const chunk = request[1].includes('/events/bulk') ? ++chunks : 0;
+      if (chunk === 2) await log.cut();
+      return chunk >= 4 ? jsonResponse(413, {}) : log.transport(...request);
+    });
+    await log.recover();
+    expect(await log.qed(`${line} @new --resume`)).toMatchObject(failure(1, 'history-lost'));
+    expect(await log.qed(`${line} @new --resume`)).toMatchObject(OK);
+    expect(await log.texts('line')).toEqual(lines);
+  }));
+
+it.each(['old', 'standby'])('delivers exactly once from a gateway that started with the %s file', (first) =>
+  withTestCluster(async (cluster) => {
+    const log = await openLog(cluster);
+    let name = first;
+    const gateway = await createGateway({
+      to: ['http://log'],
+      spool: log.file('spool'),
+      apiKey: OPERATOR_KEY,
+      trust: () => readFileSync(log.file(name), 'utf8'),
+      // The archive lags, so the gateway retains its events.
+      async transport(...request) {
+        const response = await log.transport(...request);
+        if (response.status !== 200 || !request[1].includes('/gateways/1?')) return response;
+        return jsonResponse(200, { ...fieldsOf(decodeJson(response.bytes)), archivedSize: 0 });
+      },
+    });
+    const delivered = () => until('all are delivered', () => gateway.status().waiting === 0);
+    try {
+      await gateway.add('e-kept').then(delivered);
+      await log.cut();
+      await gateway.add('e-lost').then(delivered);
+      await log.recover();
+      await gateway.add('e-new');
+      if (first === 'old') {
+        await until('the origin is rejected', () => gateway.status().trouble?.includes('log/2') === true);
+        expect(await log.texts('e-')).toEqual(['e-kept']);
+        name = 'new';
+      }
+      await delivered();
+      expect(await log.texts('e-')).toEqual(['e-kept', 'e-lost', 'e-new']);
+      expect(gateway.status()).toMatchObject({ range: 1, lostAt: null, refused: 0 });
+    } finally {
+      await gateway.close();
+    }
+  }),
+);
