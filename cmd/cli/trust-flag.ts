@@ -1,5 +1,5 @@
 // The --trust flag of every verifying command.
-import { reasonOf } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { parseTrust, type TrustRoot } from '../../src/verify/trust.ts';
 import { readText, usage } from './flags.ts';
 
@@ -23,6 +23,9 @@ export function readTrust(given: string): TrustRoot {
   try {
     return parseTrust(text);
   } catch (cause) {
-    throw usage(`--trust: ${reasonOf(cause)}`, { cause });
+    throw usage(`--trust: ${reasonOf(cause)}`, {
+      cause,
+      hint: cause instanceof QedError ? cause.hint : undefined,
+    });
   }
 }

@@ -39,7 +39,7 @@ export const exportEvents: Command<typeof options> = {
       'for a spreadsheet',
     ],
     ['$0 client export --tenant acme -o acme.ndjson', 'all events of one tenant'],
-    ['$0 client verify log.ndjson --vkey "$VKEY"', 'verify it offline'],
+    ['$0 client verify log.ndjson --trust "$VKEY"', 'verify it offline'],
   ],
   async run(flags, context) {
     if (flags.json && flags.output === undefined)

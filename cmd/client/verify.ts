@@ -73,14 +73,14 @@ export const verify: Command<typeof options> = {
     command.positional('proof', { type: 'string', describe: options.proof.describe }),
   examples: [
     [
-      '$0 client verify report.qed.json --file report.pdf --vkey "$VKEY"',
+      '$0 client verify report.qed.json --file report.pdf --trust "$VKEY"',
       'whether this document is in the log of this key',
     ],
     [
-      '$0 client verify account-42.json --label account:42 --vkey "$VKEY"',
+      '$0 client verify account-42.json --label account:42 --trust "$VKEY"',
       'these are all events of this label',
     ],
-    ['$0 client verify log.ndjson --vkey "$VKEY"', 'this part of the log is whole and unchanged'],
+    ['$0 client verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
     ['$0 client verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
   async run(flags, context) {

@@ -74,7 +74,7 @@ const policy: Command<typeof policyOptions> = {
   options: policyOptions,
   positional: (command) =>
     withExitCodes(
-      command.epilogue('Pass the file to clients and agents as --policy, and to nodes as --witness-policy.'),
+      command.epilogue('Pass the file to clients and agents as --trust, and to nodes as --witness-policy.'),
     ),
   examples: [['$0 member policy -k "$KEY" > policy.txt', 'tolerate one malicious node']],
   async run(flags, context) {

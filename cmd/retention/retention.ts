@@ -98,7 +98,7 @@ const show: Command<typeof showOptions> = {
   describe: 'Show and verify the retention policy and its history',
   options: showOptions,
   positional: withExitCodes,
-  examples: [['$0 retention show --vkey log_key.pem.pub -k "$KEY"', 'needs the scope read']],
+  examples: [['$0 retention show --trust log_key.pem.pub -k "$KEY"', 'needs the scope read']],
   async run(flags, context) {
     context.hideArguments('qed retention show');
     // The client has no tenant, because the policies of the default tenant are needed too.

@@ -89,7 +89,7 @@ const show: Command<typeof showOptions> = {
   describe: 'Show and verify the label rules and their history',
   options: showOptions,
   positional: withExitCodes,
-  examples: [['$0 rules show --vkey log_key.pem.pub -k "$KEY"', 'needs the scope read']],
+  examples: [['$0 rules show --trust log_key.pem.pub -k "$KEY"', 'needs the scope read']],
   async run(flags, context) {
     const result = await fetchRules(flags, context);
     const rows = result.history.map(({ version, time, tenant, writer, rules }) => [

@@ -73,7 +73,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'result-incomplete':
     'The proofs cover only part of the request. Narrow it, or set `allowIncomplete` and read the verdict.',
   'vkey-unknown':
-    'No vkey is configured, or it does not match the stored head, policy or archive. Pass the right one with --vkey, or `trust` in the SDK.',
+    'No vkey is configured, or it does not match the stored head or archive. Pass the right one with --trust, or `trust` in the SDK.',
   'trust-outdated':
     'The log has another origin than expected. Check the endpoint, or get the new trust file from the operator.',
   'key-revoked':

@@ -28,7 +28,10 @@ async function openLog(cluster: TestCluster) {
     const args = line.split(' ').map((arg) => (arg.startsWith('@') ? file(arg.slice(1)) : arg));
     const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
     const key = args[0] === 'recover' ? [] : ['-k', OPERATOR_KEY];
-    return runCommand(add, [...args, ...key], { configHome: file(user), network: { transport: through } });
+    return runCommand(add, [...args, ...key], {
+      configHome: file(`home-${user}`),
+      network: { transport: through },
+    });
   }
   return {
     file,
