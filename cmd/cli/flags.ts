@@ -1,7 +1,6 @@
 // Parses flag values. Errors name the flag and are raised before any resource is opened.
 import { readFileSync } from 'node:fs';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
-import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
 export { usage };
@@ -47,20 +46,6 @@ export function readBytes(path: string, flag: string, hint?: string): Uint8Array
 
 export function readText(path: string, flag: string, hint?: string): string {
   return Buffer.from(readBytes(path, flag, hint)).toString();
-}
-
-const VKEY_HINT =
-  'Pass the vkey published by the log operator, such as example.org/audit+1a2b3c4d+AbCd…, or a file containing it.';
-
-/** Parses --vkey: a literal vkey, or a file that contains one. */
-export function readVkey(given: string, flag = '--vkey'): Verifier {
-  // File names may contain plus signs too; the vkey interpretation takes precedence.
-  const text = /^[^+\s]+\+[0-9a-f]{8}\+/.test(given) ? given : readText(given, flag, VKEY_HINT);
-  try {
-    return parseVkey(text.trim());
-  } catch (cause) {
-    throw usage(`${flag}: ${reasonOf(cause)}`, { cause });
-  }
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {
