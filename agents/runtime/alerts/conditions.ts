@@ -2,9 +2,6 @@
 // one if it recurs after resolving. Proven tampering is not a condition, because it never resolves.
 import { type AlertInput, type AlertKind } from './alerts.ts';
 
-/** How long the log must serve outdated snapshots before a rollback is reported. */
-export const ROLLBACK_MS = 10_000;
-
 /** An older unverified snapshot is an outage: a slow log could postpone its check forever. */
 export const BACKLOG_MS = 300_000;
 

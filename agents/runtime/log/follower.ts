@@ -50,8 +50,8 @@ export interface FollowOptions {
   readonly nodes?: () => Promise<readonly LogNode[]>;
   /** The latest previously seen snapshot at or before a version. */
   readonly before?: (version: number) => Promise<SignedSnapshot | undefined>;
-  /** Called with each snapshot that is proven consistent. */
-  readonly onVerified?: (signed: SignedSnapshot) => void;
+  /** Called when the verified head has grown. */
+  readonly onVerified?: () => void;
   readonly onPolled?: (poll: Poll, tracker: HeadTracker) => void;
 }
 

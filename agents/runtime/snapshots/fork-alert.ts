@@ -7,7 +7,6 @@ import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type Contradiction } from './snapshot-index.ts';
-import { isConclusive } from './check-consistency.ts';
 
 /** The evidence can be checked with the two checkpoints and the vkey alone. */
 export function conflictAlert(log: Verifier, { known, other }: Contradiction): AlertInput {
@@ -22,7 +21,7 @@ export function splitViewAlert(log: Verifier, version: number, one: string, othe
 export function forkAlert(log: Verifier, evidence: Evidence, versions: readonly number[]): AlertInput {
   const alert = { subject: 'history', code: 'consistency-mismatch', evidence } as const;
   const where = `version ${[...new Set(versions)].join(' and ')}`;
-  if (isConclusive(evidence)) {
+  if (evidence.kind === 'split-view' || (evidence.kind === 'inconsistent' && evidence.startRoot !== null)) {
     const message = `${log.name} has signed two histories, as the evidence proves: ${where}`;
     return { ...alert, kind: 'tampering', message };
   }

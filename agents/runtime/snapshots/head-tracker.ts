@@ -26,7 +26,7 @@ import { type AlertInput } from '../alerts/alerts.ts';
 import { trackDrops } from '../alerts/conditions.ts';
 import { remoteError, type LogClient } from '../log/log-client.ts';
 import { type WatchContext } from '../log/watch-context.ts';
-import { fetchProof } from './check-consistency.ts';
+import { fetchProof } from './fetch-proof.ts';
 import { forkAlert } from './fork-alert.ts';
 import { linkOrigins } from './link-origins.ts';
 import { headWrites, readHeads, type SavedHead } from './saved-heads.ts';
@@ -43,7 +43,7 @@ interface HeadTrackerOptions extends WatchContext {
   readonly provers: () => readonly Prover[];
   /** The latest previously seen snapshot at or before a version. */
   readonly before?: (version: number) => Promise<SignedSnapshot | undefined>;
-  readonly onVerified?: (signed: SignedSnapshot) => void;
+  readonly onVerified?: () => void;
   /** Called on a local failure in the background. */
   readonly onFailure: (error: unknown) => void;
   /** Stops further requests. */
@@ -158,6 +158,7 @@ export class HeadTracker {
       conditions.set('inconsistent', 'past');
       await state.write(earlier.map(({ key }) => ({ type: 'del', key })));
       this.unlinked = undefined;
+      this.options.onVerified?.();
       return;
     }
   }
@@ -189,7 +190,9 @@ export class HeadTracker {
       const { state } = this;
       const writes = state === this.saved ? [] : headWrites(this.saved, state);
       if (writes.length > 0) await this.options.state.write(writes);
+      const hasGrown = state.verified !== this.saved.verified;
       this.saved = state;
+      if (hasGrown) this.options.onVerified?.();
     });
   }
 
@@ -200,15 +203,10 @@ export class HeadTracker {
 
   /** A fork is reported before its heads are deleted, so a crash in between repeats the check. */
   private apply(input: Input<SnapshotHead>): Outcome {
-    const { primitives, onVerified, onFailure } = this.options;
-    const next = step(this.state, input, primitives.hash);
+    const next = step(this.state, input, this.options.primitives.hash);
     this.state = next.state;
     if (next.outcome === 'refused') this.drops.add(1);
     if (next.outcome === 'forked') this.report(next.fork, next.fork.startRoot);
-    if (next.outcome === 'consistent' && onVerified)
-      this.flush()
-        .then(() => onVerified(next.head.signed))
-        .catch(onFailure);
     return next.outcome;
   }
 
