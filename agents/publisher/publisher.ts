@@ -125,7 +125,7 @@ function sinkCheck(
       if (last === undefined) return;
       const { waiting = 0, failure } = worker?.stats() ?? {};
       if (failure !== undefined) throw new Error(failure);
-      if (waiting > 0) worker?.report(check);
+      if (worker && waiting > 0) check.progress(...worker.position());
       else await sink.probe(journal.lineOf(last), signal).then(() => check.pass());
       conditions.set('outage', subject);
     } catch (error) {

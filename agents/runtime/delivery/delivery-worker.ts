@@ -7,7 +7,6 @@ import { encodeU64, encodeUtf8, concat, readU64 } from '../../../src/crypto/enco
 import { type Row } from '../../../src/storage/numbered-rows.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { type Queue } from './queue.ts';
-import { type Check } from '../readiness.ts';
 
 export interface DeliveryWorkerOptions {
   /** Identifies the receiver in logs and metrics. Its position is stored under this name. */
@@ -28,8 +27,8 @@ export interface DeliveryWorkerOptions {
 export interface DeliveryWorker {
   readonly name: string;
   readonly stats: () => DeliveryStats;
-  /** Passes the check if the receiver keeps up with the queue. */
-  readonly report: (check: Check) => void;
+  /** The numbers of the last delivered item and the last queued one. */
+  readonly position: () => readonly [done: number, total: number];
   readonly close: () => Promise<void>;
 }
 
@@ -93,7 +92,7 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions): DeliveryWor
   return {
     name,
     stats: () => ({ ...counts, waiting: queue.next - 1 - cursor, failure }),
-    report: (check) => void check.progress(cursor, queue.next - 1),
+    position: () => [cursor, queue.next - 1],
     async close() {
       stop.abort();
       await running;

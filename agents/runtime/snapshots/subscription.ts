@@ -76,7 +76,7 @@ export async function subscribeToLog({
     ...options,
     before: async (version) => journaled(await journal.versionBefore(version + 1)),
     onPolled(poll) {
-      worker.report(backlog);
+      backlog.progress(...worker.position());
       options.onPolled?.(poll, tracker);
     },
   });
