@@ -83,10 +83,10 @@ async function work(): Promise<void> {
 
 async function expectOldEventsUsable(): Promise<void> {
   const secret = `secret-${log.generation - 1}`;
-  for (const key of tenantKeys) {
+  for (const [at, key] of tenantKeys.entries()) {
     expect(await count('a:1', key)).toBe(log.generation - 1);
     expect(await ok(log.client('client find --label a:1', { key }))).toContain(secret);
-    await ok(log.client(`erase --version ${erasable.shift()!} --reason request`));
+    await ok(log.client(`erase --version ${erasable.shift()!} --tenant ${TENANTS[at]!} --reason request`));
     expect(await ok(log.client('client find --label a:1', { key }))).not.toContain(secret);
   }
   await ok(verify('payment-1'));

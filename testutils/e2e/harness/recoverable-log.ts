@@ -1,6 +1,8 @@
 // Three nodes, a gateway and the agents, as processes, with the steps of the recovery guide.
 import { copyFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { createKeyFiles } from '../../../src/crypto/keys.ts';
+import { LOG_KEY } from '../../../src/crypto/vkey.ts';
 import { runQed, type RunResult } from '../../fixtures/run-client.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { type TestEtcd } from './etcd.ts';
@@ -55,7 +57,7 @@ export class RecoverableLog {
     const listeners = NODES.flatMap((name) => [name, `${name}-mgmt`, `${name}-raft`]);
     for (const name of [...listeners, ...AGENTS, 'gateway'])
       this.#addresses.set(name, `127.0.0.1:${await freePort()}`);
-    await this.#generateKey();
+    this.#generateKey();
     copyFileSync(`${this.#key}.pub`, this.path('trust.txt'));
     await this.#startNode('start --origin example.org/audit/1', 'n0');
     await this.joinOthers('start --origin example.org/audit/1');
@@ -79,7 +81,7 @@ export class RecoverableLog {
   /** Continues the log on the stopped node n0 under a new key, and distributes the trust file. */
   async recover(flags: string): Promise<void> {
     this.generation++;
-    await this.#generateKey();
+    this.#generateKey();
     const line = `recover ${this.#trust} -y ${this.#key} -p ${this.path('n0')} --node-id n0`;
     const recovery = this.#processes.start(`${line} ${this.#engine} ${flags}`);
     if ((await recovery.ended) !== 0) throw new Error(recovery.output());
@@ -114,8 +116,8 @@ export class RecoverableLog {
     return this.etcd ? `--engine etcd --etcd-endpoints ${this.etcd.url}` : '';
   }
 
-  #generateKey(): Promise<void> {
-    return succeed(`generate keypair --origin example.org/audit/${this.generation} -o ${this.#key}`);
+  #generateKey(): void {
+    createKeyFiles(this.#key, { name: `example.org/audit/${this.generation}`, type: LOG_KEY });
   }
 
   #start(name: string, line: string): void {
