@@ -49,7 +49,9 @@ export function readText(path: string, flag: string, hint?: string): string {
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {
-  return path === undefined ? undefined : parsePolicy(readText(path, flag));
+  // A trust file is also accepted. Its other keys do not concern witnesses.
+  const ignored = { next: () => undefined, past: () => undefined };
+  return path === undefined ? undefined : parsePolicy(readText(path, flag), ignored);
 }
 
 const UNITS = { M: 2 ** 20, G: 2 ** 30 } as const;
