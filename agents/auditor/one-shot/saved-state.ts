@@ -1,6 +1,6 @@
 // Persists the last verified checkpoint next to the replica, for incremental audits.
 import { readFileSync } from 'node:fs';
-import { rename } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
@@ -51,8 +51,8 @@ function parse(path: string, text: string): z.output<typeof auditedSchema> {
 }
 
 /** The directory exists, because it holds the replica. */
-export async function writeSavedAudit(directory: string, audited: SavedAudit): Promise<void> {
-  const path = join(directory, FILE);
+export async function writeSavedAudit(directory: string, audited: SavedAudit, file = FILE): Promise<void> {
+  const path = join(directory, file);
   const text = `${JSON.stringify({ format: 'qed audit v2', ...audited }, undefined, 2)}\n`;
   await writeFileAtomic(path, text).catch((cause: unknown) => {
     throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
@@ -60,10 +60,9 @@ export async function writeSavedAudit(directory: string, audited: SavedAudit): P
 }
 
 /** Keeps the checkpoint of a lost history as evidence. Returns the path of its file. */
-export async function setAsideSavedAudit(directory: string, { time }: SavedAudit): Promise<string> {
-  const path = join(directory, `lost-${time}.json`);
-  await rename(join(directory, FILE), path).catch((cause: unknown) => {
-    throw new QedError('store-failed', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
-  });
-  return path;
+export async function setAsideSavedAudit(directory: string, audited: SavedAudit): Promise<string> {
+  const file = `lost-${audited.time}.json`;
+  await writeSavedAudit(directory, audited, file);
+  await rm(join(directory, FILE));
+  return join(directory, file);
 }
