@@ -2,7 +2,7 @@
 import { QedError } from '../base/errors.ts';
 import { formatListedEntry, headerOf } from '../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { formatCsvRow } from './csv.ts';
+import { formatCsvRow } from '../base/csv.ts';
 import { listPages, type ListOptions } from './list.ts';
 import { isSelective, reportedPages } from './query-stream.ts';
 import { proofLines } from './save.ts';

@@ -21,6 +21,8 @@ import {
   verifyMembership,
   verifySignedSnapshot,
 } from '../../../src/protocol/proofs/verify.ts';
+import { openCosignatures } from '../../../src/crypto/checkpoint.ts';
+import { readHeader } from '../../../src/verify/saved/replay.ts';
 import { formatTlogProof, tlogProofOf } from '../../../src/verify/saved/tlog-proof.ts';
 import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
 import { claimFalseBatch } from '../../adversarial/forgeries/false-batch-claim.ts';
@@ -30,6 +32,7 @@ import { mutated, mutatedText } from './values.ts';
 import { checkHonest, checkMembershipResult, checkSnapshotResult, type Fixture } from './fixture.ts';
 import {
   joinLines,
+  linesOf,
   parseLines,
   savedMembership,
   savedText,
@@ -178,14 +181,21 @@ export function savedTargets(fixture: Fixture): Target[] {
       kinds: ['verification', 'caller'],
       run(random) {
         const { json, eventDigest } = random.pick(bundles);
-        const found = verifySaved(joinLines(input(random, json, others)), { eventDigest }, trust, NATIVE);
+        const text = joinLines(input(random, json, others));
+        const found = verifySaved(text, { eventDigest }, trust, NATIVE);
         if (found.kind !== 'snapshot' && found.kind !== 'membership') return;
-        if (found.kind === 'snapshot') checkSnapshotResult(fixture, found.snapshot, []);
+        const witnesses = trust.policy?.witnesses.map(({ verifier }) => verifier) ?? [];
+        const cosignatures = openCosignatures(
+          readHeader(linesOf(text)[0]!).head.checkpoint,
+          witnesses,
+          NATIVE.verify,
+        );
+        if (found.kind === 'snapshot') checkSnapshotResult(fixture, found.snapshot, cosignatures);
         else
           checkMembershipResult(
             fixture,
             { eventDigest, version: found.queryVersion },
-            { ...found, cosignatures: [], quorumTime: null },
+            { ...found, cosignatures, quorumTime: null },
           );
       },
     },

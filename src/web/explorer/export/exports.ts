@@ -3,7 +3,7 @@
 import { QedError } from '../../../base/errors.ts';
 import { UNCHECKED, type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { formatCsvRow } from '../../../client/csv.ts';
+import { formatCsvRow } from '../../../base/csv.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
