@@ -32,7 +32,10 @@ async function startLog({ path, start }: TestCluster, storeEvents = true) {
   const text = (line: string) =>
     runCommand(
       (main, context) => [addArchive, addAudit].reduce((argv, one) => one(argv, context), main),
-      [...line.split(' ').map((word) => word.replace('~', path)), '--vkey', server.node.identity.signer.vkey],
+      [
+        ...line.split(' ').map((word) => word.replace('~', path)),
+        ...(line.includes('--trust') ? [] : ['--vkey', server.node.identity.signer.vkey]),
+      ],
     );
   async function qed(line: string): Promise<object> {
     const { out, err, exitCode } = await text(`${line} --json`);
@@ -150,10 +153,13 @@ it('gives the same audit verdict as text, JSON, HTML and exit code', () =>
     const { server, url, text, qed } = await startLog(context);
     const cosigners = { met: server.node.identity.cosigner, unmet: createCosigner('witness', keyOfSeed(9)) };
     for (const [name, { vkey }] of Object.entries(cosigners))
-      await writeFile(join(context.path, name), `witness w ${vkey}\nquorum w\n`);
+      await writeFile(
+        join(context.path, name),
+        `log ${server.node.identity.signer.vkey}\nwitness w ${vkey}\nquorum w\n`,
+      );
     for (const [args, exitCode, verdict, summary, detail] of [
-      [`${url} ${KEY} --policy ~/met`, 0, 'verified', 'OK', 'quorum cosigned'],
-      [`${url} ${KEY} --policy ~/unmet`, 2, 'incomplete', 'INCOMPLETE', 'cosignatures-missing'],
+      [`${url} ${KEY} --trust ~/met`, 0, 'verified', 'OK', 'quorum cosigned'],
+      [`${url} ${KEY} --trust ~/unmet`, 2, 'incomplete', 'INCOMPLETE', 'cosignatures-missing'],
       [`${url} --events`, 2, 'incomplete', 'INCOMPLETE', 'unauthorized'],
       ['~/nowhere', 2, 'incomplete', 'INCOMPLETE', 'unreachable'],
     ] as const) {
