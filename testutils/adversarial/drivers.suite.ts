@@ -1,6 +1,7 @@
 // The invariant of adversarial.suite.ts, for the Go and Python SDKs.
-import { verifyBundle } from '../../src/client/saved-proof.ts';
-import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { fieldOf } from '../../src/base/json.ts';
+import { verifySaved } from '../fixtures/saved-proof.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { sdks } from '../e2e/harness/sdks.ts';
 import { driverScenarios } from './driver-scenarios.ts';
@@ -45,6 +46,9 @@ export function driversSuite(depth: Depth): void {
       }
       if (sdk.name !== 'python') return;
 
+      const save = async (query: object) =>
+        String(fieldOf(await driver.call(newContext(), 'save', query), 'proof'));
+
       it.each(
         [
           [],
@@ -64,21 +68,21 @@ export function driversSuite(depth: Depth): void {
         });
         const events = [];
         for await (const event of found) events.push(eventClaim(event));
-        await driver.call(context, 'verify', { ...query, proof: await found.proof() });
+        await driver.call(context, 'verify', { ...query, proof: await found.save() });
         expect(context.streamed).toEqual(events);
-        const saved = await driver.call(newContext(), 'save', query);
+        const saved = await save(query);
         const trust = { log: parseVkey(context.log.vkey), policy };
-        expect(verifyBundle(saved, {}, trust)).toMatchObject({ kind: 'label' });
+        expect(verifySaved(saved, {}, trust)).toMatchObject({ kind: 'label' });
       });
 
       it('takes no false result from an edited proof', async () => {
         const query = { labels: [[LABEL]], order: 'desc' };
-        const saved = encodeUtf8(JSON.stringify(await driver.call(newContext(), 'save', query)));
+        const saved = encodeUtf8(await save(query));
         const events = labelledOf(environment.logs.byName.open.states.at(-1)!);
         const truth = { count: events.length, events };
         async function verify(bytes: Uint8Array) {
           const context = newContext();
-          const result = await driver.call(context, 'verify', { ...query, proof: decodeJson(bytes) });
+          const result = await driver.call(context, 'verify', { ...query, proof: decodeUtf8(bytes) });
           return { ...result, events: context.streamed };
         }
         expect(await verify(saved)).toEqual(truth);

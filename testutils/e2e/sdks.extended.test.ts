@@ -4,11 +4,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
-import { verifyBundle } from '../../src/client/saved-proof.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
-import { parsePolicy } from '../../src/crypto/policy.ts';
+import { verifyFile } from '../../src/client/verify-file.ts';
+import { recoveredLog } from './harness/recovered-log.ts';
 import { qedProcesses } from './harness/processes.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
@@ -61,6 +61,7 @@ describe('the Go and Python SDKs', () => {
       QED_SAVE: folder,
       QED_TENANTS: await tenantsLog(),
       QED_FIELDS: await fieldsLog(),
+      QED_RECOVERED: await recoveredLog(openLog),
       QED_BOUND: await boundLog(),
       QED_DIGEST_ONLY: await serve(await openLog({ storeEvents: false })),
     };
@@ -88,24 +89,23 @@ describe('the Go and Python SDKs', () => {
       `passes its tests in ${name}, and saves valid proofs`,
       async () => {
         await tests.get(sdk);
-        const trust = { log: parseVkey(vkey) };
-        const saved = (what: string): unknown =>
-          JSON.parse(readFileSync(join(folder, `${name}-${what}.json`), 'utf8'));
+        const saved = (what: string): string => readFileSync(join(folder, `${name}-${what}.json`), 'utf8');
         for (const kind of ['split-view', 'inconsistent'])
-          expect(verifyEvidence(saved(kind), trust)).toMatchObject({ kind, conclusive: true });
-        const tenants = { log: createLogSigner('example.org/log', keyOfSeed(1)).verifier };
-        for (const what of ['head', 'incremental']) verifyBundle(saved(what), {}, trust);
-        const policy = parsePolicy(readFileSync(join(folder, 'policy'), 'utf8'));
-        for (const kind of ['membership', 'incremental'])
-          expect(verifyBundle(saved(`policy-${kind}`), {}, { ...trust, policy })).toMatchObject({ kind });
-        const { request } = saved('membership') as { request: { eventDigest: string } };
-        const eventDigest = new Uint8Array(Buffer.from(request.eventDigest, 'hex'));
-        expect(verifyBundle(saved('membership'), { eventDigest }, trust)).toMatchObject({ exists: true });
-        for (const kind of ['receipt', 'label']) {
-          expect(verifyBundle(saved(kind), {}, trust)).toMatchObject({ kind });
-          expect(verifyBundle(saved(`policy-${kind}`), {}, { ...trust, policy })).toMatchObject({ kind });
+          expect(verifyEvidence(JSON.parse(saved(kind)), { log: parseVkey(vkey) })).toMatchObject({
+            kind,
+            conclusive: true,
+          });
+        const contentOf = async (what: string, trust = vkey, request = {}) =>
+          (await verifyFile(saved(what), request, trust)).content;
+        expect(await contentOf('head')).toMatchObject({ kind: 'snapshot' });
+        expect(await contentOf('membership')).toMatchObject({ exists: true });
+        const policy = readFileSync(join(folder, 'policy'), 'utf8');
+        for (const kind of ['membership', 'incremental', 'receipt', 'label']) {
+          expect(await contentOf(kind)).toMatchObject({ kind });
+          expect(await contentOf(`policy-${kind}`, policy)).toMatchObject({ kind });
         }
-        expect(verifyBundle(saved('late-erasure'), { tenant: `${name}-late` }, tenants)).toMatchObject({
+        const tenants = createLogSigner('example.org/log', keyOfSeed(1)).vkey;
+        expect(await contentOf('late-erasure', tenants, { tenant: `${name}-late` })).toMatchObject({
           payloads: { erased: 1 },
         });
       },
@@ -137,13 +137,13 @@ describe('the Go and Python SDKs', () => {
     await eraseEvents(api.node, { ranges: [[0, 0]], reason: 'test' });
     const found = clientOf(api, { apiKey: 'admin' }).find([['accounting', 'absent']], { keepProof: true });
     for await (const { verified } of found) expect(verified).toBe(true);
-    writeFileSync(join(folder, 'accounting.json'), JSON.stringify(await found.proof()));
+    writeFileSync(join(folder, 'accounting.json'), await found.save());
     const secret = clientOf(api, { apiKey: 'admin' }).find('qed:tenant-secret', {
       limit: 1,
       keepProof: true,
     });
     for await (const event of secret) expect(event).toBeUndefined();
-    writeFileSync(join(folder, 'no-secret.json'), JSON.stringify(await secret.proof()));
+    writeFileSync(join(folder, 'no-secret.json'), await secret.save());
     return `${served} admin`;
   }
 

@@ -212,6 +212,8 @@ def open_saved_receipt(
     item = read_object(value, "entries", "history")
     events = read_list(item["entries"], EVENTS_MAX, read_event)
     entries, history = [one.entry for one in events], read_list(item["history"], 128, read_digest)
+    is_bare = all(one.payload is None and one.erased_by is None for one in events)
+    require(is_bare, "proof-malformed", "a receipt has a payload or an erasure")
     check_included(entries, history, state)
     headers = [open_event(one, None).header for one in events]
     require(len(events) == len(sent), MISMATCH, "the receipt has another number of events")
@@ -270,7 +272,8 @@ def check_receipt(receipt: Receipt, request: AppendRequest, now: int) -> None:
     """Steps 5 to 7, which can only make the result incomplete."""
     has_key = request.key != ZERO or request.gateway is not None
     require(has_key, "receipt-keyless", "without an idempotency key, the receipt may be a replay")
-    is_timely = (request.created_at or 0) - SKEW_MS <= receipt.entries[-1].time <= now + SKEW_MS
+    time = max(entry.time for entry in receipt.entries)
+    is_timely = (request.created_at or 0) - SKEW_MS <= time <= now + SKEW_MS
     require(is_timely, "receipt-time", "the log's clock differs by more than 5 minutes")
     for event, header in zip(request.events, receipt.headers):
         is_stored = header.is_stored or not event.must_be_stored

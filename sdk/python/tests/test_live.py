@@ -230,13 +230,11 @@ class LiveTest(unittest.TestCase):
     def test_an_append_takes_one_round_trip(self) -> None:
         responses: list[object] = []
         client = editing(connect(), "/", responses.append)
-        head = client.add("first").signed_snapshot.snapshot.version
+        client.add("first")
         for _ in range(8):
             responses.clear()
-            added = client.add_all([Event("a", ["python:x"]), "b", "c"])[0]
-            # After another writer's events, the head needs a consistency proof.
-            self.assertEqual(len(responses), 1 if added.version == head + 1 else 2)
-            head = added.signed_snapshot.snapshot.version
+            client.add_all([Event("a", ["python:x"]), "b", "c"])
+            self.assertEqual(len(responses), 1)
 
     def test_idempotency_keys_in_hex(self) -> None:
         for prefix in "a", "A":
