@@ -51,7 +51,7 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
         one.name,
         [isNode ? '$QED_API_KEY' : '$QED_STORE_KEY', ...readKey],
       ]);
-      const isPrivate = (file: string): boolean => !file.endsWith('.pub');
+      const isPrivate = (file: string): boolean => !file.endsWith('/trust.txt');
       expect([one.name, one.keyFiles.filter(isPrivate).length]).toEqual([one.name, isNode ? 1 : 0]);
     }
   });
