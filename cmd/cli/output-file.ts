@@ -5,7 +5,7 @@ import { reasonOf } from '../../src/base/errors.ts';
 import { usage } from './flags.ts';
 
 /** The file to rename over, behind any symbolic link. Undefined for a device or a pipe. */
-function replaceablePath(path: string): string | undefined {
+export function replaceablePath(path: string): string | undefined {
   const stat = statSync(path, { throwIfNoEntry: false });
   if (!stat) return path;
   return stat.isFile() ? realpathSync(path) : undefined;
