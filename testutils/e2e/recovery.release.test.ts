@@ -54,7 +54,9 @@ async function expectAgentsHealthy(): Promise<void> {
       const metrics = await (await fetch(`${log.url(role)}/metrics`)).text();
       return Number(/^qed_agent_verified_events (\d+)$/m.exec(metrics)?.[1]) >= size;
     });
-    expect(log.output(role)).not.toMatch(/"kind":"(?:tampering|inconsistent|fork)/);
+    // Only the total loss, which leads to the fifth key, drops events that the agents have seen.
+    const reported = log.generation === 5 ? [expect.stringContaining('lost in a recovery') as string] : [];
+    expect(log.output(role).match(/ALERT (?:tampering|inconsistent|fork).*/g) ?? []).toEqual(reported);
   }
 }
 
