@@ -103,3 +103,4 @@ export { KIND, kindName } from '../protocol/entry-kinds.ts';
 export { type TenantKey } from '../protocol/tenant.ts';
 export { formatBoundCredential, parseBoundCredential, type BoundCredential } from './bound-credential.ts';
 export { type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
+export type * from './search/api.ts';

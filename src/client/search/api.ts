@@ -1,0 +1,95 @@
+// The options and results of `client.search`.
+import { type QedError } from '../../base/errors.ts';
+import { type Checked } from '../../verify/checks.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { type TenantOption } from '../session.ts';
+
+export interface SearchBounds {
+  /** The first version. */
+  readonly from?: number | undefined;
+  /** The last version. */
+  readonly to?: number | undefined;
+  /** Inclusive: a date, an age such as `1h`, a timestamp or a UTC day. */
+  readonly since?: string | Date | undefined;
+  readonly until?: string | Date | undefined;
+}
+
+export interface SearchOptions extends SearchBounds {
+  /** `null` is the default tenant. Default: the client's tenant, or else all tenants. */
+  readonly tenant?: TenantOption | null | undefined;
+  /** Includes system events, which match `label:qed:<type>`. Default: if the query names one. */
+  readonly system?: boolean | undefined;
+  /** Writers can backdate `event` time, which the rule `date` defines. Default: `event`. */
+  readonly time?: 'event' | 'log' | undefined;
+  /** By version. Default: `desc`, newest first. */
+  readonly order?: 'asc' | 'desc' | undefined;
+  /** Stops after this many matches. */
+  readonly limit?: number | undefined;
+  /** Stops after reading this many events. */
+  readonly budget?: number | undefined;
+  /** Stops without an error. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called once the search is planned, and after the matches of each page are consumed. */
+  readonly onProgress?: ((status: SearchStatus) => void) | undefined;
+}
+
+export interface Match extends LoggedEvent {
+  /** Unix time in milliseconds, of the kind that the option `time` selects. */
+  readonly eventTime: number;
+}
+
+/** A search that stops early is verified for the versions in `searched`. */
+export interface SearchStatus extends Checked {
+  /** A lower bound while `next` is set. */
+  readonly matches: number;
+  /** Events that may match, but lack the data to decide. */
+  readonly unknown: number;
+  /** Events read so far. */
+  readonly read: number;
+  /** An upper bound of `read`. */
+  readonly total: number;
+  /** The versions whose matches were all returned. Empty if `from` exceeds `to`. */
+  readonly searched: { readonly from: number; readonly to: number };
+  /** Add these to the options to continue. Undefined once all is searched. */
+  readonly next: SearchBounds | undefined;
+  /** True if the scope is proven to have no events at all. */
+  readonly isScopeEmpty: boolean;
+  /** One line with the matches, scope, kind of time and unknown events. */
+  readonly summary: string;
+  /** For a long scan: its size, and how to shorten it. */
+  readonly notice: string | undefined;
+  /** Sentences that explain an empty result. */
+  readonly hints: readonly string[];
+}
+
+export interface ValueCounts {
+  /** The most frequent first. */
+  readonly values: readonly { readonly value: string; readonly count: number }[];
+  /** Occurrences of further values, which did not fit in memory. */
+  readonly overflow: number;
+}
+
+export interface TimeCounts {
+  readonly widthMs: number;
+  /** The oldest first. */
+  readonly buckets: readonly { readonly start: number; readonly count: number }[];
+}
+
+/** Lazy: each iteration or method call runs the search in the latest snapshot. */
+export interface Search extends AsyncIterable<Match> {
+  /** Describes the latest run, up to its last match. Plain data. */
+  readonly status: SearchStatus;
+  readonly count: () => Promise<number>;
+  readonly countBy: (field: string) => Promise<ValueCounts>;
+  readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
+  /**
+   * Streams a file for `verifyFile`. It proves completeness if a `find` query or a range has the
+   * same result, and otherwise only that the matches are in the log. `status.summary` says which.
+   */
+  readonly save: () => AsyncGenerator<string, void>;
+  /**
+   * Streams matches in log order until aborted, starting at `from`, `since` or the next event.
+   * Calls `onError` and retries while the log is unreachable.
+   */
+  readonly follow: (onError?: (error: QedError) => void) => AsyncGenerator<Match, void>;
+}
