@@ -15,7 +15,12 @@ export const TRUST_HINT =
 
 export function readTrustText(given: string): string {
   // File names may contain plus signs too; the vkey interpretation takes precedence.
-  return /^[^+\s]+\+[0-9a-f]{8}\+/.test(given) ? given : readText(given, '--trust', TRUST_HINT);
+  if (/^[^+\s]+\+[0-9a-f]{8}\+/.test(given)) return given;
+  const text = readText(given, '--trust', TRUST_HINT);
+  if (text.trim() !== '') return text;
+  throw usage(`--trust: ${given} is empty`, {
+    hint: 'Do not redirect output to this file. A recovered node has a copy: trust.txt in its data directory.',
+  });
 }
 
 export function readTrust(given: string): TrustRoot {

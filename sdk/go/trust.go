@@ -128,7 +128,7 @@ func (t *trust) lost(note string, tree Snapshot) error {
 		return nil
 	}
 	err := fail("history-lost", "versions %d to %d of %s were lost in a recovery", past.cut.Version+1, tree.Version, past.key.name)
-	return withHint(err, "Keep the signed checkpoint as evidence, and append the lost events again.")
+	return withHint(err, "Keep the signed checkpoint as evidence. Append again only events that you sent: a revoked key can forge others.")
 }
 
 func replaced(old, current *verifierKey) error {

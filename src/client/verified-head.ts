@@ -22,7 +22,7 @@ import { contradiction, type Evidence } from '../verify/evidence/evidence.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
 import { continuity, historyLost, pastOf, type RequiredPrefix } from '../verify/head.ts';
 import { openSnapshot, type OpenedSnapshot } from '../verify/snapshot-head.ts';
-import { type TreeHead, type TrustRoot } from '../verify/trust.ts';
+import { type PastKey, type TrustRoot } from '../verify/trust.ts';
 import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } from '../verify/tracker.ts';
 
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
@@ -41,7 +41,7 @@ export class HistoryLostError extends QedError {
   /** The number of surviving events. Rewind cursors to this version. */
   readonly size: number;
 
-  constructor(head: OpenedSnapshot, cut: TreeHead) {
+  constructor(head: OpenedSnapshot, cut: PastKey) {
     const { code, message, hint } = historyLost(head, cut);
     super(code, message, { hint });
     this.lost = formatSignedSnapshot(head.signed);

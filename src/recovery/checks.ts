@@ -15,6 +15,7 @@ import { relationOf, type LocalTree, type TreeHead } from '../node/safety/fork-g
 import { KIND } from '../protocol/entry-kinds.ts';
 import { decodeHeader } from '../protocol/header.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
+import { recoveryEvent } from '../protocol/system-events/recovery.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -40,6 +41,14 @@ export function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTree): s
   if (!line) return [];
   if (tree.size > line.size) throw otherHistory(`the cut of ${line.verifier.name} at size ${line.size}`);
   return [`the data is from ${line.verifier.name}, and lacks all events of ${trust.log.name}`];
+}
+
+/** A key that is missing from the new trust file would invalidate the proofs saved under it. */
+export async function checkEarlierKeys(trust: TrustRoot, state: StateMachine): Promise<void> {
+  for await (const { kind, payload } of state.systemEvents(0, state.balloon.size)) {
+    const recovery = kind === KIND.recovery ? recoveryEvent.decode(payload) : undefined;
+    if (recovery) lineOf(trust, recovery.previousVkey);
+  }
 }
 
 export interface HeadSources {

@@ -28,6 +28,7 @@ import { createClient } from '../client/client.ts';
 import { logChange } from '../features/credentials/service.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { credentialStatus } from '../protocol/system-events/credential.ts';
+import { openHead } from '../verify/head.ts';
 import { parseTrust } from '../verify/trust.ts';
 
 const consent = { acceptsDataLoss: true };
@@ -128,6 +129,32 @@ describe('from a node', () => {
       for await (const { text } of clientOf(server, report.trust).find('qed:recovery'))
         events.push(JSON.parse(text!));
       expect(events).toMatchObject([{ cut: 1, acceptsDataLoss: false, vkey: report.vkey }]);
+    }));
+
+  it('refuses a trust file that omits an earlier key', () =>
+    withTestCluster(async (cluster) => {
+      await oneEvent(cluster);
+      const { vkey, trust } = await recoverIn(cluster, 'a');
+      await expect(recoverIn(cluster, 'a', { trust: vkey }, 3)).rejects.toThrow('has no log or past line');
+      expect(parseTrust((await recoverIn(cluster, 'a', { trust }, 3)).trust).past).toHaveLength(2);
+    }));
+
+  it('explains how to revoke the old key afterwards', () =>
+    withTestCluster(async (cluster) => {
+      await oneEvent(cluster);
+      await recoverIn(cluster, 'a');
+      const late = recoverIn(cluster, 'a', { isRevoked: true });
+      await expect(late).rejects.toHaveProperty('hint', expect.stringContaining('append "revoked"'));
+    }));
+
+  it('does not present a checkpoint of a revoked key as a loss', () =>
+    withTestCluster(async (cluster) => {
+      await oneEvent(cluster);
+      await cluster.copy('a');
+      const forged = await appendOnce(cluster, 'forged');
+      await cluster.restore('a');
+      const { trust } = await recoverIn(cluster, 'a', { isRevoked: true });
+      expect(() => openHead(parseTrust(trust), forged, 'saved')).toThrow('forged with its revoked key');
     }));
 
   it('keeps records beyond the commit index, and changes no file in a dry run', () =>

@@ -46,6 +46,7 @@ import { emptyRoot } from '../trees/history/merkle.ts';
 import { openHead } from '../verify/head.ts';
 import { continueTrust, parseTrust, type TrustRoot } from '../verify/trust.ts';
 import {
+  checkEarlierKeys,
   checkEtcd,
   checkHeads,
   checkLineage,
@@ -129,7 +130,7 @@ function savedPlan({ path, key, isRevoked = false }: Context): RecoveryPlan | un
   if (!plan || (state === 'recovered' && !isSameKey)) return undefined;
   if (isSameKey && plan.isRevoked === isRevoked) return plan;
   throw new QedError('node-mismatch', `cannot recover ${path}: a recovery with other options has begun`, {
-    hint: `Finish it with the key ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke.`,
+    hint: `Finish it with the key ${plan.vkey}, ${plan.isRevoked ? 'with' : 'without'} --revoke. To revoke the old key afterwards, append "revoked" to its past line in the trust file.`,
   });
 }
 
@@ -194,6 +195,7 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
   ];
   // Also before the WAL is applied, so that a wrong trust file leaves the node unchanged.
   checkTree();
+  await checkEarlierKeys(trustRoot, state);
   const { risks, term } = await drainEngine(state, vkey, context);
   if (stateOf(path) === 'read-only') risks.push(FROM_ARCHIVE);
   const warnings = [...new Set([...risks, ...checkTree()])];

@@ -83,12 +83,19 @@ export function continuity(trust: TrustRoot, stored: Head | undefined, live: Hea
   return { prefixes, lostAfter };
 }
 
-export function historyLost({ origin, size }: Checkpoint, cut: TreeHead): QedError {
-  return new QedError(
-    'history-lost',
-    `versions ${cut.size} to ${size - 1} of ${origin} were lost in a recovery`,
-    { hint: 'Keep the signed checkpoint as evidence, and append the lost events again.' },
-  );
+export function historyLost({ origin, size }: Checkpoint, cut: PastKey): QedError {
+  const versions = `versions ${cut.size} to ${size - 1} of ${origin}`;
+  if (cut.isRevoked)
+    return new QedError(
+      'history-lost',
+      `${versions} were forged with its revoked key, or lost in a recovery`,
+      {
+        hint: 'They are not in the log. Keep the checkpoint as evidence, and do not trust these events.',
+      },
+    );
+  return new QedError('history-lost', `${versions} were lost in a recovery`, {
+    hint: 'Keep the signed checkpoint as evidence, and append the lost events again.',
+  });
 }
 
 export function unlistedOrigin({ log }: TrustRoot, origin: string): QedError {

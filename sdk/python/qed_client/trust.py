@@ -103,7 +103,7 @@ def offline_error(trust: Trust, head: Head) -> QedError | None:
     cut, tree, origin = trust.cut_of(head), head.tree, head.key.name
     if cut and tree.size > cut.size:
         message = f"versions {cut.size} to {tree.size - 1} of {origin} were lost in a recovery"
-        hint = "Keep the signed checkpoint as evidence, and append the lost events again."
+        hint = "Keep the signed checkpoint as evidence. Append again only events that you sent: a revoked key can forge others."
         return VerificationError("history-lost", message, hint)
     if cut and tree.size == cut.size and tree != cut:
         message = f"the checkpoint contradicts the past line of {origin}"
