@@ -150,9 +150,9 @@ function clientOf(at: World): LogClient {
 /** Routes the agent's requests to `clientOf`. */
 function sourceOf(at: World, hang: () => Promise<never>) {
   const client = clientOf(at);
-  async function callJson({ path, body, linearizable }: ApiRequest): Promise<unknown> {
+  async function callJson({ path, body, stale }: ApiRequest): Promise<unknown> {
     const query = (body && decodeJson(body)) as { start: number; end: number; eventDigest: string };
-    if (linearizable && !at.answers.includes('timestamps')) return hang();
+    if (!stale && !at.answers.includes('timestamps')) return hang();
     if (path === '/proofs/incremental') return client.incremental(query.start, query.end);
     if (path === '/proofs/membership')
       return at.answers.includes('probes') ? client.membership(decodeHex(query.eventDigest)!) : hang();

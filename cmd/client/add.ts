@@ -79,8 +79,7 @@ export const add: Command<typeof options> = {
       exitWith(verdict, flags, context);
       if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
       if (!wantsProof(flags)) return;
-      // Without a verified head, a lagging node could report the event as absent.
-      const found = await client.membership({ event }, { linearizable: !flags.verify });
+      const found = await client.membership({ event });
       if ((found.version ?? Infinity) > version)
         throw new QedError(
           'hyper-mismatch',

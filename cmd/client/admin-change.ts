@@ -128,7 +128,7 @@ async function confirmChange<Value, Response extends { readonly version: number 
   nonce: string,
 ): Promise<readonly CheckResult[]> {
   const { version } = response;
-  const found = client.find(`qed:${type.name}`, { tenant, since: version, linearizable: true });
+  const found = client.find(`qed:${type.name}`, { tenant, since: version });
   let logged: Value | undefined;
   const attempts = new Map<number, Value>();
   for await (const one of found) {

@@ -97,10 +97,10 @@ export const connectionOptions = {
 
 /** The flags of commands that only read. */
 export const readOptions = {
-  linearizable: {
+  stale: {
     type: 'boolean',
     default: false,
-    describe: 'Read a state that includes every previously acknowledged event',
+    describe: 'Read without a leader, and accept outdated results',
   },
 } as const satisfies Record<string, Options>;
 
@@ -143,7 +143,9 @@ export function readScope(flags: ScopeFlags): Pick<ClientOptions, 'tenant' | 'pa
 }
 
 export type TrustFlags = InferredOptionTypes<typeof trustOptions>;
-export type ConnectionFlags = InferredOptionTypes<typeof connectionOptions> & ScopeFlags;
+export type ConnectionFlags = InferredOptionTypes<typeof connectionOptions> &
+  Partial<InferredOptionTypes<typeof readOptions>> &
+  ScopeFlags;
 
 export interface Connection {
   readonly client: Client;
@@ -169,6 +171,7 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
     random: context.random,
     apiKey: flags['api-key'],
     discover: flags.discover,
+    stale: flags.stale,
     // Commands print the verdict, and derive their exit code from it.
     allowIncomplete: true,
     deadlineMs,

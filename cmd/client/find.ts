@@ -44,7 +44,6 @@ export const find: Command<typeof options> = {
     try {
       const events: LoggedEvent[] = [];
       const found = client.find(readFilter(flags) ?? [], {
-        linearizable: flags.linearizable,
         since,
         until,
         limit,

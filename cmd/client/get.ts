@@ -30,7 +30,7 @@ export const get: Command<typeof options> = {
     const connection = await connect(flags, context);
     const { client, close } = connection;
     try {
-      const found = await client.snapshot(version, { linearizable: flags.linearizable });
+      const found = await client.snapshot(version);
       const { verified, verdict } = found;
       if (flags.json)
         context.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));

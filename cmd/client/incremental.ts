@@ -32,7 +32,7 @@ export const incremental: Command<typeof options> = {
       if (!flags.json) {
         context.out(`\nQuerying incremental between versions [ ${start} ] and [ ${end} ]\n`);
       }
-      const found = await client.incremental(start, end, { linearizable: flags.linearizable });
+      const found = await client.incremental(start, end);
       if (flags.json) context.out(formatJson(incrementalJson(found)));
       else printIncremental(found, { start, end }, context);
       exitWith(found.verdict, flags, context);

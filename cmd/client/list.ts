@@ -44,7 +44,6 @@ export const list: Command<typeof options> = {
       let verdict = UNCHECKED;
       let next: LoggedEvent | undefined;
       for await (const event of client.list({
-        linearizable: flags.linearizable,
         label: readLabels(flags),
         from,
         to,

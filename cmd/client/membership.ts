@@ -42,10 +42,7 @@ export const membership: Command<typeof options> = {
         context.out(`\nQuerying ${describeQuery(flags.event, eventDigest)} with ${when}\n`);
       }
       const orBlinded = flags['event-digest'] !== undefined;
-      const found = await client.membership(
-        { eventDigest, orBlinded, version },
-        { linearizable: flags.linearizable },
-      );
+      const found = await client.membership({ eventDigest, orBlinded, version });
       if (flags.json) context.out(formatJson(membershipJson(found)));
       else printMembership(found, context);
       exitWith(found.verdict, flags, context);

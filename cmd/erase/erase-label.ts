@@ -134,7 +134,7 @@ const isGone = ({ payload }: Match): boolean => payload === 'erased' || payload 
 const formatTime = (ms: number): string => new Date(Math.min(ms, 8.64e15)).toISOString();
 
 async function scan({ client, label, tenant }: EraseLabelOptions, options: FindOptions = {}) {
-  const found = client.find(label, { ...options, tenant, order: 'asc', linearizable: true });
+  const found = client.find(label, { ...options, tenant, order: 'asc' });
   const matches: Match[] = [];
   for await (const { version, time, payload } of found) matches.push({ version, time, payload });
   return { found, matches };

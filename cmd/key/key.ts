@@ -156,8 +156,7 @@ const change = (name: string, action: string): ApiRequest =>
   postJson(`/keys/${encodeURIComponent(name)}/${action}`, {});
 
 async function fetchKeys(flags: ConnectionFlags, context: ProcessContext) {
-  return parseResponse(listed, await apiRequest(flags, context, { ...get('/keys'), linearizable: true }))
-    .keys;
+  return parseResponse(listed, await apiRequest(flags, context, get('/keys'))).keys;
 }
 
 /** The list of keys is unsigned, and a false tenant in it would disclose that tenant's key. */
@@ -169,7 +168,7 @@ async function findCreation(
   const { secret } = readCredential(flags['api-key'], undefined);
   const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
   try {
-    for await (const { event } of client.find('qed:credential', { linearizable: true })) {
+    for await (const { event } of client.find('qed:credential')) {
       const logged = event && credentialEvent.decode(event);
       if (logged?.action === 'create' && logged.name === flags.name) return logged;
     }

@@ -100,7 +100,7 @@ it('neither loses nor duplicates events when the leader is killed in the middle 
     for (let at = 0; at < SEEN; at++) {
       const { version } = await client.add(`seen ${at}`);
       for (const { url } of nodes) {
-        const response = await fetch(`${url}/events/${version}?linearizable=true`, {
+        const response = await fetch(`${url}/events/${version}`, {
           headers: { 'api-key': 'my-key' },
         });
         expect([at, url, response.status]).toEqual([at, url, 200]);
@@ -111,9 +111,7 @@ it('neither loses nor duplicates events when the leader is killed in the middle 
     expect(nodes[0]!.process.isRunning()).toBe(false);
 
     for (const { url } of nodes.slice(1)) {
-      const latest = await createClient({ endpoints: [url], trust: 'none' }).snapshot(undefined, {
-        linearizable: true,
-      });
+      const latest = await createClient({ endpoints: [url], trust: 'none' }).snapshot(undefined);
       const locations = await versionsByDigest(url, latest.snapshot.version + 1);
       expect(locations.size).toBe(SEEN + ADDS);
       for (const [event, version] of reported) {

@@ -42,11 +42,6 @@ export const startOptions = {
   },
   'api-keys-file': { type: 'string', describe: 'API key file, one per line: name scopes sha256' },
   'denied-keys-file': { type: 'string', describe: 'Logged keys to reject on this node, one name per line' },
-  'key-grace': {
-    type: 'number',
-    describe: 'Seconds for which logged keys can read without a leader',
-    defaultDescription: 'one day',
-  },
   'read-key-required': { type: 'boolean', describe: 'Require an API key for checkpoints and proofs too' },
   'public-payloads': {
     type: 'boolean',
@@ -344,12 +339,11 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
   const readsNeedKey = flags['read-key-required'] ?? false;
   const publicPayloads = flags['public-payloads'] ?? false;
   if (readsNeedKey && publicPayloads) throw usage('--public-payloads conflicts with --read-key-required');
-  const { 'denied-keys-file': denied, 'key-grace': grace } = flags;
+  const { 'denied-keys-file': denied } = flags;
   const deniedKeys = denied === undefined ? undefined : readDeniedKeys(denied);
-  const keyGraceMs = grace === undefined ? undefined : readSeconds(grace, '--key-grace', 0, 365 * 86_400);
   const hasKeyFile = file !== undefined;
   if (hasKeyFile && keys.length === 0) logger.warn(`${file} has no keys: only logged keys are accepted`);
-  const access = { keys, hasKeyFile, readsNeedKey, publicPayloads, deniedKeys, keyGraceMs };
+  const access = { keys, hasKeyFile, readsNeedKey, publicPayloads, deniedKeys };
   if (hasKeys(access) || !readsNeedKey) return access;
   throw usage('--read-key-required: there is no API key', {
     hint: 'Set one with --api-key.',

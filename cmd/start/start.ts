@@ -37,7 +37,6 @@ function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
         'api-key',
         'api-keys-file',
         'denied-keys-file',
-        'key-grace',
         'read-key-required',
         'public-payloads',
         'allow-unauthenticated',

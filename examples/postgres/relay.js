@@ -47,10 +47,7 @@ let isRecovering = true;
 /** Checks every event, because a batch may be only partly logged. */
 async function withoutLogged(events) {
   try {
-    const logged = await log.memberships(
-      events.map(({ text }) => text),
-      { linearizable: true },
-    );
+    const logged = await log.memberships(events.map(({ text }) => text));
     return events.filter((_, index) => logged.events[index] === null);
   } catch (error) {
     if (error.code === 'log-empty') return events;

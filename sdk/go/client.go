@@ -34,6 +34,9 @@ type Config struct {
 	// AllowIncomplete returns a partly verified result without an error. The caller must then read
 	// Added.Incomplete, Found.Incomplete or LoggedEvent.Payload. A failed check is still an error.
 	AllowIncomplete bool
+	// Stale reads a node's local state, which may lack acknowledged changes. It works without a
+	// leader, for public proofs and local keys. By default reads are linearizable.
+	Stale bool
 	// APIKey is an API key or viewer token. A bound credential also sets Tenant.
 	APIKey string
 	// HeadFile persists the latest verified snapshot to detect rollbacks across restarts. Running
@@ -115,7 +118,7 @@ func New(config Config) (*Client, error) {
 	}
 	// The API key is only for the servers that were named.
 	httpClient.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	client.caller = &caller{apiKey: config.APIKey, http: &httpClient}
+	client.caller = &caller{apiKey: config.APIKey, http: &httpClient, stale: config.Stale}
 	client.caller.expectsUnbound = expectsUnbound(config.APIKey, config.Tenant)
 	for _, endpoint := range config.Endpoints {
 		address, err := url.Parse(endpoint)

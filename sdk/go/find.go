@@ -29,8 +29,6 @@ type FindOptions struct {
 	Tenant Tenant
 	// KeepProof sets Found.Proof. It excludes DigestsOnly and Dates.
 	KeepProof bool
-	// Linearizable includes all appends that were acknowledged to any client before the call.
-	Linearizable bool
 }
 
 func (o FindOptions) interval() (interval, error) {
@@ -135,7 +133,6 @@ func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options Fi
 	found, incomplete := run.complete(func(q chainQuery) (*chainPage, error) {
 		var proof chainProof
 		query := q.request()
-		query.fresh = options.Linearizable
 		response, signed, err := c.fetchProof(ctx, query, pinned, chainFields, func(r *reader, object map[string]any) {
 			proof = r.chain(object)
 		})

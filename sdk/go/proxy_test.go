@@ -120,8 +120,9 @@ func TestEventFromLaggingNode(t *testing.T) {
 	must(t, err)
 	added, err := writer.Add(ctx, []byte("during the lag"))
 	must(t, err)
+	config.Stale = true
 	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
-		if request.URL.Path == "/events" && !request.URL.Query().Has("linearizable") {
+		if request.URL.Path == "/events" && request.URL.Query().Has("stale") {
 			request.URL.RawQuery += "&at=" + decimal(old.SignedSnapshot.Snapshot.Version)
 		}
 		return http.DefaultTransport.RoundTrip(request)

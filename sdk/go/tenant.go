@@ -138,26 +138,22 @@ func (c *Client) tenantWithKey(ctx context.Context, tenant Tenant, refetch bool)
 var secretPayload = regexp.MustCompile(`^\{"salt":"[0-9a-f]{32}","secret":"([0-9a-f]{64})"\}$`)
 
 func (c *Client) fetchSecret(ctx context.Context) error {
-	// A lagging node may lack a secret that this client's first append has just created.
-	for _, linearizable := range []bool{false, true} {
-		// Not Find: with AllowIncomplete, a withheld secret would look malformed.
-		found, err := c.queryLabels(ctx, [][]string{{"qed:tenant-secret"}}, FindOptions{Limit: 1, Linearizable: linearizable})
-		if CodeOf(err) == "payload-withheld" {
-			return fail("tenant-key-missing", "cannot derive the tenant key: the log withheld the tenant secret")
-		}
-		if err != nil {
-			return err
-		}
-		if found.Count == 0 {
-			continue
-		}
-		match := secretPayload.FindSubmatch(found.Events[0].Data)
-		if match == nil || found.Count > 1 {
-			return fail("log-invalid", "the tenant secret is malformed or was logged more than once")
-		}
-		secret, _ := parseDigest(string(match[1]))
-		c.secret.Store(&secret)
-		return nil
+	// Not Find: with AllowIncomplete, a withheld secret would look malformed.
+	found, err := c.queryLabels(ctx, [][]string{{"qed:tenant-secret"}}, FindOptions{Limit: 1})
+	if CodeOf(err) == "payload-withheld" {
+		return fail("tenant-key-missing", "cannot derive the tenant key: the log withheld the tenant secret")
 	}
-	return fail("tenant-key-missing", "cannot derive the tenant key: the log has no tenants yet")
+	if err != nil {
+		return err
+	}
+	if found.Count == 0 {
+		return fail("tenant-key-missing", "cannot derive the tenant key: the log has no tenants yet")
+	}
+	match := secretPayload.FindSubmatch(found.Events[0].Data)
+	if match == nil || found.Count > 1 {
+		return fail("log-invalid", "the tenant secret is malformed or was logged more than once")
+	}
+	secret, _ := parseDigest(string(match[1]))
+	c.secret.Store(&secret)
+	return nil
 }

@@ -54,6 +54,7 @@ type caller struct {
 	http    *http.Client
 
 	expectsUnbound bool
+	stale          bool
 }
 
 type request struct {
@@ -66,7 +67,7 @@ type request struct {
 	verifiedVersion string
 	// origin makes a node of another origin reject an append before logging it.
 	origin string
-	// fresh requests a linearizable read.
+	// fresh makes a read linearizable despite Config.Stale.
 	fresh bool
 }
 
@@ -100,6 +101,8 @@ const (
 	failedPermanent
 )
 
+func (c *caller) isStale(req request) bool { return c.stale && !req.fresh && req.key == "" }
+
 // nextNode makes the next request begin with another node.
 func (c *caller) nextNode() { c.current.Add(1) }
 
@@ -119,7 +122,7 @@ func (c *caller) call(ctx context.Context, req request) (any, error) {
 			if failed.kind == failedBadRequest {
 				// The node may only lag behind.
 				isBehind := failed.err.Code == "version-unknown" || failed.err.Code == "log-empty"
-				if isBehind && !req.fresh && req.key == "" {
+				if isBehind && c.isStale(req) {
 					req.fresh = true
 					return c.call(ctx, req)
 				}
@@ -172,8 +175,8 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	path := req.path
-	if req.fresh {
-		path += map[bool]string{true: "&", false: "?"}[strings.Contains(path, "?")] + "linearizable=true"
+	if c.isStale(req) {
+		path += map[bool]string{true: "&", false: "?"}[strings.Contains(path, "?")] + "stale=true"
 	}
 	sent, err := http.NewRequestWithContext(ctx, req.method, node+path, bytes.NewReader(req.body))
 	if err != nil {

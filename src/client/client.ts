@@ -38,7 +38,6 @@ import {
   type Incremental,
   type Membership,
   type MembershipQuery,
-  type ReadOptions,
   type SnapshotFound,
   type EventsQuery,
   type Memberships,
@@ -65,7 +64,7 @@ import {
 } from './list.ts';
 import * as NAMES from './option-names.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
-import { linearizableSession, tenantName, type Content, type Session, type TenantOption } from './session.ts';
+import { tenantName, type Content, type Session, type TenantOption } from './session.ts';
 import {
   suggestLabels,
   suggestTenants,
@@ -93,6 +92,11 @@ export interface ClientOptions {
    * but any node accepts them.
    */
   readonly readFrom?: ReadFrom | undefined;
+  /**
+   * Reads a node's local state, which may lack acknowledged changes. Works without a leader, for
+   * public proofs and local keys. Default: false, so reads are linearizable.
+   */
+  readonly stale?: boolean | undefined;
   /** An API key or viewer token. A bound credential also selects its tenant. */
   readonly apiKey?: string | undefined;
   /**
@@ -156,10 +160,10 @@ export interface Client {
   readonly refresh: (file: ProofFile, request?: FileRequest) => AsyncGenerator<string, void>;
   /** Streams events as they are logged, in order and without gaps, until aborted. */
   readonly follow: (options?: FollowOptions) => AsyncGenerator<LoggedEvent, void>;
-  readonly incremental: (start: number, end: number, options?: ReadOptions) => Promise<Incremental>;
+  readonly incremental: (start: number, end: number) => Promise<Incremental>;
   /** The newest snapshot, or the first one that covers a version. */
-  readonly snapshot: (version?: number, options?: ReadOptions) => Promise<SnapshotFound>;
-  readonly event: (version: number, options?: ReadOptions & Selection) => Promise<EventFound>;
+  readonly snapshot: (version?: number) => Promise<SnapshotFound>;
+  readonly event: (version: number, options?: Selection) => Promise<EventFound>;
   /** Derives a tenant's key from the proven tenant secret, for use with a bound credential. */
   readonly tenantKey: (name: string) => Promise<TenantKey>;
   /** The name of the client's tenant, from the options or a bound credential. */
@@ -186,6 +190,7 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   endpoints: true,
   discover: SWITCH,
   readFrom: true,
+  stale: SWITCH,
   apiKey: true,
   trust: true,
   allowIncomplete: SWITCH,
@@ -213,8 +218,6 @@ export function createClient(options: ClientOptions): Client {
   const known: typeof rejectUnknownOptions = (subject, given, names) =>
     copyArgument(rejectUnknownOptions(subject, given, names));
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
-  const reading = ({ linearizable = false }: ReadOptions = {}): Session =>
-    linearizable ? linearizableSession(session) : session;
   function complete<Result extends Checked>(result: Result, hint?: string): Result {
     requireComplete(session, result.verdict.checks, hint);
     return result;
@@ -226,23 +229,21 @@ export function createClient(options: ClientOptions): Client {
     addDigests: async (digests, given) =>
       complete(await addDigests(session, digests, known('addDigests', given, NAMES.BULK)), APPEND_HINT),
     membership: async (query, given) =>
-      membership(reading(given), query, known('membership', given, NAMES.TENANT_READ)).then(complete),
+      membership(session, query, known('membership', given, NAMES.TENANT_READ)).then(complete),
     memberships: async (events, given) =>
-      memberships(reading(given), events, known('memberships', given, NAMES.TENANT_READ)).then(complete),
-    find: (query, given) => find(reading(given), copyArgument(query), known('find', given, NAMES.FIND)),
+      memberships(session, events, known('memberships', given, NAMES.TENANT_READ)).then(complete),
+    find: (query, given) => find(session, copyArgument(query), known('find', given, NAMES.FIND)),
     list: (given = {}) =>
-      (isSelective(session, given) ? listSelected : list)(reading(given), known('list', given, NAMES.LIST)),
-    export: (given = {}) => exportEvents(reading(given), known('export', given, NAMES.EXPORT)),
+      (isSelective(session, given) ? listSelected : list)(session, known('list', given, NAMES.LIST)),
+    export: (given = {}) => exportEvents(session, known('export', given, NAMES.EXPORT)),
     refresh: (file, request) => refresh(session, file, request),
     follow: (given = {}) =>
       (isSelective(session, given) ? followSelected : follow)(session, known('follow', given, NAMES.FOLLOW)),
-    incremental: async (start, end, given) =>
-      incremental(reading(known('incremental', given, NAMES.READ)), start, end).then(complete),
-    snapshot: async (version, given) =>
-      snapshot(reading(known('snapshot', given, NAMES.READ)), version).then(complete),
+    incremental: async (start, end) => incremental(session, start, end).then(complete),
+    snapshot: async (version) => snapshot(session, version).then(complete),
     event: async (version, given = {}) =>
       (isSelective(session, given) ? selectedEvent : event)(
-        reading(given),
+        session,
         version,
         known('event', given, NAMES.EVENT),
       ).then(complete),
@@ -290,6 +291,7 @@ export function openSession(options: ClientOptions): Session {
     jitter: () => random(1)[0]! / 256,
     attemptMs: options.attemptMs ?? 10_000,
     readFrom: options.readFrom ?? 'any',
+    stale: options.stale,
     discover: options.discover ?? true,
   });
   const session: Session = {

@@ -339,7 +339,7 @@ describe('a lagging node', () => {
       const { transport } = cluster;
       Object.assign(cluster, {
         transport: ((method, url, ...rest) => {
-          const isStale = new URL(url).host === HOSTS[1] && !url.includes('linearizable=true');
+          const isStale = new URL(url).host === HOSTS[1] && url.includes('stale=true');
           if (isStale && /snapshots|proofs/.test(url)) return Promise.resolve(response);
           return transport(method, url, ...rest);
         }) satisfies Transport,
@@ -364,24 +364,26 @@ describe('a lagging node', () => {
       await client.snapshot();
       const onlyB = clientOf(cluster, {
         endpoints: [B],
+        stale: true,
         discover: false,
         headStore: { load: () => client.head(), save: () => Promise.resolve() },
       });
       expect((await onlyB.snapshot()).snapshot.version).toBe(1);
-      expect(cluster.requests.at(-1)).toMatch(/linearizable=true$/);
+      expect(cluster.requests.at(-1)).toMatch(/latest$/);
     }
   });
 
-  it('gets a linearizable read immediately if the caller requests one', async () => {
+  it.each([true, undefined])('gets stale reads only on request: %s', async (stale) => {
     const cluster = stubCluster();
-    const client = await discoveredClient(cluster);
-    const fresh = { linearizable: true };
-    await client.snapshot(undefined, fresh);
-    await client.snapshot(0, fresh);
-    await client.membership({ event: 'before' }, fresh);
-    await client.incremental(0, 0, fresh);
-    await client.event(0, fresh);
-    expect(cluster.requests.every((line) => /^a .*[?&]linearizable=true$/.test(line))).toBe(true);
+    cluster.log.log('before');
+    const client = clientOf(cluster, { endpoints: [A], discover: false, stale });
+    await client.snapshot();
+    await client.membership({ event: 'before' });
+    await client.incremental(0, 0);
+    await client.event(0);
+    expect(cluster.requests.filter((line) => line.endsWith('stale=true'))).toEqual(
+      stale ? cluster.requests : [],
+    );
   });
 });
 

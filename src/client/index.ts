@@ -64,7 +64,6 @@ export {
   type Incremental,
   type Membership,
   type MembershipQuery,
-  type ReadOptions,
   type SnapshotFound,
 } from './proof-requests.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';

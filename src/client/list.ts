@@ -3,7 +3,7 @@
 import { LIST_ENTRIES_MAX, type ListDetail } from '../protocol/proofs/list-proof.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { latest, type ReadOptions } from './proof-requests.ts';
+import { latest } from './proof-requests.ts';
 import {
   conclude,
   IncompleteError,
@@ -44,7 +44,7 @@ interface StreamOptions extends Selection {
   readonly onVerdict?: ((verdict: ClientVerdict) => void) | undefined;
 }
 
-export interface ListOptions extends ReadOptions, StreamOptions {
+export interface ListOptions extends StreamOptions {
   /** Inclusive lower bound: a version or time. Default: the start of the log. */
   readonly from?: RangeBound | undefined;
   /** Inclusive upper bound: a version or time. Default: the end of the log. */

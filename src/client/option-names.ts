@@ -5,7 +5,7 @@ import { type AddOptions, type BulkOptions } from './append.ts';
 import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
 import { type FollowOptions, type ListOptions, type Selection } from './list.ts';
-import { type ReadOptions, type TenantReadOptions } from './proof-requests.ts';
+import { type TenantReadOptions } from './proof-requests.ts';
 import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 import { type ViewerTokenOptions } from './viewer-token.ts';
 
@@ -19,9 +19,8 @@ export const ADD: OptionNames<AddOptions> = {
   keyCreatedAt: true,
 };
 export const BULK: OptionNames<BulkOptions> = { ...ADD, tenants: true };
-export const READ: OptionNames<ReadOptions> = { linearizable: SWITCH };
-export const TENANT_READ: OptionNames<TenantReadOptions> = { ...READ, tenant: true };
-export const EVENT: OptionNames<ReadOptions & Selection> = { ...TENANT_READ, label: true };
+export const TENANT_READ: OptionNames<TenantReadOptions> = { tenant: true };
+export const EVENT: OptionNames<Selection> = { ...TENANT_READ, label: true };
 export const FIND: OptionNames<FindOptions> = {
   ...TENANT_READ,
   since: true,
@@ -40,14 +39,12 @@ const STREAM = {
   from: true,
 } as const;
 export const LIST: OptionNames<ListOptions> = {
-  ...READ,
   ...STREAM,
   to: true,
   byField: SWITCH,
   detail: LIST_DETAILS,
 };
 export const EXPORT: OptionNames<ExportOptions> = {
-  ...READ,
   ...STREAM,
   to: true,
   format: FORMATS,

@@ -73,11 +73,6 @@ export interface Membership extends ProvenMembership, Checked, Savable {
   readonly saveTlogProof: () => Promise<string>;
 }
 
-export interface ReadOptions {
-  /** Reads a state that includes every previously acknowledged write. Default: false. */
-  readonly linearizable?: boolean | undefined;
-}
-
 /**
  * Proves that the log at `end` extends the log at `start`.
  *
@@ -100,7 +95,7 @@ export interface CheckpointFound extends Checked {
   readonly root: Uint8Array;
 }
 
-export interface TenantReadOptions extends ReadOptions {
+export interface TenantReadOptions {
   /** Default: the tenant of the client. */
   readonly tenant?: TenantOption | undefined;
 }

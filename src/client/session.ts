@@ -86,12 +86,12 @@ export function deadline({ now, deadlineMs }: Session): number {
   return now() + deadlineMs;
 }
 
-/** Returns a session whose reads are linearizable. */
+/** Returns a session whose reads are linearizable, even if the client accepts stale ones. */
 export function linearizableSession(session: Session): Session {
   const { call, callJson, rotate } = session.caller;
   const caller: Caller = {
-    call: (request, until) => call({ ...request, linearizable: true }, until),
-    callJson: (request, until) => callJson({ ...request, linearizable: true }, until),
+    call: (request, until) => call({ ...request, stale: false }, until),
+    callJson: (request, until) => callJson({ ...request, stale: false }, until),
     rotate,
   };
   return { ...session, caller };

@@ -6,7 +6,7 @@ import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
 import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { isIssued, parseBoundCredential, tokenClaims } from './bound-credential.ts';
 import { NoTenantsError, queryPages } from './query-pages.ts';
-import { linearizableSession, tenantName, type Session, type TenantOption } from './session.ts';
+import { tenantName, type Session, type TenantOption } from './session.ts';
 import { type Transport } from './transport/transport.ts';
 
 /** Returns the secret to send, and the tenant of the client. */
@@ -86,12 +86,10 @@ export function createTenantResolver(sessionOf: () => Session): Session['resolve
   };
 }
 
-async function fetchSecret(session: Session, isLinearizable = false): Promise<Uint8Array> {
+async function fetchSecret(session: Session): Promise<Uint8Array> {
   for await (const { events, run, pinned } of queryPages(session, 'qed:tenant-secret', { limit: 1 })) {
-    if (run.count === 0 && isLinearizable) throw new NoTenantsError(pinned);
-    if (run.count === 0) break;
+    if (run.count === 0) throw new NoTenantsError(pinned);
     return tenantSecretOf({ events, run });
   }
-  // A lagging node may not have a secret that this client's first append has just created.
-  return fetchSecret(linearizableSession(session), true);
+  throw new QedError('bug', 'a query returned no page');
 }

@@ -9,7 +9,7 @@ import { type Expected } from '../verify/saved/kind.ts';
 import { toTrustRoot, type TrustInput } from '../verify/trust.ts';
 import { latest } from './proof-requests.ts';
 import { anchorLine, anchorTlogProof } from './save.ts';
-import { linearizableSession, tenantName, type Session } from './session.ts';
+import { tenantName, type Session } from './session.ts';
 
 export interface FileRequest extends Expected {
   /** Unix time in milliseconds. Default: the system clock. */
@@ -71,7 +71,7 @@ export async function* refresh(
   const { content, history } = reader.end();
   if (!history) throw new QedError('bad-request', 'evidence cannot be refreshed');
   const { largest } = history;
-  const { signedSnapshot, cosigned = signedSnapshot } = await latest(linearizableSession(session));
+  const { signedSnapshot, cosigned = signedSnapshot } = await latest(session);
   if (cosigned.snapshot.version + 1 < largest.size)
     throw notExtended(largest.size - 1, cosigned.snapshot.version);
   yield content.kind === 'tlog-proof'

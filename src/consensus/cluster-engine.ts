@@ -88,6 +88,8 @@ export interface ClusterEngine extends Engine {
    * no more than are connected.
    */
   readonly quorumPeers: () => number;
+  /** True if this is the only member, and no other can join without it. */
+  readonly isStandalone: () => boolean;
   readonly join: (request: JoinRequest, signal?: AbortSignal) => Promise<JoinResponse>;
   /** Rejects if `remove` would be refused, as far as this node can tell. Changes nothing. */
   readonly checkRemoval: (nodeId: string) => Promise<void>;

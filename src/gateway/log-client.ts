@@ -94,7 +94,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
   }
 
   async function getJson<Schema extends z.ZodType>(path: string, schema: Schema): Promise<z.output<Schema>> {
-    const request = { ...get(path), linearizable: true, signal };
+    const request = { ...get(path), signal };
     const parsed = schema.safeParse(
       await withAdaptiveTimeout(QUERY_MS, (until) => caller.callJson(request, until)),
     );

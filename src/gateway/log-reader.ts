@@ -1,14 +1,7 @@
 // Proves that a gateway's events are in a log, by receipts from its nodes.
 import { QedError } from '../base/errors.ts';
 import { latest, snapshot } from '../client/proof-requests.ts';
-import {
-  acceptSnapshot,
-  deadline,
-  linearizableSession,
-  notRolledBack,
-  postJson,
-  type Session,
-} from '../client/session.ts';
+import { acceptSnapshot, deadline, notRolledBack, postJson, type Session } from '../client/session.ts';
 import { concat, encodeHex, encodeU64, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import {
@@ -104,8 +97,7 @@ async function resolveTenants(session: Session, events: readonly AcceptedEvent[]
 }
 
 /** Needs only the `append` scope. */
-export function nodeReader(base: Session): LogReader {
-  const session = linearizableSession(base);
+export function nodeReader(session: Session): LogReader {
   return {
     async has({ version, batchId }) {
       try {

@@ -50,6 +50,14 @@ export interface Credential {
 /** Resolves anything but a local key. With `isLinearizable`, it reflects every revocation. */
 export type Resolver = (presented: string, isLinearizable: boolean) => Credential | Promise<Credential>;
 
+/** Both methods reject if this node cannot confirm its state with the leader. */
+export interface ReadBarrier {
+  /** Resolves when local state reflects everything that was acknowledged before the call. */
+  readonly current: () => Promise<void>;
+  /** Like `current`, but recent contact with the leader suffices if this node has the version. */
+  readonly recent: (version?: number) => Promise<void>;
+}
+
 export interface ApiKey extends Credential {
   readonly digest: Uint8Array;
 }
@@ -72,8 +80,8 @@ export interface Access {
   readonly isRemoved?: boolean;
   /** Names of logged keys that this node rejects. Unlike a revocation, it needs no quorum. */
   readonly deniedKeys?: ReadonlySet<string> | undefined;
-  /** How long logged keys can read without a leader. Default: one day. */
-  readonly keyGraceMs?: number | undefined;
+  /** Absent on servers that hold no replicated state. */
+  readonly barrier?: ReadBarrier;
   readonly resolve?: Resolver;
 }
 

@@ -38,6 +38,13 @@ import { bodyBytesOf, createBodyMemoryLimit, type BodyMemoryLimit } from './body
 import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './cors.ts';
 import { type Metrics } from './metrics.ts';
 import { oneAtATime } from './pipelining.ts';
+import {
+  consistencyOf,
+  defaultConsistency,
+  documentStale,
+  pinnedVersion,
+  type Consistency,
+} from './read-consistency.ts';
 import { checkExpectedBinding } from './tenant-access.ts';
 
 declare module 'fastify' {
@@ -47,12 +54,14 @@ declare module 'fastify' {
   }
   interface FastifyRequest {
     credential: Credential;
-    /** Rejects if the credential has been revoked since the request began. */
+    /** Waits until this node is current enough, then checks the credential again. */
     reauthorize: () => Promise<void>;
   }
   interface FastifyContextConfig {
     /** The permission that a caller needs. `anyone` needs no key. */
     scope?: Permission;
+    /** Default for reads: linearizable, unless the request has `?stale=true`. */
+    consistency?: Consistency | undefined;
     /** The schema of the route, for the API documents (openapi.ts). */
     schema?: FastifySchema | undefined;
   }
@@ -132,7 +141,7 @@ const plainHeaders = {
 const SHORT_BODY_BYTES = 4 * 1024;
 const SHORT_RESPONSE_BYTES = 16 * 1024;
 
-/** Faster appends and queries are authenticated only once. */
+/** Faster appends are authenticated only once. */
 const REAUTHORIZE_AFTER_MS = 100;
 
 /** The longest path of a tile has 60 characters. */
@@ -159,6 +168,7 @@ export async function createApp(options: AppOptions) {
     frameworkErrors: sendError,
     clientErrorHandler: rejectConnection,
   });
+  const isReplica = options.access().barrier !== undefined;
   app.decorate('policies', new Map<string, Permission>());
   // Routes validate raw bodies themselves (append-bodies.ts). Schemas are only for OpenAPI, and are
   // hidden so that Fastify does not validate each request again.
@@ -166,10 +176,12 @@ export async function createApp(options: AppOptions) {
     const scope = route.config?.scope;
     if (scope === undefined) throw new QedError('bug', `the route ${route.url} declares no scope`);
     for (const method of [route.method].flat()) app.policies.set(`${method} ${route.url}`, scope);
-    if (scope !== 'anyone' && route.method !== 'GET' && route.method !== 'HEAD')
-      route.preHandler = [reauthorize, route.preHandler ?? []].flat();
+    if (scope !== 'anyone') route.preHandler = [reauthorize, route.preHandler ?? []].flat();
     if (isWritePermission(scope)) route.bodyLimit ??= limits.bodyBytesMax;
-    route.config = { ...route.config, schema: route.schema };
+    const consistency =
+      route.config?.consistency ?? (isReplica ? defaultConsistency(String(route.method), scope) : undefined);
+    const schema = consistency === 'linearizable' ? documentStale(route.schema) : route.schema;
+    route.config = { ...route.config, consistency, schema };
     delete route.schema;
   });
   app.removeAllContentTypeParsers();
@@ -206,12 +218,20 @@ export async function createApp(options: AppOptions) {
   app.decorateRequest('credential');
   app.decorateRequest('reauthorize', async function () {
     const scope = scopeOf(this);
-    this.credential = await credentialOf(options.access(), this.headers, isAdministrative(scope));
+    const consistency = consistencyOf(this);
+    if (consistency === 'linearizable') {
+      const { barrier } = options.access();
+      const at = pinnedVersion(this);
+      await (at === undefined ? barrier?.current() : barrier?.recent(at));
+    }
+    const confirmsKey = consistency ? consistency === 'stale' : isAdministrative(scope);
+    this.credential = await credentialOf(options.access(), this.headers, confirmsKey);
     checkAccess(options.access(), scope, this.credential);
   });
-  /** A revoked key must not act by delaying its body, nor administer through a lagging node. */
+  /** A revoked key must not act by delaying its body, nor read or administer on a lagging node. */
   function reauthorize(request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void {
-    if (!isAdministrative(scopeOf(request)) && reply.elapsedTime < REAUTHORIZE_AFTER_MS) done();
+    const { scope, consistency } = request.routeOptions.config;
+    if (scope === 'append' && !consistency && reply.elapsedTime < REAUTHORIZE_AFTER_MS) done();
     else request.reauthorize().then(() => done(), done);
   }
   // Rejects unauthorized requests before reading their body.
@@ -370,11 +390,13 @@ function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply)
   void sendJson(reply.code(status), JSON.stringify(errorBody(publicError)));
 }
 
+/** Retrying clients would flood the log with these. */
+const UNLOGGED: readonly ErrorCode[] = ['busy', 'no-leader', 'key-unconfirmed'];
+
 /** The error to return to the client. Logs server errors and hides the details of bugs. */
 export function toPublicError(error: unknown, request: FastifyRequest): QedError {
   const known = toQedError(error);
-  // Some errors are not logged, because retrying clients would flood the log.
-  if (errorTable[known.code].status >= 500 && known.code !== 'busy' && known.code !== 'key-unconfirmed')
+  if (errorTable[known.code].status >= 500 && !UNLOGGED.includes(known.code))
     request.log.error({ err: known, method: request.method, url: request.url }, 'request failed');
   if (known.kind !== 'bug') return known;
   return new QedError('bug', 'internal error; see the server logs');

@@ -146,7 +146,7 @@ export interface Reader {
    * with `no-leader` if the signal aborts first.
    */
   readonly linearize: (signal?: AbortSignal) => Promise<void>;
-  /** The time since local state was last known to be current. A restart does not reset it. */
+  /** The time since local state was last known to be current. Infinite after a start. */
   readonly stalenessMs: () => number;
   /** The signed snapshot of the record that ends with `version`. */
   readonly signed: (version: number) => Signed;
@@ -196,7 +196,10 @@ export interface Reader {
   readonly table: StateMachine['table'];
 }
 
-export interface Cluster extends Pick<ClusterEngine, 'status' | 'leader' | 'members' | 'peers' | 'onChange'> {
+export interface Cluster extends Pick<
+  ClusterEngine,
+  'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone'
+> {
   /** Admin commands, available on any node. */
   readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;
   /** A member's lag in events. Available only on the leader, for peers that it has reached. */

@@ -80,7 +80,7 @@ export function startReadiness(options: ReadinessOptions): Readiness {
   };
 }
 
-function noLeader(): QedError {
+export function noLeader(): QedError {
   return new QedError('no-leader', 'this node has no connection to a leader', {
     hint: 'Check that a majority of the nodes, or of the etcd members, is running and reachable.',
   });

@@ -36,7 +36,7 @@ export function alertsRoute(app: App, mirrors: readonly Mirror[]): void {
   app.get(
     '/alerts',
     {
-      config: { scope: 'admin' },
+      config: { scope: 'admin', consistency: 'stale' },
       schema: {
         tags: ['node'],
         summary: 'List agent alerts from the configured stores',

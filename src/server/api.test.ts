@@ -374,36 +374,37 @@ describe('linearizable reads', () => {
       },
     });
     await add('a', lagging);
-    for (const [at, query] of queries('?linearizable=true').entries()) {
+    for (const [at, query] of queries('').entries()) {
       expect((await lagging.app.inject(query)).statusCode).toBe(200);
       expect(lagging.node.reader.version).toBe(at + 1);
     }
-    const latest = { url: '/snapshots/latest?linearizable=true' };
+    const latest = { url: '/snapshots/latest' };
     const { snapshot } = await expectResponse(latest, schemas.signedSnapshotResponse, 200, lagging);
     expect(snapshot.version).toBe(6);
   });
 
-  it('fails if the node cannot catch up, while local reads succeed', async () => {
+  it('fails if the node cannot catch up, while stale reads succeed', async () => {
     const lost = await open({
       linearize: () => Promise.reject(new QedError('no-leader', 'the cluster has no leader')),
     });
     await add('a', lost);
-    for (const query of queries('?linearizable=true')) {
-      expect(await rejection(query, 503, lost)).toMatchObject({ code: 'no-leader' });
+    for (const query of ['', '?stale=false', '?other=x'].flatMap(queries)) {
+      expect(await rejection(query, 503, lost)).toMatchObject({
+        code: 'no-leader',
+        hint: expect.stringContaining('?stale=true') as string,
+      });
     }
-    for (const suffix of ['', '?linearizable=false', '?other=x']) {
-      for (const query of queries(suffix)) expect((await lost.app.inject(query)).statusCode).toBe(200);
-    }
+    for (const query of queries('?stale=true')) expect((await lost.app.inject(query)).statusCode).toBe(200);
   });
 
-  it('is enabled only by the value true', async () => {
+  it('is disabled only by stale=true', async () => {
     await add('a');
-    for (const value of ['', 'yes', 'TRUE', '1', 'true&linearizable=true']) {
-      for (const query of queries(`?linearizable=${value}`)) {
+    for (const value of ['', 'yes', 'TRUE', '1', 'true&stale=true']) {
+      for (const query of queries(`?stale=${value}`)) {
         const { code, message } = await rejection(query, 400);
         expect({ code, message }).toMatchObject({
           code: 'bad-request',
-          message: expect.stringMatching(/^"linearizable": expected true or false, got /) as string,
+          message: expect.stringMatching(/^"stale": expected true or false, got /) as string,
         });
       }
     }

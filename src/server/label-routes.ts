@@ -5,7 +5,6 @@ import { decodeHex } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
-import { linearizableHook, linearizableQuery } from '../http/linearizable-reads.ts';
 import { chainJson, prunedJson } from './proof-json.ts';
 import {
   digest,
@@ -111,16 +110,13 @@ const LABEL_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 2_000 };
 const config = { scope: 'read' } as const;
 
 export function labelRoutes(app: App, node: Node, access: () => Access, schedule: ScheduleRead): void {
-  const onRequest = linearizableHook(node.reader);
   app.post(
     '/proofs/label',
     {
       // The handler authorizes each chain.
       config: { scope: 'verify' },
       bodyLimit: LABEL_BYTES_MAX,
-      onRequest,
       schema: {
-        querystring: linearizableQuery,
         tags: ['prove'],
         summary: 'Find events by label, with a completeness proof',
         description:
@@ -146,10 +142,8 @@ export function labelRoutes(app: App, node: Node, access: () => Access, schedule
     '/proofs/membership/bulk',
     {
       config,
-      onRequest,
       bodyLimit: MEMBERSHIPS_BYTES_MAX,
       schema: {
-        querystring: linearizableQuery,
         tags: ['prove'],
         summary: `Prove membership or absence of up to ${MEMBERSHIPS_MAX} events`,
         description: 'Returns one combined proof. `events` contains the first entry of each logged event.',

@@ -20,7 +20,7 @@ import { createTenantShare } from '../http/tenant-resource-limit.ts';
 import { validate } from '../http/validation.ts';
 import { checkConnected, NDJSON, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
-import { linearizableHook, linearizableQuery } from '../http/linearizable-reads.ts';
+import { checkLeaderContact } from '../http/read-consistency.ts';
 import { errorResponses, listResponse, byVersion, versionOf } from '../http/schemas.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
@@ -56,7 +56,7 @@ const decimal = (max: number) =>
     .transform(Number)
     .optional();
 
-const eventQuery = linearizableQuery.extend({
+const eventQuery = z.object({
   detail: z
     .enum(['entries', 'headers', 'payloads'])
     .optional()
@@ -140,6 +140,7 @@ export function listRoutes(
 
   /** Throws if the credential has ended while the reader was waiting, even for public entries. */
   async function reauthorize(request: FastifyRequest, detail: ListQuery['detail']): Promise<void> {
+    await checkLeaderContact(access(), request);
     if (!hasValidKey(request.credential)) {
       authorize(request, detail);
       return;
@@ -218,7 +219,6 @@ export function listRoutes(
     '/events',
     {
       config: { scope: 'read' },
-      onRequest: linearizableHook(node.reader),
       schema: {
         tags: ['read'],
         summary: 'List entries, as pages or as a live stream',
@@ -255,7 +255,6 @@ export function listRoutes(
     '/events/:version',
     {
       config: { scope: 'read' },
-      onRequest: linearizableHook(node.reader),
       schema: {
         tags: ['read'],
         summary: 'Get the event at a version, as a page with one entry',

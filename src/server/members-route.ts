@@ -35,7 +35,7 @@ export function membersRoute(app: App, node: Node): void {
   app.get(
     '/members',
     {
-      config: { scope: 'admin' },
+      config: { scope: 'admin', consistency: 'diagnostic' },
       schema: {
         tags: ['node'],
         summary: 'List cluster members with their role and replication lag',

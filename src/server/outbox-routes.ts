@@ -32,7 +32,7 @@ export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>): void 
   app.get(
     '/snapshots',
     {
-      config: { scope: 'verify' },
+      config: { scope: 'verify', consistency: 'stale' },
       schema: {
         tags: ['read'],
         summary: 'List published snapshots, oldest first',

@@ -13,7 +13,7 @@ export function privateRoutes(app: App, { reader }: Node, schedule: ScheduleRead
   app.get(
     `/${FORMAT}`,
     {
-      config: { scope: 'read' },
+      config: { scope: 'read', consistency: 'stale' },
       schema: {
         tags: ['tlog-tiles'],
         summary: 'Get the version of the archive format',

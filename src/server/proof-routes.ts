@@ -7,7 +7,6 @@ import { base64Bytes, checkText, digestOf } from '../ingest/http/append-bodies.t
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { sendBatched } from '../http/response-batcher.ts';
-import { linearizableHook, linearizableQuery } from '../http/linearizable-reads.ts';
 import { membershipJson } from './proof-json.ts';
 import {
   byVersion,
@@ -25,14 +24,11 @@ import { checkUnusableBinding } from '../http/tenant-access.ts';
 const config = { scope: 'read' } as const;
 
 export function proofRoutes(app: App, node: Node): void {
-  const onRequest = linearizableHook(node.reader);
   app.post(
     '/proofs/membership',
     {
       config,
-      onRequest,
       schema: {
-        querystring: linearizableQuery,
         tags: ['prove'],
         summary: 'Prove that an event is in the log, or that it is not',
         description:
@@ -54,9 +50,7 @@ export function proofRoutes(app: App, node: Node): void {
     '/proofs/incremental',
     {
       config: { scope: 'verify' },
-      onRequest,
       schema: {
-        querystring: linearizableQuery,
         tags: ['prove'],
         summary: 'Prove that the log at version `end` extends the log at version `start`',
         body: incrementalBody,
@@ -72,9 +66,7 @@ export function proofRoutes(app: App, node: Node): void {
     '/snapshots/latest',
     {
       config: { scope: 'verify' },
-      onRequest,
       schema: {
-        querystring: linearizableQuery,
         tags: ['read'],
         summary: 'Get the latest signed snapshot',
         response: { 200: signedSnapshotResponse, ...errorResponses },
@@ -86,9 +78,7 @@ export function proofRoutes(app: App, node: Node): void {
     '/snapshots/:version',
     {
       config: { scope: 'verify' },
-      onRequest,
       schema: {
-        querystring: linearizableQuery,
         tags: ['read'],
         summary: 'Get the first signed snapshot that covers a version',
         params: byVersion,

@@ -35,12 +35,12 @@ export interface TileOptions {
 
 export function tileRoutes(app: App, node: Node, { isPublic, outbox, schedule }: TileOptions): void {
   const caching = `${isPublic ? 'public' : 'private'}, ${CACHE_IMMUTABLE}`;
-  const config = { scope: 'read' } as const;
+  const config = { scope: 'read', consistency: 'stale' } as const;
 
   app.get(
     '/checkpoint',
     {
-      config: { scope: 'verify' },
+      config: { scope: 'verify', consistency: 'stale' },
       schema: {
         tags: ['tlog-tiles'],
         summary: 'Get the latest published checkpoint with its cosignatures, as a signed note',

@@ -16,7 +16,7 @@ export function traceRoute(app: App, { cluster: { trace } }: Node): void {
   app.get(
     '/trace',
     {
-      config: { scope: 'admin' },
+      config: { scope: 'admin', consistency: 'stale' },
       schema: {
         tags: ['node'],
         summary: 'Get the node states and peer messages recorded with --trace',

@@ -48,7 +48,7 @@ export function routeOf({ method, url }: Request): string {
 
 /** Equal for a request and its retries. */
 export function keyOf({ method, url, body }: Request): string {
-  return `${method} ${url.replace(/[?&]linearizable=true/, '')} ${Buffer.from(body ?? []).toString('latin1')}`;
+  return `${method} ${url.replace(/[?&]stale=true/, '')} ${Buffer.from(body ?? []).toString('latin1')}`;
 }
 
 export function createProxy(upstream: Upstream, attack: Attack, startTime: number) {

@@ -53,19 +53,21 @@ export function createLogClient(
     send((caller, until) => caller.callJson(request, until));
   const bytes = (request: ApiRequest): Promise<TransportResponse> =>
     send((caller, until) => caller.call(request, until));
-  const get = (path: string): ApiRequest => ({ method: 'GET', path });
+  // Agents must keep checking what a node signs while it has no leader.
+  const get = (path: string): ApiRequest => ({ method: 'GET', path, stale: true });
   const post = (path: string, query: unknown): ApiRequest => ({
     method: 'POST',
     path,
+    stale: true,
     headers: { 'content-type': 'application/json' },
     body: encodeUtf8(JSON.stringify(query)),
   });
 
   const entryPath = (version: number): string => `/events?from=${version}&limit=1&detail=entries`;
 
-  async function latest(linearizable: boolean): Promise<SignedSnapshot | undefined> {
+  async function latest({ stale }: { stale: boolean }): Promise<SignedSnapshot | undefined> {
     try {
-      return parseSignedSnapshot(await json({ ...get('/snapshots/latest'), linearizable }));
+      return parseSignedSnapshot(await json({ ...get('/snapshots/latest'), stale }));
     } catch (error) {
       if (error instanceof QedError && error.code === 'log-empty') return undefined;
       throw error;
@@ -73,10 +75,10 @@ export function createLogClient(
   }
 
   return {
-    latest: () => latest(false),
+    latest: () => latest({ stale: true }),
     linearizable: {
-      latest: () => latest(true),
-      entry: (version) => json({ ...get(entryPath(version)), linearizable: true }),
+      latest: () => latest({ stale: false }),
+      entry: (version) => json({ ...get(entryPath(version)), stale: false }),
     },
     covering: async (version) => parseSignedSnapshot(await json(get(`/snapshots/${version}`))),
     published: (...query) =>

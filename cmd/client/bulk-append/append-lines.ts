@@ -142,7 +142,7 @@ export async function appendLines(
 async function earlierResult(client: Client, progress: Progress): Promise<BulkResult> {
   const { head, events, incomplete } = progress;
   if (head === null) return { progress, signedSnapshot: undefined, verdict: UNCHECKED };
-  const found = await client.snapshot(head.events - 1, { linearizable: true }).catch((error: unknown) => {
+  const found = await client.snapshot(head.events - 1).catch((error: unknown) => {
     if (error instanceof QedError && ['version-unknown', 'log-empty'].includes(error.code)) return undefined;
     throw error;
   });

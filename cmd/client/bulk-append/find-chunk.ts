@@ -32,7 +32,7 @@ export async function findChunk(client: Client, chunk: SentChunk) {
       proven = await client
         .memberships(
           page.map((i) => payloads[i]!),
-          { tenant, linearizable: true },
+          { tenant },
         )
         .catch(unlessEmpty);
       if (!proven) return undefined;
@@ -72,7 +72,7 @@ async function hasContent(
   for (const tenant of new Set(tenants)) {
     const open = new Set([...tenants.keys()].filter((i) => tenants[i] === tenant));
     const to = from + tenants.length - 1;
-    for await (const event of client.list({ tenant, from, to, linearizable: true })) {
+    for await (const event of client.list({ tenant, from, to })) {
       const i = event.version - from;
       const sent = labels[i]!;
       const hasLabels =
@@ -87,7 +87,7 @@ async function hasContent(
 /** Returns null if the size cannot be read, because appending needs no read permission. */
 export async function readSize(client: Client): Promise<number | null> {
   try {
-    return (await client.snapshot(undefined, { linearizable: true })).snapshot.version + 1;
+    return (await client.snapshot()).snapshot.version + 1;
   } catch (error) {
     if (!(error instanceof QedError) || error.kind === 'verification' || error.code === 'unreachable')
       throw error;

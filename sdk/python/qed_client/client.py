@@ -66,6 +66,8 @@ class Client:
       result. `vkey` is another name for it.
     - `allow_incomplete`: returns a partly verified result instead of raising `IncompleteError`.
       The caller must then read its `incomplete`, or the `status` of a single event.
+    - `stale`: reads a node's local state, which may lack acknowledged changes. Works without a
+      leader, for public proofs and local keys. By default reads are linearizable.
     - `api_key`: an API key or viewer token. A bound credential also sets `tenant`.
     - `tenant`: the default for events and queries. For a name, the key is derived from the log's
       proven tenant secret.
@@ -87,6 +89,7 @@ class Client:
         trust: str | None = None,
         vkey: str | None = None,
         allow_incomplete: bool = False,
+        stale: bool = False,
         api_key: str | None = None,
         tenant: str | Tenant | None = None,
         max_age: float | None = None,
@@ -105,12 +108,13 @@ class Client:
         api_key, tenant = read_credential(api_key, tenant)
         self._is_label_bound = is_label_bound(api_key)
         self._console_url = endpoints[0]
-        self._pool = NodePool(endpoints, api_key, ssl_context, expects_unbound(api_key, tenant))
+        unbound = expects_unbound(api_key, tenant)
+        self._pool = NodePool(endpoints, api_key, ssl_context, unbound, stale)
         self._head = Tracker(read_trust(trust, vkey), head_file, head)
         self._session = Session(self._pool, self._head, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._secret: bytes | None = None
-        check_switches(send_payloads=send_payloads, allow_incomplete=allow_incomplete)
+        check_switches(send_payloads=send_payloads, allow_incomplete=allow_incomplete, stale=stale)
         self._allow_incomplete = allow_incomplete
         self._send_payloads = send_payloads
         self._writer, self._lifetime_ms = writer, round(min_lifetime * 1000)
@@ -170,9 +174,6 @@ class Client:
                 session = Session(self._pool, self._head)
             query = Query([["qed:tenant-secret"]], limit=1)
             found = session.find(query, deadline)
-            if found.count == 0:
-                # A lagging node may lack a secret that was just created.
-                found = session.find(query, deadline, fresh=True)
             require(found.count != 0, "tenant-key-missing", "the log has no named tenants yet")
             require(found.count == 1, "log-invalid", "the log has more than one tenant secret")
             value = read_canonical(found.events[0].payload, "salt", "secret")

@@ -101,7 +101,7 @@ class Session:
             # A checkpoint known before the request is no larger than the response, and can date it.
             known = self._cosigned
             try:
-                attempt = replace(request, fresh=request.fresh or tries > 0)
+                attempt = replace(request, fresh=tries > 0)
                 result, signed = parse(self.pool.call(attempt, deadline))
                 accepted = self.accept(signed, deadline, since, refresh=tries > 0)
                 if not accepted.earlier and known and known.version <= signed.snapshot.version:
@@ -179,14 +179,14 @@ class Session:
 
     # --- queries and saved proofs
 
-    def find(self, query: Query, deadline: float, fresh: bool = False) -> Found:
+    def find(self, query: Query, deadline: float) -> Found:
         """For internal queries. Errors carry no result, which callers would take for their own."""
-        found = self.search(query, deadline, False, fresh)
+        found = self.search(query, deadline, False)
         message = f"the log withheld a payload of {query.clauses[0][0]}"
         require(not found.payloads["withheld"], "payload-withheld", message)
         return found
 
-    def search(self, query: Query, deadline: float, keep_proof: bool, fresh: bool = False) -> Found:
+    def search(self, query: Query, deadline: float, keep_proof: bool) -> Found:
         """The caller must check for withheld payloads."""
         pinned: list[Accepted] = []
         pages: list[dict[str, Any]] = []
@@ -196,7 +196,7 @@ class Session:
             if pinned:
                 page, signed = read_response(self.pool.call(request, deadline), CHAIN)
             else:
-                page, accepted = self.fetch(replace(request, fresh=fresh), CHAIN, deadline)
+                page, accepted = self.fetch(request, CHAIN, deadline)
                 signed = accepted.signed
                 pinned.append(accepted)
             if keep_proof:

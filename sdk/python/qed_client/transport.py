@@ -39,7 +39,7 @@ class Request:
     key: str | None = None
     """Idempotency key, set only for writes."""
     fresh: bool = False
-    """Requests a linearizable read."""
+    """Makes a read linearizable despite the `stale` option."""
     verified_version: int = -1
     """Asks an append to prove consistency with the head."""
     origin: str | None = None
@@ -221,6 +221,7 @@ class NodePool:
         api_key: str | None,
         ssl_context: SSLContext | None,
         expects_unbound: bool = False,
+        stale: bool = False,
     ) -> None:
         self.nodes = [Node(endpoint, ssl_context) for endpoint in endpoints]
         if api_key is not None and not api_key.isprintable():
@@ -228,6 +229,7 @@ class NodePool:
             raise QedError("bad-request", message)
         self._api_key = api_key
         self._expects_unbound = expects_unbound
+        self._stale = stale
         self._current = 0
 
     def next_node(self) -> None:
@@ -248,7 +250,7 @@ class NodePool:
                     failure = caught
                 maybe_done = maybe_done or request.key is not None and failure.maybe_done
                 is_behind = failure.error.code in ("version-unknown", "log-empty")
-                if is_behind and not request.fresh and request.key is None:
+                if is_behind and self._is_stale(request):
                     # The node may only lag behind.
                     return self.call(replace(request, fresh=True), until)
                 if failure.bad_request:
@@ -263,6 +265,9 @@ class NodePool:
                 raise _outcome(request, failures[-1].error, maybe_done)
             time.sleep(wait)
             round_number += 1
+
+    def _is_stale(self, request: Request) -> bool:
+        return self._stale and not request.fresh and request.key is None
 
     def _try(self, node: Node, request: Request, until: float, round_number: int) -> object:
         timeout = ATTEMPT_SECONDS
@@ -283,8 +288,8 @@ class NodePool:
         if self._expects_unbound:
             headers["qed-expect-unbound"] = "true"
         path = request.path
-        if request.fresh:
-            path += f"{'&' if '?' in path else '?'}linearizable=true"
+        if self._is_stale(request):
+            path += f"{'&' if '?' in path else '?'}stale=true"
         try:
             seconds = min(timeout, until - time.monotonic())
             status, names, body = node.send(request.method, path, request.body, headers, seconds)

@@ -29,8 +29,8 @@ export interface ApiRequest {
   readonly isWrite?: boolean;
   /** For a write without an idempotency key: retried only if it certainly had no effect. */
   readonly atMostOnce?: boolean;
-  /** Requests a linearizable read. Applies only to log queries. */
-  readonly linearizable?: boolean;
+  /** Overrides the caller's `stale` option. If false, the leader is preferred. */
+  readonly stale?: boolean;
   /** Disables retries and returns the response regardless of its status. */
   readonly once?: boolean;
   /** Additional timeout for long polling. */
@@ -58,6 +58,8 @@ export interface CallerOptions extends RetryDependencies {
   /** Timeout per attempt. */
   readonly attemptMs: number;
   readonly readFrom?: ReadFrom | undefined;
+  /** Accepts the local state of a node, unless it lacks the requested version. */
+  readonly stale?: boolean | undefined;
   /** Enables discovery of other cluster members. */
   readonly discover?: boolean | undefined;
   readonly coalesce?: Coalesce | undefined;
@@ -87,7 +89,7 @@ export function createCaller(options: CallerOptions): Caller {
   const discover = options.discover === true ? createDiscovery(nodes, fetchJson, now) : () => undefined;
 
   async function send(first: ApiRequest, until: number, isJson: boolean): Promise<AttemptSuccess> {
-    let request = first;
+    let request = options.stale && !first.isWrite ? { stale: true, ...first } : first;
     let maybeDone = false;
     let error: QedError | undefined;
     let queue: readonly KnownNode[] = [];
@@ -104,7 +106,7 @@ export function createCaller(options: CallerOptions): Caller {
       queue = others;
       if (result.isRateLimit === true) [queue, failures] = [[], []];
       if (result.kind === 'invalid' && mayLag(result.error, request)) {
-        request = { ...request, linearizable: true };
+        request = { ...request, stale: false };
         [queue, error] = [[], undefined];
         continue;
       }
@@ -126,9 +128,9 @@ export function createCaller(options: CallerOptions): Caller {
   }
 
   /** True if replication lag could explain the error, so a linearizable retry may succeed. */
-  function mayLag({ code }: QedError, { linearizable, isWrite }: ApiRequest): boolean {
+  function mayLag({ code }: QedError, { stale }: ApiRequest): boolean {
     const isBehind = code === 'version-unknown' || code === 'log-empty';
-    return isBehind && linearizable !== true && isWrite !== true;
+    return isBehind && stale === true;
   }
 
   async function tryNode(
@@ -207,14 +209,12 @@ function isLast({ once, signal, atMostOnce }: ApiRequest, maybeDone: boolean): b
   return once === true || signal?.aborted === true || (atMostOnce === true && maybeDone);
 }
 
-function isForLeader({ isWrite, linearizable }: ApiRequest): boolean {
-  return isWrite === true || linearizable === true;
+function isForLeader({ isWrite, stale }: ApiRequest): boolean {
+  return isWrite === true || stale === false;
 }
 
-function pathOf({ path, linearizable, isWrite }: ApiRequest): string {
-  return linearizable === true && isWrite !== true
-    ? `${path}${path.includes('?') ? '&' : '?'}linearizable=true`
-    : path;
+function pathOf({ path, stale }: ApiRequest): string {
+  return stale === true ? `${path}${path.includes('?') ? '&' : '?'}stale=true` : path;
 }
 
 /** Rejects when the signal is aborted, even if the transport ignores the signal. */

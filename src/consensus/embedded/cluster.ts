@@ -259,6 +259,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     leader: () => known().find(({ id }) => id === driver.leader),
     members,
     quorumPeers: () => members().filter(({ isVoter }) => isVoter).length >> 1,
+    isStandalone: () => known().length === 1,
     join: commands.join,
     checkRemoval: commands.checkRemoval,
     remove: commands.remove,

@@ -419,6 +419,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     members,
     quorumPeers: () =>
       Math.min(known().length >> 1, known().filter(({ id }) => transport.isConnected(id)).length),
+    isStandalone: () => false,
     join: () =>
       Promise.reject(
         new QedError('bad-request', 'cannot join through a peer: this log uses the etcd engine', {

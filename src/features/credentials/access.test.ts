@@ -97,8 +97,10 @@ it('keeps an admin key in a log without local keys', () =>
 
 it('catches up before rejecting an unknown key, and before an admin action', () =>
   withApi(guarded, async (api) => {
-    const lagBy = (change: Parameters<typeof logChange>[1]) =>
-      Object.assign(api.node.reader, { linearize: () => logChange(api.node, change, '') });
+    function lagBy(change: Parameters<typeof logChange>[1]): void {
+      let applied: Promise<unknown> | undefined;
+      Object.assign(api.node.reader, { linearize: () => (applied ??= logChange(api.node, change, '')) });
+    }
     expect(await status(api, UNKNOWN)).toBe(401);
     lagBy({ action: 'create', name: 'new', scopes: ['admin'], keyHash: nativeDigest(UNKNOWN) });
     expect(await status(api, UNKNOWN)).toBe(200);
@@ -135,12 +137,11 @@ function send({ addresses }: Server, key: string, url: string, body?: object) {
 }
 
 it(
-  'replicates keys, ends streams on revocation, and reads for a day without a leader',
+  'replicates keys, ends streams on revocation, and accepts only local keys without a leader',
   () =>
     withTestCluster(async (cluster) => {
-      let skew = 0;
       const a = await cluster.start('a');
-      const b = await cluster.start('b', { ...joining(a), now: () => Date.now() + skew });
+      const b = await cluster.start('b', joining(a));
       await until('the follower is ready', () => isReady(b));
       async function create(name: string): Promise<string> {
         const response = await send(a, OPERATOR_KEY, '/keys', { name, scopes: ['read'] });
@@ -153,13 +154,15 @@ it(
       expect(await live.text()).not.toContain('data:');
       expect(await idle.text()).not.toContain('data:');
 
+      const orphaned = await send(b, kept, '/events?from=99&stale=true');
       await cluster.stop(a);
-      const statuses = (...keys: string[]) =>
-        Promise.all(keys.map(async (key) => (await send(b, key, '/events/0')).status));
-      skew = 23 * 3_600_000;
-      expect(await statuses(kept, revoked, UNKNOWN)).toEqual([200, 401, 503]);
-      skew = 25 * 3_600_000;
-      expect(await statuses(kept, OPERATOR_KEY)).toEqual([503, 200]);
+      const statuses = (url: string) =>
+        Promise.all([kept, UNKNOWN, OPERATOR_KEY].map(async (key) => (await send(b, key, url)).status));
+      expect(await statuses('/events/0')).toEqual([503, 503, 503]);
+      expect(await statuses('/events/0?stale=true')).toEqual([503, 503, 200]);
+      expect(await statuses('/snapshots/latest?stale=true')).toEqual([200, 200, 200]);
+      expect((await send(b, revoked, '/events/0?stale=true')).status).toBe(401);
+      expect(await orphaned.text()).not.toContain('data:');
     }),
   40_000,
 );

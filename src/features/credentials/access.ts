@@ -12,17 +12,16 @@ import {
   type Access,
   type ApiKey,
   type Credential,
+  type ReadBarrier,
   type Resolver,
 } from '../../http/auth.ts';
-import { type Node, type Reader } from '../../node/node.ts';
+import { type Node } from '../../node/node.ts';
+import { createReadBarrier } from '../../node/read/read-barrier.ts';
 import { credentialOfKey, credentialStatus } from '../../protocol/system-events/credential.ts';
 import { type LoggedCredential } from '../../protocol/system-events/log-view.ts';
-import { LOCAL_PREFIX } from '../../protocol/writer-identity.ts';
 import { type Feature } from '../feature.ts';
 import { KEY_PATTERN } from './service.ts';
 
-const GRACE_MS = 24 * 3_600_000;
-const CATCH_UP_MS = 2_000;
 const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 
 const REVOKED = rejected(() => new QedError('unauthorized', 'the API key was revoked or rotated'));
@@ -42,7 +41,8 @@ const NO_LEADER = rejected(
 
 /** Extends the local configuration with the keys and tenants of the log. */
 export function createAccess(node: Node, local: () => Access, features: readonly Feature[]): () => Access {
-  const resolve = createResolver(node, local, features);
+  const barrier = createReadBarrier(node);
+  const resolve = createResolver(node, local, features, barrier);
   return () => {
     const { tenantSecret, credentials } = node.reader.view;
     const failure = node.cluster.status().failure?.code;
@@ -53,15 +53,20 @@ export function createAccess(node: Node, local: () => Access, features: readonly
       mayLackKeys: credentials.size === 0 && node.isCatchingUp?.() === true,
       // On etcd, a recovery or a move replaces all members at once.
       isRemoved: failure === 'node-removed' || failure === 'engine-mismatch',
+      barrier,
       resolve,
     });
   };
 }
 
-function createResolver(node: Node, local: () => Access, features: readonly Feature[]): Resolver {
+function createResolver(
+  node: Node,
+  local: () => Access,
+  features: readonly Feature[],
+  barrier: ReadBarrier,
+): Resolver {
   const { reader } = node;
   const verifyToken = features.find(({ tokenResolver }) => tokenResolver)?.tokenResolver?.(node);
-  const catchUp = createCatchUp(reader);
 
   function keyNamed(name: string): ApiKey | undefined {
     return apiKeyOf(reader.view.credentials.get(name)) ?? local().keys.find((key) => key.name === name);
@@ -92,18 +97,16 @@ function createResolver(node: Node, local: () => Access, features: readonly Feat
     return ifActive({ name, scopes: ['read'], tenant, label, isToken: true });
   }
 
-  function isDefinite(found: Credential, isLinearizable: boolean): boolean {
-    if (found === REVOKED || found.name.startsWith(LOCAL_PREFIX)) return true;
-    if (found.rejection || isLinearizable) return false;
-    return reader.stalenessMs() < (local().keyGraceMs ?? GRACE_MS);
-  }
-
   return (presented, isLinearizable) => {
     const isKey = KEY_PATTERN.test(presented);
     if (!isKey && !TOKEN_PATTERN.test(presented)) return INVALID;
-    const retry = async (): Promise<Credential> =>
-      (await catchUp()) ? (isKey ? findKey : findToken)(presented) : NO_LEADER;
-    const confirm = (found: Credential) => (isDefinite(found, isLinearizable) ? found : retry());
+    const retry = (): Promise<Credential> =>
+      barrier.current().then(
+        () => (isKey ? findKey : findToken)(presented),
+        () => NO_LEADER,
+      );
+    const isDefinite = (found: Credential) => found === REVOKED || !(found.rejection || isLinearizable);
+    const confirm = (found: Credential) => (isDefinite(found) ? found : retry());
     return isKey ? confirm(findKey(presented)) : findToken(presented).then(confirm);
   };
 }
@@ -116,22 +119,4 @@ function apiKeyOf(logged: LoggedCredential | undefined): ApiKey | undefined {
     tenant: logged.tenant ?? undefined,
     digest: logged.keyHash,
   };
-}
-
-/**
- * Resolves to false on timeout. One read is in flight at a time, so invalid keys cannot overload
- * the leader. Callers share the next read, because the current one may predate their key.
- */
-function createCatchUp(reader: Reader): () => Promise<boolean> {
-  let current = Promise.resolve(true);
-  let next: Promise<boolean> | undefined;
-  function start(): Promise<boolean> {
-    next = undefined;
-    current = reader.linearize(AbortSignal.timeout(CATCH_UP_MS)).then(
-      () => true,
-      () => false,
-    );
-    return current;
-  }
-  return () => (next ??= current.then(start));
 }

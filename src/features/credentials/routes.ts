@@ -6,7 +6,6 @@ import { QedError } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { hasKeys, type Access } from '../../http/auth.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
-import { linearizableHook, linearizableQuery } from '../../http/linearizable-reads.ts';
 import { jsonBody } from '../../http/request-body.ts';
 import { errorResponses, tenant, version } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
@@ -142,8 +141,7 @@ function readRoutes(app: App, { reader }: Node, access: () => Access): void {
   app.get(
     '/keys',
     {
-      ...route('List logged keys', { 200: keyList }, { querystring: linearizableQuery }),
-      onRequest: linearizableHook(reader),
+      ...route('List logged keys', { 200: keyList }),
     },
     (_request, reply) => sendJson(reply, JSON.stringify({ keys: listKeys(reader.view, access()) })),
   );
@@ -153,7 +151,7 @@ function readRoutes(app: App, { reader }: Node, access: () => Access): void {
       ...route('Describe the credential of the request', {
         200: described.extend({ label: z.string().nullable() }),
       }),
-      config: { scope: 'any-key' },
+      config: { scope: 'any-key', consistency: 'stale' },
     },
     ({ credential: { name, scopes, tenant = null, label = null } }, reply) =>
       sendJson(reply, JSON.stringify({ name, scopes, tenant, label })),

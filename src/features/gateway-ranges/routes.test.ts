@@ -38,7 +38,7 @@ it('logs each offset once, under the label of the gateway', async () => {
   expect((await send(events)).json).toMatchObject({ versions: [1, 2] });
   const again = await send(events);
   expect([again.status, again.json['code']]).toEqual([409, 'offset-mismatch']);
-  expect(await get('/gateways/7?linearizable=true')).toMatchObject({ range: 7, next: 2 });
+  expect(await get('/gateways/7')).toMatchObject({ range: 7, next: 2 });
   const found = await api.app.inject({
     method: 'POST',
     url: '/proofs/label',

@@ -18,7 +18,6 @@ import { QedError } from '../../base/errors.ts';
 import { validate } from '../../http/validation.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { type Node } from '../../node/node.ts';
-import { linearizableHook, linearizableQuery } from '../../http/linearizable-reads.ts';
 import { addedBulkResponse, errorResponses, version } from '../../http/schemas.ts';
 import { tenantFromSecret } from '../../protocol/tenant.ts';
 import { tenantIdIn } from '../../state/payloads.ts';
@@ -52,7 +51,6 @@ const gatewayList = z
   .meta({ id: 'Gateways' });
 
 const listQuery = z.object({
-  ...linearizableQuery.shape,
   from: z.string().optional().describe(`the first range; ${RANGES_MAX} are listed at most`),
   owner: z.string().optional().describe('lists only the ranges of this owner'),
 });
@@ -93,14 +91,12 @@ const receiptBody = z.strictObject({
 const config = { scope: 'verify' } as const;
 
 export function gatewayRoutes(app: App, node: Node, { archivedSize }: RouteOptions): void {
-  const onRequest = linearizableHook(node.reader);
   /** Ranges are never released, so each request resumes the scan here. */
   let free: number | null = 1;
   app.get(
     '/gateways',
     {
       config,
-      onRequest,
       schema: {
         querystring: listQuery,
         tags: ['node'],
@@ -121,9 +117,7 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: RouteOptio
     '/gateways/:range',
     {
       config,
-      onRequest,
       schema: {
-        querystring: linearizableQuery,
         tags: ['node'],
         summary: 'Get the offset of a gateway',
         params: rangeParams,
@@ -178,12 +172,10 @@ function receiptRoute(app: App, { reader }: Node): void {
     '/gateways/:range/receipt',
     {
       config: { scope: 'append' },
-      onRequest: linearizableHook(reader),
       schema: {
         tags: ['add'],
         summary: 'Recover a receipt of a gateway',
         description: 'Only for the owner of the range. One receipt covers consecutive events of one batch.',
-        querystring: linearizableQuery,
         params: rangeParams,
         body: receiptBody,
         response: { 200: addedBulkResponse, ...errorResponses },

@@ -13,7 +13,7 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
   const { identity, state, hash, signed, health, metrics } = context;
   const { balloon } = state;
   const prover = createProver(state, { sign: (version) => signed.at(version).signedSnapshot });
-  let linearizedAt: number | undefined;
+  let linearizedAt = -Infinity;
 
   /** Throws if reads are disabled, and reports errors that indicate corruption. */
   function guardedRead<Result>(query: () => Result): Result {
@@ -77,12 +77,11 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
     table: state.table,
     nextAppend,
     async linearize(signal) {
-      const startedAt = context.now();
+      const startedAt = performance.now();
       await context.pipeline().applier.linearize(signal);
-      linearizedAt = startedAt;
+      linearizedAt = Math.max(linearizedAt, startedAt);
     },
-    // A time in the future must not extend a grace period indefinitely.
-    stalenessMs: () => Math.abs(context.now() - (linearizedAt ?? balloon.snapshot?.time ?? 0)),
+    stalenessMs: () => performance.now() - linearizedAt,
     signed: (version) => guardedRead(() => signed.at(version)),
     snapshot: (version) => guardedRead(() => balloon.snapshotAt(version).snapshot),
     latest: () => guardedRead(() => signed.at(currentVersion(balloon))),

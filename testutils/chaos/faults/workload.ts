@@ -59,14 +59,14 @@ export class Workload {
       });
       this.#repeat(intervalMs, async () => {
         const start = microseconds();
-        const size = await this.#readSize(node, !staleReads);
+        const size = await this.#readSize(node, staleReads);
         if (size !== undefined) this.history.push({ kind: 'read', start, end: microseconds(), size });
       });
       this.#repeat(PROBE_INTERVAL_MS, async () =>
         stall.recordProbe(await isReady(cluster, node), performance.now()),
       );
       // Collects what a node signs while it is partitioned.
-      this.#repeat(PROBE_INTERVAL_MS, () => this.#readSize(node, false));
+      this.#repeat(PROBE_INTERVAL_MS, () => this.#readSize(node, true));
     }
   }
 
@@ -138,8 +138,8 @@ export class Workload {
   }
 
   /** Bypasses the SDK, which would hide a stale response by retrying. */
-  async #readSize(node: ClusterNode, linearizable: boolean): Promise<number | undefined> {
-    const url = `${urlOf(node)}/snapshots/latest?linearizable=${String(linearizable)}`;
+  async #readSize(node: ClusterNode, isStale: boolean): Promise<number | undefined> {
+    const url = `${urlOf(node)}/snapshots/latest${isStale ? '?stale=true' : ''}`;
     // The short timeout makes a paused leader resume with a recent read in its queue.
     const json = await tryRequest(this.#cluster, url, { timeoutMs: 1_000 });
     if (json === undefined) return undefined;

@@ -287,6 +287,7 @@ function nodeOf(served: ServedState): Node {
       trace: undefined,
       leader: () => undefined,
       members: () => [],
+      isStandalone: () => false,
       eventsBehind: () => Promise.resolve(undefined),
       onChange: () => () => undefined,
       admin: { join: none, checkRemoval: none, remove: none, transferLeadership: none, setFault: none },
