@@ -10,6 +10,7 @@ const TOOLS = {
     console: 'bench/console.ts',
     growth: 'bench/growth.ts',
     ingest: 'bench/ingest.ts',
+    search: 'bench/search.ts',
     tenants: 'bench/tenants.ts',
   },
   chaos: {

@@ -167,6 +167,7 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
     endpoints,
     transport: isQuiet ? transport : withRetryNotice(transport, waiting),
     primitives: { hash: nativeHash, verify: nativeVerify },
+    defer: setImmediate,
     now: context.now,
     random: context.random,
     apiKey: flags['api-key'],

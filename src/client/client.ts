@@ -305,6 +305,8 @@ export function openSession(options: ClientOptions): Session {
     now,
     random,
     sleep,
+    // Browsers reject `queueMicrotask` as a method.
+    defer: (task) => defer(task),
     deadlineMs: options.deadlineMs ?? 30_000,
     sendEvents: options.sendEvents ?? true,
     allowIncomplete: options.allowIncomplete ?? false,

@@ -11,6 +11,7 @@ import {
   type AcceptedSnapshot,
   type Session,
 } from './session.ts';
+import { createPrefetcher } from './transport/prefetch.ts';
 import { type ApiRequest } from './transport/request-retry.ts';
 
 /** What a query has consumed, which is what a saved proof must supply. */
@@ -37,22 +38,36 @@ export async function* runPages<Result, Page>(
 ): AsyncGenerator<Page & Recorded, { readonly result: Result } & Recorded> {
   let { pinned } = options;
   const inputs: Input[] = [];
-  let step = query.next();
-  while (step.done !== true) {
-    const { value } = step;
-    let reply: object | undefined;
-    if ('page' in value) yield { ...value.page, pinned: pinned!, inputs: inputs.splice(0) };
-    else if ('further' in value)
-      inputs.push({ further: await acceptSnapshot(session, value.further, -1, deadline(session)) });
-    else {
-      const { response, accepted } = await send(session, value.request, { ...options, pinned });
-      pinned = accepted;
-      inputs.push({ response });
-      reply = { ...response, signedSnapshot: formatSignedSnapshot(pinned.signedSnapshot) };
-    }
-    step = query.next(reply);
+  const prefetcher = createPrefetcher(
+    (request: QueryRequest, signal) => call(session, request, { signal }, deadline(session)),
+    options.signal,
+  );
+
+  async function receive(request: QueryRequest): Promise<object> {
+    const { response, accepted } = await send(session, request, { ...options, pinned }, prefetcher.take);
+    pinned = accepted;
+    inputs.push({ response });
+    return { ...response, signedSnapshot: formatSignedSnapshot(pinned.signedSnapshot) };
   }
-  return { result: step.value, pinned: pinned!, inputs };
+
+  try {
+    let step = query.next();
+    while (step.done !== true) {
+      const { value } = step;
+      if ('page' in value) yield { ...value.page, pinned: pinned!, inputs: inputs.splice(0) };
+      else if ('further' in value)
+        inputs.push({ further: await acceptSnapshot(session, value.further, -1, deadline(session)) });
+      else if ('ahead' in value) {
+        prefetcher.expect(value.ahead);
+        // The requests must leave before verification occupies the thread.
+        await new Promise<void>((resolve) => session.defer(resolve));
+      }
+      step = query.next('request' in value ? await receive(value.request) : undefined);
+    }
+    return { result: step.value, pinned: pinned!, inputs };
+  } finally {
+    prefetcher.expect([]);
+  }
 }
 
 /** Runs a query that has no pages. */
@@ -60,20 +75,27 @@ export async function runQuery<Result>(session: Session, query: Query<Result>, o
   return (await runPages(session, query, options).next()).value;
 }
 
-async function send(session: Session, { path, body }: QueryRequest, { pinned, ...options }: RunOptions) {
+async function call({ caller }: Session, { path, body }: QueryRequest, options: RunOptions, until: number) {
   const request = { ...(body ? postJson(path, body) : get(path)), ...options };
+  const { signedSnapshot, ...response } = readFields(await caller.callJson(request, until), 'the response');
+  return { response, signed: parseSignedSnapshot(signedSnapshot) };
+}
+
+async function send(
+  session: Session,
+  request: QueryRequest,
+  { pinned, ...options }: RunOptions,
+  prefetched: (request: QueryRequest) => Promise<Awaited<ReturnType<typeof call>> | undefined>,
+) {
   const until = deadline(session) + (options.waitMs ?? 0);
-  async function call({ caller }: Session) {
-    const { signedSnapshot, ...response } = readFields(await caller.callJson(request, until), 'the response');
-    return { response, signed: parseSignedSnapshot(signedSnapshot) };
-  }
   if (pinned) {
-    const { response, signed } = await call(session);
+    const { response, signed } =
+      (await prefetched(request)) ?? (await call(session, request, options, until));
     await checkPinned(session, signed, pinned.signedSnapshot);
     return { response, accepted: pinned };
   }
   return notRolledBack(session, async (attempt, since) => {
-    const { response, signed } = await call(attempt);
+    const { response, signed } = await call(attempt, request, options, until);
     return { response, accepted: await acceptSnapshot(attempt, signed, since, until) };
   });
 }

@@ -31,6 +31,7 @@ export interface Session {
   readonly now: () => number;
   readonly random: (length: number) => Uint8Array;
   readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;
+  readonly defer: (task: () => void) => void;
   readonly deadlineMs: number;
   readonly sendEvents: boolean;
   readonly allowIncomplete: boolean;

@@ -3,7 +3,7 @@
 // Decoders accept only the canonical form. They return undefined instead of throwing, so the caller
 // can report the field and error code. Browser-compatible.
 import { hexToBytes } from '@noble/hashes/utils.js';
-import { isSize, readU64, U64_BYTES, writeU64 } from '../base/bytes.ts';
+import { isSize, readU64, U64_BYTES, viewOf, writeU64 } from '../base/bytes.ts';
 import { assert } from '../base/errors.ts';
 
 export { isSize, readU64, U64_BYTES, writeU64 };
@@ -50,11 +50,8 @@ export function decodeHex(text: string, length = text.length / 2): Uint8Array | 
 
 const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 const base64Digits = Uint8Array.from(BASE64, (digit) => digit.charCodeAt(0));
-/** The value of each ASCII character, or 64 if it is not a base64 digit. */
-const base64Values = Uint8Array.from({ length: 128 }, (_, code) => {
-  const value = BASE64.indexOf(String.fromCharCode(code));
-  return value < 0 ? 64 : value;
-});
+/** The value of each byte, or -1 if it is not a base64 digit. */
+const base64Values = Int8Array.from({ length: 256 }, (_, code) => BASE64.indexOf(String.fromCharCode(code)));
 
 /** Standard base64 with padding (RFC 4648 section 4). */
 export function encodeBase64(bytes: Uint8Array): string {
@@ -69,18 +66,30 @@ export function encodeBase64(bytes: Uint8Array): string {
 /** Rejects wrong padding and nonzero unused bits. */
 export function decodeBase64(text: string): Uint8Array | undefined {
   if (text.length % 4 !== 0) return undefined;
-  const digits = text.replace(/={1,2}$/, '');
-  const bytes = new Uint8Array(Math.floor((digits.length * 3) / 4));
-  let bits = 0;
-  for (let at = 0; at < digits.length; at++) {
-    const value = base64Values[digits.charCodeAt(at)] ?? 64;
-    if (value === 64) return undefined;
-    bits = ((bits << 6) | value) & 0xffffff;
-    // Digits 2 to 4 of a group each complete a byte, leaving 4, 2 or 0 bits.
-    if (at % 4 > 0) bytes[at - Math.ceil(at / 4)] = bits >> (6 - (at % 4) * 2);
+  const bytes = new Uint8Array(text.length);
+  // Text outside ASCII does not fit.
+  if (utf8Encoder.encodeInto(text, bytes).read !== text.length) return undefined;
+  const padding = text.endsWith('==') ? 2 : Number(text.endsWith('='));
+  bytes.fill(base64Digits[0]!, bytes.length - padding);
+  if (!decodeGroups(viewOf(bytes))) return undefined;
+  const length = (text.length / 4) * 3 - padding;
+  return padding > 0 && bytes[length] !== 0 ? undefined : bytes.slice(0, length);
+}
+
+/** Decodes in place, four digits at a time. False if a byte is not a digit. */
+function decodeGroups(view: DataView): boolean {
+  const values = base64Values;
+  for (let at = 0, to = 0, end = view.byteLength; at < end; at += 4, to += 3) {
+    const group = view.getInt32(at, true);
+    const bits =
+      (values[group & 255]! << 18) |
+      (values[(group >> 8) & 255]! << 12) |
+      (values[(group >> 16) & 255]! << 6) |
+      values[group >>> 24]!;
+    if (bits < 0) return false;
+    view.setInt32(to, bits << 8);
   }
-  const unusedBits = 2 * (text.length - digits.length);
-  return (bits & ((1 << unusedBits) - 1)) === 0 ? bytes : undefined;
+  return true;
 }
 
 export function encodeDecimal(value: number): string {

@@ -1,6 +1,7 @@
 // Request and response schemas. They validate small request bodies and generate the OpenAPI
 // document. Responses are validated against them only in tests.
 import { z } from 'zod';
+import { PAGE_ENCODINGS } from '../protocol/proofs/page-events.ts';
 import { LABELS_MAX } from '../protocol/labels.ts';
 import { errorTable, QedError } from '../base/errors.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
@@ -208,9 +209,16 @@ export const erasures = z
   .meta({ id: 'Erasures' })
   .nullable();
 
+export const pageEncoding = z
+  .enum(PAGE_ENCODINGS)
+  .optional()
+  .describe('compact returns the events as one base64 string, as the SDKs request them; default: readable');
+
+export const pageEvents = z.union([z.array(versionedEntry), z.string().describe('the compact encoding')]);
+
 export const listResponse = z
   .strictObject({
-    entries: z.array(versionedEntry).describe('consecutive entries; a page can be shorter than its limit'),
+    entries: pageEvents.describe('consecutive entries; a page can be shorter than its limit'),
     erasures,
     history,
     signedSnapshot: signedSnapshotResponse,

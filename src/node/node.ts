@@ -6,7 +6,7 @@
 //
 // After a failed write the node rejects appends but still serves reads. After detecting corruption
 // it rejects both.
-import { type ListProof, type ListQuery } from '../protocol/proofs/list-proof.ts';
+import { type ListProof, type ListRequest } from '../protocol/proofs/list-proof.ts';
 import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
 import { type MembershipsProof } from '../protocol/proofs/multiproof.ts';
 import type { QedError } from '../base/errors.ts';
@@ -170,7 +170,7 @@ export interface Reader {
   /** The joint inclusion proof of ascending versions in the current tree. */
   readonly inclusions: (versions: readonly number[]) => readonly Uint8Array[];
   /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
-  readonly list: (query: ListQuery, at?: number) => Promise<Proven<ListProof>>;
+  readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
   /** Resolves when the log grows or the signal is aborted. */
   readonly nextAppend: AppendNotifier['next'];
   readonly incremental: (start: number, end: number) => IncrementalProof;

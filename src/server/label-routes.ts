@@ -15,6 +15,8 @@ import {
   erasures,
   history,
   kind,
+  pageEncoding,
+  pageEvents,
   tenant,
   TEXT_EXPECTED,
   time,
@@ -55,6 +57,7 @@ const labelBody = z
     until: time.optional().describe('latest time, inclusive'),
     limit: z.int().optional().describe('0 to 1,000 events; default: 100'),
     payloads: z.boolean().optional().describe('default: true'),
+    encoding: pageEncoding,
     match: z
       .array(z.array(z.string(TEXT_EXPECTED)))
       .optional()
@@ -90,7 +93,7 @@ export const labelResponse = z
       .strictObject({ before: boundary, first: boundary, last: boundary, after: boundary })
       .nullable()
       .describe('the ends of the chain inside the interval, and their neighbours outside it'),
-    events: z.array(versionedEntry),
+    events: pageEvents,
     erasures,
     history,
     signedSnapshot: signedSnapshotResponse,
@@ -133,7 +136,7 @@ export function labelRoutes(app: App, node: Node, access: () => Access, schedule
       const json = await schedule(reply, async () => {
         const { proof, signed } = await node.reader.chain(query);
         app.countRead?.(request, 'reads', proof.events);
-        return chainJson(proof, signed);
+        return chainJson(proof, signed, query.encoding);
       });
       return sendJson(reply, json);
     },

@@ -9,9 +9,11 @@ import {
   LIST_ENTRIES_DEFAULT,
   LIST_ENTRIES_MAX,
   formatList,
-  type ListJson,
+  type ListProof,
   type ListQuery,
+  type ListRequest,
 } from '../protocol/proofs/list-proof.ts';
+import { formatListedEntry } from '../protocol/proofs/listed-entry.ts';
 import { withTimeout } from '../base/clock.ts';
 import { decodeDecimal } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
@@ -21,7 +23,9 @@ import { validate } from '../http/validation.ts';
 import { checkConnected, NDJSON, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { checkLeaderContact } from '../http/read-consistency.ts';
-import { errorResponses, listResponse, byVersion, versionOf } from '../http/schemas.ts';
+import { errorResponses, listResponse, pageEncoding, byVersion, versionOf } from '../http/schemas.ts';
+import { type Signed } from '../node/read/snapshot-signer.ts';
+import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
 export interface ReadersLimits {
@@ -70,6 +74,11 @@ const listQuery = eventQuery.extend({
   from: decimal(Number.MAX_SAFE_INTEGER).describe(
     'first version; default: 0 for a page, the next event for a stream',
   ),
+  order: z
+    .enum(['asc', 'desc'])
+    .optional()
+    .describe('desc makes a page count down from `from`; default: asc'),
+  encoding: pageEncoding,
   limit: decimal(LIST_ENTRIES_MAX).describe(`maximum entries per page; default: ${LIST_ENTRIES_DEFAULT}`),
   wait: decimal(WAIT_SECONDS_MAX).describe(
     `seconds to wait for the first version to exist; at most ${WAIT_SECONDS_MAX}`,
@@ -157,7 +166,11 @@ export function listRoutes(
     );
   }
 
-  async function pageOf(reply: FastifyReply, query: ListQuery, at?: number): Promise<ListJson> {
+  async function pageOf<Page>(
+    reply: FastifyReply,
+    { at, ...query }: ListRequest & { readonly at?: number | undefined },
+    format: (proof: ListProof, signed: Signed) => Page,
+  ): Promise<Page> {
     const { request } = reply;
     const { reader } = node;
     const { limit, detail } = query;
@@ -167,7 +180,7 @@ export function listRoutes(
       const { proof, signed } = await reader.list(query, end);
       if (detail !== 'entries' && proof.entries.length > 0)
         app.countRead?.(request, limit === 1 ? 'reads' : 'exports', proof.entries);
-      return formatList({ proof, signedSnapshot: signed.signedSnapshot });
+      return format(proof, signed);
     });
   }
 
@@ -190,7 +203,9 @@ export function listRoutes(
       text = ': nothing new\n\n';
       if (!hasVersion(next)) continue;
       if (!(await isStillAuthorized(reply.request, detail))) return;
-      const { entries } = await pageOf(reply, { from: next, limit: STREAM_ENTRIES_MAX, detail });
+      const entries = await pageOf(reply, { from: next, limit: STREAM_ENTRIES_MAX, detail }, (proof) =>
+        proof.entries.map(formatListedEntry),
+      );
       // eslint-disable-next-line no-useless-assignment -- the next iteration reads it
       next += entries.length;
       text = entries.map((entry) => `id: ${entry.version}\ndata: ${JSON.stringify(entry)}\n\n`).join('');
@@ -237,6 +252,8 @@ export function listRoutes(
         limit = LIST_ENTRIES_DEFAULT,
         detail = permitted,
         at,
+        order,
+        encoding,
         wait = 0,
       } = validate(listQuery, request.query);
       const { accept = '' } = request.headers;
@@ -247,8 +264,10 @@ export function listRoutes(
         await waitFor(first, wait * 1000, registerReader(reply, detail));
         await reauthorize(request, detail);
       }
-      const page = await pageOf(reply, { from: first, limit, detail }, at);
-      return accept.includes(NDJSON) ? sendLines(reply, page) : sendJson(reply, JSON.stringify(page));
+      const query = { from: first, limit, detail, order, at };
+      if (accept.includes(NDJSON)) return sendLines(reply, await pageOf(reply, query, formatLines));
+      const format = (proof: ListProof, signed: Signed) => listJson(proof, signed, encoding);
+      return sendJson(reply, await pageOf(reply, { ...query, encoding }, format));
     },
   );
   app.get(
@@ -267,12 +286,12 @@ export function listRoutes(
     async (request, reply) => {
       const { detail = 'payloads', at } = validate(eventQuery, request.query);
       const from = versionOf(request);
-      const page = await pageOf(reply, { from, limit: 1, detail }, at);
-      if (page.entries.length > 0) return sendJson(reply, JSON.stringify(page));
-      throw new QedError(
-        'version-unknown',
-        `the log ends at version ${page.signedSnapshot.snapshot.version}, before ${from}`,
-      );
+      const page = await pageOf(reply, { from, limit: 1, detail, at }, (proof, signed) => {
+        if (proof.entries.length > 0) return listJson(proof, signed);
+        const { version } = signed.signedSnapshot.snapshot;
+        throw new QedError('version-unknown', `the log ends at version ${version}, before ${from}`);
+      });
+      return sendJson(reply, page);
     },
   );
 }
@@ -284,8 +303,13 @@ function aborted(signal: AbortSignal): Promise<void> {
   });
 }
 
-function sendLines(reply: FastifyReply, { entries, ...proof }: ListJson): FastifyReply {
+function formatLines(proof: ListProof, { signedSnapshot }: Signed): string {
+  const { entries, ...rest } = formatList({ proof, signedSnapshot });
+  return [...entries, rest].map((line) => `${JSON.stringify(line)}\n`).join('');
+}
+
+function sendLines(reply: FastifyReply, lines: string): FastifyReply {
   return reply
     .headers({ 'content-type': `${NDJSON}; charset=utf-8`, 'cache-control': 'no-store' })
-    .send([...entries, proof].map((line) => `${JSON.stringify(line)}\n`).join(''));
+    .send(lines);
 }

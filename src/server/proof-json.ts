@@ -2,6 +2,8 @@
 // digits are written directly into the output buffer, which is three times as fast.
 import { viewOf } from '../base/bytes.ts';
 import { type ChainProof } from '../protocol/proofs/chain-proof.ts';
+import { type ListProof } from '../protocol/proofs/list-proof.ts';
+import { encodePageEvents, type PageEncoding } from '../protocol/proofs/page-events.ts';
 import { formatErasures } from '../protocol/proofs/payloads.ts';
 import { formatPayload, type ListedEntry } from '../protocol/proofs/listed-entry.ts';
 import { type MembershipProof, type EntryRest } from '../protocol/proofs/proof.ts';
@@ -35,9 +37,14 @@ export function prunedJson({ tree, events, history }: MembershipsProof, { json }
   return text.add(',"history":').list(history, hashOrNull).add(`,"signedSnapshot":${json}}`).bytes;
 }
 
-export function chainJson(proof: ChainProof, { json }: Snapshot): Uint8Array {
-  const { index, heads, read, bounds, events, erasures, history } = proof;
-  const text = new JsonWriter(pageBuffer).add('{"index":');
+export function listJson(proof: ListProof, signed: Snapshot, encoding?: PageEncoding): Uint8Array {
+  const text = new JsonWriter(Buffer.allocUnsafe(ITEM_BYTES)).add('{"entries":');
+  return finishPage(text, { ...proof, events: proof.entries }, signed, encoding);
+}
+
+export function chainJson(proof: ChainProof, signed: Snapshot, encoding?: PageEncoding): Uint8Array {
+  const { index, heads, read, bounds } = proof;
+  const text = new JsonWriter(Buffer.allocUnsafe(8 * 1024)).add('{"index":');
   if (index) text.list(index, prunedItem);
   else text.add('null');
   text.add(',"heads":').list(heads, listedEntry).add(`,"read":${read},"bounds":`);
@@ -47,12 +54,19 @@ export function chainJson(proof: ChainProof, { json }: Snapshot): Uint8Array {
     listedEntry(text.add(',"last":'), bounds.last);
     listedEntry(text.add(',"after":'), bounds.after).add('}');
   } else text.add('null');
-  text.add(',"events":').list(events, pageEvent);
+  return finishPage(text.add(',"events":'), proof, signed, encoding);
+}
+
+function finishPage(
+  text: JsonWriter,
+  { events, erasures, history }: Pick<ChainProof, 'events' | 'erasures' | 'history'>,
+  { json }: Snapshot,
+  encoding: PageEncoding | undefined,
+): Uint8Array {
+  if (encoding === 'compact') text.base64(encodePageEvents(events));
+  else text.list(events, listedEntry);
   text.add(`,"erasures":${JSON.stringify(formatErasures(erasures))},"history":`).list(history, hashOrNull);
-  const response = Buffer.from(text.add(`,"signedSnapshot":${json}}`).bytes);
-  // No payload may stay in memory after its erasure.
-  pageBuffer.fill(0, 0, Math.min(response.length, pageBuffer.length));
-  return response;
+  return text.add(`,"signedSnapshot":${json}}`).bytes;
 }
 
 /** A leaf in JSON. Nothing else in a tree is longer. */
@@ -72,28 +86,13 @@ function prunedItem(text: JsonWriter, item: PrunedItem): void {
   else text.hash(item.key, `:${item.version}`);
 }
 
-/** The prover returns the same object for as long as storage caches its payload. */
-const serialized = new WeakMap<ListedEntry, Uint8Array>();
-
-function pageEvent(text: JsonWriter, event: ListedEntry): void {
-  const known = serialized.get(event);
-  if (known) {
-    text.raw(known);
-    return;
-  }
-  const start = text.bytes.length;
-  listedEntry(text, event);
-  if (event.payload) serialized.set(event, new Uint8Array(text.bytes.subarray(start)));
-}
-
 function listedEntry(text: JsonWriter, entry: ListedEntry | null): JsonWriter {
   if (!entry) return text.add('null');
   const { header, payload, labels, tenant, erasedBy } = entry;
   text.add(`{"version":${entry.version},"eventDigest":`).hash(entry.eventDigest);
   entryRest(text.add(','), entry);
-  if (header) text.add(',"header":"').add(asBuffer(header).toString('base64')).add('"');
-  if (payload && !text.plainText(',"event":', payload))
-    text.add(',').add(JSON.stringify(formatPayload(payload)).slice(1, -1));
+  if (header) text.add(',"header":').base64(header);
+  if (payload) text.add(',').add(JSON.stringify(formatPayload(payload)).slice(1, -1));
   if (labels) text.add(',"labels":').add(JSON.stringify(labels));
   if (tenant)
     text
@@ -102,10 +101,6 @@ function listedEntry(text: JsonWriter, entry: ListedEntry | null): JsonWriter {
       .add('}');
   if (erasedBy !== undefined) text.add(`,"erasedBy":${erasedBy}`);
   return text.add('}');
-}
-
-function asBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length);
 }
 
 function entryRest(text: JsonWriter, entry: EntryRest): JsonWriter {
@@ -118,7 +113,6 @@ function entryRest(text: JsonWriter, entry: EntryRest): JsonWriter {
 
 const QUOTE = 0x22;
 const COMMA = 0x2c;
-const BACKSLASH = 0x5c;
 /** The two hex digits of each byte, as a big-endian u16. */
 const HEX_PAIRS = Uint16Array.from({ length: 256 }, (_, byte) =>
   Buffer.from(byte.toString(16).padStart(2, '0')).readUInt16BE(),
@@ -129,7 +123,6 @@ const SHORT = 40;
 
 /** Reused for all responses that are returned as strings. */
 const sharedBuffer = Buffer.allocUnsafeSlow(64 * 1024);
-const pageBuffer = Buffer.allocUnsafeSlow(512 * 1024);
 
 /** An append-only JSON buffer. */
 class JsonWriter {
@@ -184,32 +177,11 @@ class JsonWriter {
     return this.#byte(QUOTE);
   }
 
-  raw(json: Uint8Array): void {
-    this.#reserve(json.length);
-    this.#buffer.set(json, this.#used);
-    this.#used += json.length;
-  }
-
-  /** Appends `before` and a JSON string. False, with nothing appended, unless it is plain ASCII. */
-  plainText(before: string, ascii: Uint8Array): boolean {
-    const start = this.#used;
-    this.add(before)
-      .#byte(QUOTE)
-      .#reserve(2 * ascii.length);
-    const buffer = this.#buffer;
-    let at = this.#used;
-    for (let i = 0; i < ascii.length; i++) {
-      const byte = ascii[i]!;
-      if (byte < 0x20 || byte > 0x7f) {
-        this.#used = start;
-        return false;
-      }
-      if (byte === QUOTE || byte === BACKSLASH) buffer[at++] = BACKSLASH;
-      buffer[at++] = byte;
-    }
-    this.#used = at;
-    this.#byte(QUOTE);
-    return true;
+  base64({ buffer, byteOffset, length }: Uint8Array): this {
+    const digits = Buffer.from(buffer, byteOffset, length).toString('base64');
+    this.#byte(QUOTE).#reserve(digits.length);
+    this.#used += this.#buffer.write(digits, this.#used, 'latin1');
+    return this.#byte(QUOTE);
   }
 
   list<Item>(items: readonly Item[], write: (text: this, item: Item) => void): this {

@@ -5,15 +5,13 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { HEADER_STORED_AT } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { NAMES_REQUIRED_BYTES } from '../protocol/limits.ts';
-import { type ListedEntry } from '../protocol/proofs/listed-entry.ts';
+import { checkEntries, type ListedEntry } from '../protocol/proofs/listed-entry.ts';
+import { compactBytesMax, type PageEncoding } from '../protocol/proofs/page-events.ts';
 import { type SignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts';
 import { eventDigestOf } from '../protocol/tenant.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
-import { writeEntry, ENTRY_BYTES, type Entry } from '../trees/history/entry.ts';
-import { leafHashesTo } from '../trees/history/merkle.ts';
+import { type Entry } from '../trees/history/entry.ts';
 import { inclusionsProof } from '../trees/history/reader.ts';
-import { hashAt } from '../trees/history/tile.ts';
-import { checkInclusions } from '../trees/history/verify.ts';
 import { corrupt } from './balloon-rows.ts';
 import { readEntry } from './balloon.ts';
 import { type ChainSource } from './chains/chain.ts';
@@ -85,22 +83,14 @@ export function proveEvents(
   events: readonly ListedEntry[],
   snapshot: Snapshot,
 ): Uint8Array[] {
-  const distinct = [...new Map(events.map((event) => [event.version, event])).values()].sort(
-    (a, b) => a.version - b.version,
-  );
+  const versions = [...new Set(events.map(({ version }) => version))].sort((a, b) => a - b);
   const size = snapshot.version + 1;
-  const history = inclusionsProof(
-    view,
-    distinct.map(({ version }) => version),
-    size,
-  );
-  const entries = new Uint8Array(distinct.length * ENTRY_BYTES);
-  distinct.forEach((event, i) => writeEntry(entries.subarray(i * ENTRY_BYTES), event));
-  // Each hash replaces bytes that were already hashed.
-  leafHashesTo(view.hash, entries, entries, 0);
-  const leaves = distinct.map(({ version }, i) => ({ version, leaf: hashAt(entries, i) }));
-  if (!checkInclusions(view.hash, leaves, size, history, snapshot.historyDigest))
+  const history = inclusionsProof(view, versions, size);
+  try {
+    checkEntries(view.hash, events, history, snapshot);
+  } catch {
     throw corrupt(`entries do not match the history digest of size ${size}`);
+  }
   return history;
 }
 
@@ -110,26 +100,28 @@ export function draftPage(
   snapshot: Snapshot,
   candidates: readonly ListedEntry[],
   isRequested: (event: ListedEntry) => boolean,
+  encoding: PageEncoding = 'readable',
 ) {
-  const owed = new Set(
-    candidates.filter((event) => event.header?.[HEADER_STORED_AT] === 1 && isRequested(event)),
-  );
-  const wanted = [...owed].filter(({ kind }) => kind === KIND.client).map(({ version }) => version);
+  const isOwed = candidates.map((event) => event.header?.[HEADER_STORED_AT] === 1 && isRequested(event));
+  const wanted = candidates
+    .filter(({ kind }, i) => isOwed[i] && kind === KIND.client)
+    .map(({ version }) => version);
+  const bytesOf = encoding === 'compact' ? base64Bytes : jsonBytes;
 
   function fill(rows: readonly (StoredPayload | undefined)[], sign: Sign) {
     const events: ListedEntry[] = [];
     const erasures = new Map<number, ListedEntry>();
     let [bytes, next] = [0, 0];
-    for (const candidate of candidates) {
+    for (const [i, candidate] of candidates.entries()) {
       const isWanted = candidate.version === wanted[next];
       if (isWanted && next === rows.length) break;
-      const event = owed.has(candidate)
+      const event = isOwed[i]
         ? withPayload(source, candidate, isWanted ? rows[next++] : undefined)
         : candidate;
       const { erasedBy } = event;
       const erasure =
         erasedBy !== undefined && !erasures.has(erasedBy) && withPayload(source, eventAt(source, erasedBy));
-      bytes += jsonBytes(event) + (erasure ? jsonBytes(erasure) : 0);
+      bytes += bytesOf(event) + (erasure ? jsonBytes(erasure) : 0);
       if (bytes > PAGE_BYTES && events.length > 0) break;
       events.push(event);
       if (erasure) erasures.set(erasure.version, erasure);
@@ -140,9 +132,6 @@ export function draftPage(
   return { wanted, fill };
 }
 
-/** Lives as long as storage caches the row, so an erasure also removes it. */
-const verified = new WeakMap<StoredPayload, ListedEntry>();
-
 /** Returns the event unchanged if its payload has expired or is withheld. */
 function withPayload(source: ProofSource, event: ListedEntry, row?: StoredPayload): ListedEntry {
   const { balloon, payloads, systemPayload, tenantOf } = source;
@@ -152,20 +141,15 @@ function withPayload(source: ProofSource, event: ListedEntry, row?: StoredPayloa
   const erasedBy = payloads.erasedBy(version);
   if (erasedBy !== undefined && erasedBy < balloon.size) return { ...event, erasedBy };
   if (!row) return event;
-  const known = verified.get(row);
-  // An entry that was read again may differ, and a page verifies only one copy of each version.
-  if (known?.headerDigest === event.headerDigest) return known;
   const { payload, labels } = row;
   const tenant = tenantOf(row.tenant);
   if (!equalBytes(eventDigestOf(balloon.view.hash, payload, tenant), event.eventDigest))
     throw corrupt(`the payload of version ${version} does not match its digest`);
-  const result = listed(version, event, event.header, {
+  return listed(version, event, event.header, {
     payload,
     labels: namesLength(labels) <= NAMES_LENGTH_MAX ? labels : undefined,
     tenant: tenant && { name: tenant.name, key: tenant.key },
   });
-  verified.set(row, result);
-  return result;
 }
 
 /** Prefers the page's snapshot, which the verifier has to check anyway. */
@@ -180,6 +164,8 @@ function proveErasures(source: ProofSource, erasures: readonly ListedEntry[], pa
     consistency: source.balloon.incremental(page.version, snapshot.version).hashes,
   };
 }
+
+const base64Bytes = (event: ListedEntry): number => (4 / 3) * compactBytesMax(event);
 
 /** Escaping can double a payload, and turn a character of a name into six bytes. */
 function jsonBytes({ header, payload, labels = [] }: ListedEntry): number {

@@ -6,7 +6,7 @@ import {
   listsPayload,
   resolveListQuery,
   type ListProof,
-  type ListQuery,
+  type ListRequest,
 } from '../protocol/proofs/list-proof.ts';
 import { encodeReceiptHeaders, type Receipt } from '../protocol/proofs/receipt.ts';
 import { inclusionsProof } from '../trees/history/reader.ts';
@@ -39,11 +39,11 @@ export function createProver(source: ProofSource, { sign }: ProverOptions) {
   const cache = createChainCache(source);
   async function prove<Proof>(draft: () => Draft<Proof>) {
     const { wanted, finish } = draft();
-    return finish(await source.payloads.read(wanted, PAGE_BYTES / 2), sign);
+    return finish(await source.payloads.read(wanted, (3 / 4) * PAGE_BYTES), sign);
   }
   return {
     receipt: (range: AppendedRange, snapshotVersion: number) => proveReceipt(source, range, snapshotVersion),
-    list: (query: ListQuery, at?: number) => prove(() => draftList(source, query, at)),
+    list: (query: ListRequest, at?: number) => prove(() => draftList(source, query, at)),
     chain: (request: ChainRequest) => prove(() => draftChain(source, request, cache)),
   };
 }
@@ -75,16 +75,19 @@ export function proveReceipt(
 }
 
 /** Proves a range in the current snapshot, or in that of the batch that ends with `at`. */
-export function draftList(source: ProofSource, query: ListQuery, at?: number): Draft<ListProof> {
+export function draftList(source: ProofSource, query: ListRequest, at?: number): Draft<ListProof> {
   const { from, limit, detail } = resolveListQuery(query);
   const snapshot = pinSnapshot(source, at);
-  const versions = versionsFrom(from, Math.min(limit, snapshot.version + 1 - from));
+  const [step, available] = query.order === 'desc' ? [-1, from + 1] : [1, snapshot.version + 1 - from];
+  const length = from > snapshot.version ? 0 : Math.min(limit, available);
+  const versions = Array.from({ length }, (_, i) => from + step * i);
   const candidates = versions.map((version) => eventAt(source, version, detail !== 'entries'));
   const { wanted, fill } = draftPage(
     source,
     snapshot,
     candidates,
     (event) => detail === 'payloads' && listsPayload(event.kind),
+    query.encoding,
   );
   return {
     wanted,

@@ -42,14 +42,15 @@ export interface LoggedEvent {
   readonly verified: boolean;
 }
 
+/** Copies the bytes, so that a retained event does not retain its page. */
 export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent {
   const { version, time, kind, eventDigest, payload, status, erasure, decodedHeader: header } = event;
   return {
     version,
     time,
     kind,
-    eventDigest,
-    event: payload,
+    eventDigest: eventDigest.slice(),
+    event: payload?.slice(),
     text: payload && decodeUtf8(payload),
     payload: status ?? 'not-requested',
     erasure: erasure && {

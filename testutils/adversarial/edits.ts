@@ -1,6 +1,7 @@
-// Enumerates single edits of a document. Pure, and independent of any route or proof format.
+// Enumerates single edits of a document. Compact pages are decoded, edited and encoded again.
 import { decodeJson, decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { startsProof } from '../../src/verify/saved/format.ts';
+import { compact, readable } from '../reference/compact.ts';
 
 /**
  * An edit is derived from a sample and applies to any document of the same shape, because the
@@ -24,7 +25,13 @@ export function documentEdits(sample: Uint8Array): Edit[] {
   const text = decodeUtf8(sample);
   if (text === undefined) return BINARY_EDITS;
   const codec = codecOf(text);
-  return valueEdits(codec.parse(text), '$').map((one) => encoded(one, codec));
+  const value = codec.parse(text);
+  const edits = valueEdits(value, '$');
+  const names = new Set(edits.map(({ name }) => name));
+  const inPages = valueEdits(readable(value), '$')
+    .filter(({ name }) => !names.has(name))
+    .map(({ name, apply }) => edit(name, (document) => compact(apply(readable(document)))));
+  return [...edits, ...inPages].map((one) => encoded(one, codec));
 }
 
 /** Replaces each top-level field with that of another JSON document. */

@@ -1,5 +1,6 @@
 // Reads events from exports and command output as another program would, without verification.
 import { z } from 'zod';
+import { readable } from '../reference/compact.ts';
 import { parseCsvRow } from '../reference/csv.ts';
 import { decodeJson } from '../../src/crypto/encoding.ts';
 import { fieldOf, fieldsOf, itemsOf } from '../../src/base/json.ts';
@@ -27,7 +28,7 @@ export function exportedEvents(text: string): z.output<typeof eventJson>[] {
 
 export function exportedEntries(text: string): unknown[] {
   return text.split('\n').flatMap((line) => {
-    const { entries, events } = fieldsOf(fieldOf(decodeJson(line), 'response'));
+    const { entries, events } = fieldsOf(fieldOf(readable(decodeJson(line)), 'response'));
     return itemsOf(entries ?? events);
   });
 }

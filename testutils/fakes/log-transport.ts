@@ -107,7 +107,12 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree
     const detail = LIST_DETAILS.find((one) => one === query.get('detail'));
     const { wanted, finish } = draftList(
       state,
-      { from, limit: Number(query.get('limit') ?? 1), detail },
+      {
+        from,
+        limit: Number(query.get('limit') ?? 1),
+        detail,
+        order: query.get('order') === 'desc' ? 'desc' : 'asc',
+      },
       Number(query.get('at') ?? currentVersion()),
     );
     const { proof, snapshot } = finish(

@@ -142,7 +142,7 @@ export function createCaller(options: CallerOptions): Caller {
     const longestMs = Math.max(timeoutMs, 0) + (request.waitMs ?? 0);
     const result = await attempt(node, request, longestMs, isJson);
     if (result.kind === 'success') nodes.succeeded(node);
-    else if (result.kind !== 'invalid' && result.isRateLimit !== true)
+    else if (result.kind !== 'invalid' && result.isRateLimit !== true && !request.signal?.aborted)
       nodes.failed(node, result.retryAfterMs);
     return result;
   }

@@ -9,6 +9,7 @@ import {
   type ListedEntryJson,
 } from './listed-entry.ts';
 import { formatTree, parseTree } from './multiproof.ts';
+import { readPageEvents } from './page-events.ts';
 import { formatErasures, readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
 import {
   formatSignedSnapshot,
@@ -110,7 +111,7 @@ export function parseChain(json: unknown): SignedChain {
       ),
       read: readNumber(fields['read'], 'read'),
       bounds: fields['bounds'] === null ? null : readBounds(fields['bounds']),
-      events: readList(fields['events'], 'events', PAGE_EVENTS_MAX).map(readListedEntry),
+      events: readPageEvents(fields['events'], 'events', PAGE_EVENTS_MAX),
       erasures: readErasures(fields['erasures']),
       history: readDigests(fields['history'], 'history', HASHES_MAX),
     };

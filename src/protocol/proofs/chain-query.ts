@@ -6,6 +6,7 @@ import { type Header } from '../header.ts';
 import { KIND, kindName } from '../entry-kinds.ts';
 import { checkLabelText, labelDigest, NO_LABEL, type ChainId } from '../labels.ts';
 import { checkTenantName, tenantIdOf, type Tenant } from '../tenant.ts';
+import { type PageEncoding } from './page-events.ts';
 
 export const PAGE_EVENTS_MAX = 1_000;
 export const PAGE_EVENTS_DEFAULT = 100;
@@ -46,6 +47,7 @@ export interface ChainOptions extends Omit<ChainSelector, 'inherited'>, Interval
 /** The JSON body. */
 export interface ChainRequest extends ChainOptions {
   readonly tenant?: string | undefined;
+  readonly encoding?: PageEncoding | undefined;
   /** The version of the pinned snapshot. */
   readonly at?: number | undefined;
   /** The version of the chain's head in the pinned snapshot. */

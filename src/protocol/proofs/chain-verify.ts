@@ -287,7 +287,7 @@ function checkBounds(
 }
 
 /** Where the page starts, and how many events are left from there to the far bound. */
-function pageSpan({ order, pin }: ChainQuery, { first, last }: ChainBounds<ChainPoint>) {
+export function pageSpan({ order, pin }: ChainQuery, { first, last }: ChainBounds<ChainPoint>) {
   const [near, far, step] = order === 'asc' ? [first, last, 1] : [last, first, -1];
   if (!near || !far) return { start: 0, step, available: 0 };
   const start = pin?.cursor ? pin.cursor.reached.position + step : near.position;

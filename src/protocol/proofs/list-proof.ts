@@ -8,11 +8,11 @@ import {
   checkListedEntries,
   formatListedEntry,
   headerOf,
-  readListedEntry,
   type ListedEntry,
   type ListedEntryJson,
   type OpenedEvent,
 } from './listed-entry.ts';
+import { readPageEvents, type PageEncoding } from './page-events.ts';
 import {
   accountPayloads,
   formatErasures,
@@ -28,7 +28,6 @@ import {
   guarded,
   HISTORY_PROOF_MAX,
   readDigests,
-  readList,
   readObject,
   readSignedSnapshot,
   type SignedSnapshot,
@@ -58,14 +57,22 @@ export function listsPayload(kind: number): boolean {
 export interface ListQuery extends Partial<PayloadClock> {
   /** Default: payloads. */
   readonly detail?: ListDetail | undefined;
+  /** The version of the first entry on the page. */
   readonly from: number;
+  /** Default: `asc`. */
+  readonly order?: 'asc' | 'desc' | undefined;
   /** Maximum entries on the page. */
   readonly limit?: number | undefined;
+}
+
+export interface ListRequest extends ListQuery {
+  readonly encoding?: PageEncoding | undefined;
 }
 
 const QUERY_OPTIONS: OptionNames<ListQuery> = {
   detail: true,
   from: true,
+  order: true,
   limit: true,
   now: true,
   asOf: true,
@@ -126,7 +133,7 @@ export function parseList(json: unknown): SignedList {
   return guarded(() => {
     const fields = readObject(json, 'the response', ['entries', 'erasures', 'history', 'signedSnapshot']);
     const proof = {
-      entries: readList(fields['entries'], 'entries', LIST_ENTRIES_MAX).map(readListedEntry),
+      entries: readPageEvents(fields['entries'], 'entries', LIST_ENTRIES_MAX),
       erasures: readErasures(fields['erasures']),
       history: readDigests(fields['history'], 'history', LIST_HASHES_MAX),
     };
@@ -170,7 +177,7 @@ export function accountList(
 
 /**
  * Throws unless the entries are in the snapshot and contiguous from the requested version. A page
- * may be shorter than its limit, but may be empty only past the end of the log.
+ * may be shorter than its limit, but may be empty only if it starts past the end of the log.
  */
 export function checkList(
   { entries, history }: Omit<ListProof, 'erasures'>,
@@ -179,7 +186,8 @@ export function checkList(
   hash: Hash = portableHash,
 ): readonly OpenedEvent[] {
   const { from, limit, detail } = resolveListQuery(query);
-  const isInOrder = entries.every(({ version }, at) => version === from + at);
+  const step = query.order === 'desc' ? -1 : 1;
+  const isInOrder = entries.every(({ version }, at) => version === from + step * at);
   if (!isInOrder || entries.length > limit || (entries.length === 0 && from <= snapshot.version)) {
     throw new QedError(
       'query-mismatch',

@@ -2,14 +2,14 @@
 // names. The entry is verified against the root, and everything else against the entry.
 import { QedError } from '../../base/errors.ts';
 import { decodeUtf8, encodeBase64, encodeHex, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
-import { type Hash } from '../../crypto/hash.ts';
-import { encodeEntry, type Entry } from '../../trees/history/entry.ts';
-import { leafHash } from '../../trees/history/merkle.ts';
+import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
+import { ENTRY_BYTES, writeEntry, type Entry } from '../../trees/history/entry.ts';
+import { leafHashesTo } from '../../trees/history/merkle.ts';
 import { checkInclusions, type IndexedLeaf } from '../../trees/history/verify.ts';
 import { decodeHeader, DERIVED_LABELS_MAX, fitsKind, type Header } from '../header.ts';
 import { KIND } from '../entry-kinds.ts';
 import { RULES_MAX } from '../label-rules/rule.ts';
-import { labelDigest, LABELS_MAX } from '../labels.ts';
+import { hasLabelDigest, LABELS_MAX } from '../labels.ts';
 import { NAMES_REQUIRED_BYTES } from '../limits.ts';
 import {
   eventDigestOf,
@@ -17,6 +17,7 @@ import {
   isTenantName,
   TENANT_KEY_BYTES,
   tenantFromKey,
+  type Tenant,
   type TenantKey,
 } from '../tenant.ts';
 import {
@@ -134,9 +135,27 @@ export function checkListedEntries(
   history: readonly Uint8Array[],
   snapshot: Pick<Snapshot, 'version' | 'historyDigest'>,
 ): readonly OpenedEvent[] {
+  checkEntries(hash, entries, history, snapshot);
+  const names = new VerifiedNames(hash);
+  return entries.map((entry) => openEvent(hash, entry, names));
+}
+
+/** The part of `checkListedEntries` that proves inclusion. */
+export function checkEntries(
+  hash: Hash,
+  entries: readonly ListedEntry[],
+  history: readonly Uint8Array[],
+  snapshot: Pick<Snapshot, 'version' | 'historyDigest'>,
+): void {
+  const sorted = entries.toSorted((a, b) => a.version - b.version);
+  const bytes = new Uint8Array(sorted.length * ENTRY_BYTES);
+  sorted.forEach((entry, i) => writeEntry(bytes.subarray(i * ENTRY_BYTES), entry));
+  // Each hash replaces bytes that were already hashed.
+  leafHashesTo(hash, bytes, bytes, 0);
   const leaves: IndexedLeaf[] = [];
-  for (const entry of entries.toSorted((a, b) => a.version - b.version)) {
-    const [leaf, last] = [leafHash(hash, encodeEntry(entry)), leaves.at(-1)];
+  for (const [i, entry] of sorted.entries()) {
+    const leaf = bytes.subarray(i * DIGEST_BYTES, (i + 1) * DIGEST_BYTES);
+    const last = leaves.at(-1);
     if (last?.version !== entry.version) leaves.push({ version: entry.version, leaf });
     else if (!equalBytes(last.leaf, leaf))
       throw new QedError('history-mismatch', `version ${entry.version} has two different entries`);
@@ -144,11 +163,37 @@ export function checkListedEntries(
   const size = snapshot.version + 1;
   if (!checkInclusions(hash, leaves, size, history, snapshot.historyDigest))
     throw new QedError('history-mismatch', `the entries do not match the signed root of size ${size}`);
-  return entries.map((entry) => openEvent(hash, entry));
+}
+
+/** The events of a page share most tenants and many labels, so each is hashed only once. */
+class VerifiedNames {
+  readonly #hash: Hash;
+  readonly #tenants = new Map<string, Tenant>();
+  readonly #labels = new Map<string, { readonly tenant: Tenant | undefined; readonly digest: Uint8Array }>();
+
+  constructor(hash: Hash) {
+    this.#hash = hash;
+  }
+
+  tenantOf(given: TenantKey): Tenant {
+    const known = this.#tenants.get(given.name);
+    if (known && equalBytes(known.key, given.key)) return known;
+    const tenant = tenantFromKey(this.#hash, given);
+    this.#tenants.set(given.name, tenant);
+    return tenant;
+  }
+
+  hasDigest(label: string, tenant: Tenant | undefined, digest: Uint8Array): boolean {
+    const known = this.#labels.get(label);
+    if (known && known.tenant === tenant) return equalBytes(known.digest, digest);
+    if (!hasLabelDigest(this.#hash, label, tenant, digest)) return false;
+    this.#labels.set(label, { tenant, digest });
+    return true;
+  }
 }
 
 /** Verifies whichever of header, payload and names the event has against its entry. */
-export function openEvent(hash: Hash, event: ListedEntry): OpenedEvent {
+export function openEvent(hash: Hash, event: ListedEntry, names = new VerifiedNames(hash)): OpenedEvent {
   const { version, header, payload, labels, tenant, erasedBy } = event;
   if (!payload && (labels || tenant)) throw malformed(`version ${version}`, 'has names without a payload');
   if (!header) {
@@ -156,8 +201,28 @@ export function openEvent(hash: Hash, event: ListedEntry): OpenedEvent {
     return event;
   }
   const decodedHeader = openHeader(hash, event, header);
-  checkPayload(hash, event, decodedHeader);
-  return { ...event, decodedHeader };
+  checkPayload(hash, event, decodedHeader, names);
+  return openedCopy(event, decodedHeader, undefined);
+}
+
+/** A spread that adds members would cost as much as hashing the event. */
+export function openedCopy<Status>(event: ListedEntry, decodedHeader: Header, status: Status) {
+  return {
+    version: event.version,
+    eventDigest: event.eventDigest,
+    hyperDigest: event.hyperDigest,
+    time: event.time,
+    indexDigest: event.indexDigest,
+    headerDigest: event.headerDigest,
+    kind: event.kind,
+    header: event.header,
+    payload: event.payload,
+    labels: event.labels,
+    tenant: event.tenant,
+    erasedBy: event.erasedBy,
+    decodedHeader,
+    status,
+  };
 }
 
 function openHeader(
@@ -177,10 +242,12 @@ function checkPayload(
   hash: Hash,
   event: Pick<ListedEntry, 'version' | 'kind' | 'eventDigest' | 'payload' | 'labels' | 'tenant'>,
   header: Header,
+  names: VerifiedNames,
 ): void {
-  const { version, payload, labels, tenant } = event;
+  const { version, payload, labels } = event;
   if (!payload) return;
-  if (tenant && !equalBytes(tenantFromKey(hash, tenant).id, header.tenantId))
+  const tenant = event.tenant && names.tenantOf(event.tenant);
+  if (tenant && !equalBytes(tenant.id, header.tenantId))
     throw new QedError('header-mismatch', `the tenant of version ${version} does not match its header`);
   // Only the header decides: the input of the blinding hash is an unblinded preimage of the digest.
   const isBlinded = event.kind === KIND.client && !isDefaultTenant(header.tenantId);
@@ -196,8 +263,7 @@ function checkPayload(
     if (links.length === 0 || mayOmitNames(header, payload)) return;
     throw new QedError('header-missing', `cannot verify version ${version}: its label names are missing`);
   }
-  const matches = (label: string, i: number) =>
-    equalBytes(labelDigest(hash, label, tenant), links[i]!.labelDigest);
+  const matches = (label: string, i: number) => names.hasDigest(label, tenant, links[i]!.labelDigest);
   if (labels.length !== links.length || !labels.every(matches))
     throw new QedError('header-mismatch', `the labels of version ${version} do not match its header`);
 }

@@ -13,6 +13,7 @@ import {
   checkListedEntries,
   formatListedEntry,
   headerOf,
+  openedCopy,
   readListedEntry,
   type ListedEntry,
   type ListedEntryJson,
@@ -233,7 +234,8 @@ export function accountPayloads(
     if (!isRequested(event) && event.erasedBy === undefined) return event;
     const erasure = byVersion.get(event.erasedBy);
     const status = payloadStatus(event, headerOf(event), erasure, { now, asOf });
-    return isRequested(event) ? { ...event, status, ...(erasure && { erasure }) } : event;
+    if (!isRequested(event)) return event;
+    return erasure ? { ...event, status, erasure } : openedCopy(event, headerOf(event), status);
   });
   return {
     events: accounted,

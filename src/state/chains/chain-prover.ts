@@ -17,7 +17,7 @@ import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
 import { corrupt } from '../balloon-rows.ts';
 import { Chain, headerAt, linkAt } from './chain.ts';
 import { createChainCache, type ChainCache } from './chain-cache.ts';
-import { draftPage, pinSnapshot, proveEvents, type Draft, type ProofSource } from '../event-page.ts';
+import { draftPage, eventAt, pinSnapshot, proveEvents, type Draft, type ProofSource } from '../event-page.ts';
 
 type OpenedChain = Pick<ChainProof, 'index' | 'heads' | 'read'> & { readonly chain: Chain };
 
@@ -37,13 +37,19 @@ export function draftChain(
     request.head === undefined
       ? openCurrent(source, cache, ids, request, snapshot)
       : openPinned(cache, ids[0]!, request.head, snapshot);
-  const { bounds, candidates } = select(cache, chain, request);
+  // A scan must not evict the first pages of other chains.
+  const reader =
+    request.position === undefined
+      ? cache
+      : { ...cache, eventAt: (version: number) => eventAt(source, version) };
+  const { bounds, candidates } = select(reader, chain, request);
   const matches = createMatcher(hash, request.match, tenant);
   const { wanted, fill } = draftPage(
     source,
     snapshot,
     candidates,
     ({ version }) => request.payloads && (request.match.length === 0 || matches(headerAt(cache, version))),
+    request.encoding,
   );
   return {
     wanted,

@@ -1,9 +1,7 @@
 // All events that match a label query.
 import { QedError } from '../../base/errors.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { parseChain } from '../../protocol/proofs/chain-proof.ts';
 import { CHAINS_MAX } from '../../protocol/proofs/chain-query.ts';
-import { accountChain, chainRequest } from '../../protocol/proofs/chain-verify.ts';
 import {
   guarded,
   malformed,
@@ -26,6 +24,7 @@ import {
   type SavedEvents,
   type SavedQuery,
 } from '../saved/kind.ts';
+import { chainPage } from './chain.ts';
 import { clausesOf, dateRulesOf, hasTenant, QueryRun, type Clauses, type LabelRequest } from './label-run.ts';
 import { type EventPage, type Query, type QueryContext } from './query.ts';
 
@@ -34,16 +33,11 @@ export interface LabelPage extends EventPage {
 }
 
 /** Yields a page for each response, and at least one. A page can be empty. */
-export function* labelQuery(
-  request: LabelRequest,
-  { hash, clock }: QueryContext,
-): Query<QueryRun, LabelPage> {
-  const run = new QueryRun(request, hash);
+export function* labelQuery(request: LabelRequest, context: QueryContext): Query<QueryRun, LabelPage> {
+  const run = new QueryRun(request, context.hash);
   for (let next = run.next; next; next = run.next) {
-    const signed = parseChain(yield { request: { path: '/proofs/label', body: chainRequest(next) } });
-    if (signed.proof.erasures) yield { further: signed.proof.erasures.signedSnapshot };
-    const head = { snapshot: signed.signedSnapshot.snapshot, cosignatures: [], quorumTime: null };
-    yield { page: { events: run.accept(accountChain(signed, { ...next, ...clock() }, head, hash)), run } };
+    const page = yield* chainPage(next, context);
+    yield { page: { events: run.accept(page), run } };
   }
   return run;
 }

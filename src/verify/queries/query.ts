@@ -15,11 +15,13 @@ export interface QueryRequest {
  *   is the same throughout a query.
  * - `further`: the last response relies on a second snapshot. The driver throws unless that is
  *   trusted and consistent with all others, or the log could show an erasure on a fork.
+ * - `ahead`: the requests that will probably follow. The driver may send them early.
  * - `page`: a verified part of the result.
  */
 export type Step<Page> =
   | { readonly request: QueryRequest }
   | { readonly further: SignedSnapshot }
+  | { readonly ahead: readonly QueryRequest[] }
   | { readonly page: Page };
 
 export type Query<Result, Page = never> = Generator<Step<Page>, Result, unknown>;
@@ -31,4 +33,15 @@ export interface EventPage {
 export interface QueryContext {
   readonly hash: Hash;
   readonly clock: () => PayloadClock;
+}
+
+/**
+ * Predicts the pages after one that has `received` of the `available` events. Offsets count from
+ * its start. After a short page, the length of the next one is unknown.
+ */
+export function pagesAhead(received: number, available: number, limitMax: number) {
+  const offsets = received === limitMax ? [received, 2 * received] : [received];
+  return offsets
+    .filter((offset) => offset < available)
+    .map((offset) => ({ offset, limit: Math.min(limitMax, available - offset) }));
 }

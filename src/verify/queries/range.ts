@@ -12,12 +12,13 @@ import { malformed, readNumber, readObject, type Snapshot } from '../../protocol
 import { rangeCheck } from '../checks.ts';
 import { countsCheck } from '../logged-event.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
-import { type EventPage, type Query, type QueryContext } from './query.ts';
+import { pagesAhead, type EventPage, type Query, type QueryContext, type QueryRequest } from './query.ts';
 
 export interface PageRequest {
   readonly from: number;
   readonly limit: number;
   readonly detail: ListDetail;
+  readonly order?: 'asc' | 'desc' | undefined;
 }
 
 /** Inclusive versions. */
@@ -30,36 +31,59 @@ interface PinnedContext extends QueryContext {
   readonly snapshot: Snapshot;
 }
 
-export const listPath = ({ from, limit, detail }: PageRequest): string =>
-  `/events?from=${from}&limit=${limit}&detail=${detail}`;
+export const listPath = ({ from, limit, detail, order }: PageRequest): string =>
+  `/events?from=${from}&limit=${limit}&detail=${detail}&encoding=compact${order === 'desc' ? '&order=desc' : ''}`;
 
 /** The result is empty only past the end of the log. */
 export function* pageQuery(
   path: string,
   request: PageRequest,
   { hash, clock }: QueryContext,
+  predict?: (received: number) => readonly QueryRequest[],
 ): Query<readonly VerifiedEvent[]> {
   const { proof, signedSnapshot } = parseList(yield { request: { path } });
+  if (predict) yield { ahead: predict(proof.entries.length) };
   if (proof.erasures) yield { further: proof.erasures.signedSnapshot };
   return accountList(proof, { ...request, ...clock() }, signedSnapshot.snapshot, hash).entries;
 }
 
+const pinnedPath = (request: PageRequest, { snapshot }: PinnedContext): string =>
+  `${listPath(request)}&at=${snapshot.version}`;
+
 function pinnedPage(request: PageRequest, context: PinnedContext): Query<readonly VerifiedEvent[]> {
-  return pageQuery(`${listPath(request)}&at=${context.snapshot.version}`, request, context);
+  return pageQuery(pinnedPath(request, context), request, context);
 }
 
 export function* rangeQuery(
-  { from, to }: Range,
+  { from, to, order }: Range & Pick<PageRequest, 'order'>,
   detail: ListDetail,
   context: PinnedContext,
 ): Query<void, EventPage> {
   if (to > context.snapshot.version)
     throw new QedError('query-mismatch', `the snapshot ends before version ${to}`);
-  for (let next = from; next <= to;) {
-    const limit = Math.min(LIST_ENTRIES_MAX, to - next + 1);
-    const events = yield* pinnedPage({ from: next, limit, detail }, context);
+  const requestAt = (offset: number, limit: number): PageRequest => ({
+    from: order === 'desc' ? to - offset : from + offset,
+    limit,
+    detail,
+    order,
+  });
+  const count = to - from + 1;
+  let done = 0;
+  const predict = (received: number) =>
+    pagesAhead(received, count - done, LIST_ENTRIES_MAX).map(({ offset, limit }) => ({
+      path: pinnedPath(requestAt(done + offset, limit), context),
+    }));
+  while (done < count) {
+    const request = requestAt(done, Math.min(LIST_ENTRIES_MAX, count - done));
+    // Many readers stop after the first page.
+    const events = yield* pageQuery(
+      pinnedPath(request, context),
+      request,
+      context,
+      done > 0 ? predict : undefined,
+    );
     yield { page: { events } };
-    next += events.length;
+    done += events.length;
   }
 }
 

@@ -1,0 +1,32 @@
+// One page of a chain.
+import { parseChain } from '../../protocol/proofs/chain-proof.ts';
+import { PAGE_EVENTS_MAX, type ChainRequest } from '../../protocol/proofs/chain-query.ts';
+import {
+  accountChain,
+  chainRequest,
+  pageSpan,
+  type ChainQuery,
+  type VerifiedChain,
+} from '../../protocol/proofs/chain-verify.ts';
+import { pagesAhead, type Query, type QueryContext, type QueryRequest } from './query.ts';
+
+export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Query<VerifiedChain> {
+  const request = chainRequest(query);
+  const signed = parseChain(yield { request: post(request) });
+  const cursor = query.pin?.cursor;
+  // A reader that continues with the largest pages is scanning.
+  if (cursor && query.limit === PAGE_EVENTS_MAX) {
+    const { start, step, available } = pageSpan(query, cursor.bounds);
+    const pages = pagesAhead(signed.proof.events.length, available, PAGE_EVENTS_MAX);
+    yield {
+      ahead: pages.map(({ offset, limit }) => post({ ...request, position: start + step * offset, limit })),
+    };
+  }
+  if (signed.proof.erasures) yield { further: signed.proof.erasures.signedSnapshot };
+  const head = { snapshot: signed.signedSnapshot.snapshot, cosignatures: [], quorumTime: null };
+  return accountChain(signed, { ...query, ...clock() }, head, hash);
+}
+
+function post(request: ChainRequest): QueryRequest {
+  return { path: '/proofs/label', body: { ...request, encoding: 'compact' } };
+}
