@@ -47,7 +47,7 @@ export function authorizeChains(access: Access, credential: Credential, query: C
   const chains = query.chains ?? [query];
   for (const { kind = KIND.client, label } of chains) {
     checkAccess(access, permissionFor(kind), credential);
-    if (credential.label !== undefined && label !== credential.label)
+    if (credential.label !== undefined && label !== credential.label && kind !== KIND.rules)
       throw new QedError('forbidden', 'the token is bound to another label');
   }
   const hasEvents = chains.some(({ kind = KIND.client }) => kind === KIND.client || kind === KIND.erasure);

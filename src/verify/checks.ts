@@ -14,6 +14,8 @@ export type CheckName =
   | 'append'
   | 'event'
   | 'label'
+  | 'search'
+  | 'inclusion'
   | 'tenant'
   | 'payloads'
   | 'range'

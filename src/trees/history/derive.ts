@@ -3,6 +3,7 @@ import { assert } from '../../base/errors.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { nodeHash } from './merkle.ts';
 import { consistencySpans, inclusionSpans, splitPoint, type Span } from './position.ts';
+import { type IndexedLeaf } from './verify.ts';
 
 type Hashes = readonly Uint8Array[];
 
@@ -18,26 +19,28 @@ export function extendInclusion(
   return inclusionSpans(version, endSize).map(subtreeHasher(hash, spans, [...hashes, ...consistency]));
 }
 
-/** Turns the joint inclusion proof of consecutive leaves into that of a part of them. */
-export function narrowRange(
+/** Derives the joint inclusion proof of `versions` from joint proofs that contain their leaves. */
+export function narrowInclusions(
   hash: Hash,
-  { from, leaves, proof }: { readonly from: number; readonly leaves: Hashes; readonly proof: Hashes },
+  proofs: readonly { readonly leaves: readonly IndexedLeaf[]; readonly proof: Hashes }[],
   size: number,
-  part: Span,
+  versions: readonly number[],
 ): Hashes {
-  const spans = [
-    ...spansOutside({ from, to: from + leaves.length }, 0, size),
-    ...leaves.map((_, i) => ({ from: from + i, to: from + i + 1 })),
-  ];
-  return spansOutside(part, 0, size).map(subtreeHasher(hash, spans, [...proof, ...leaves]));
+  const spans = proofs.flatMap(({ leaves }) => {
+    const known = leaves.map(({ version }) => version);
+    return [...spansOutside(known, 0, size), ...known.map((from) => ({ from, to: from + 1 }))];
+  });
+  const values = proofs.flatMap(({ leaves, proof }) => [...proof, ...leaves.map(({ leaf }) => leaf)]);
+  return spansOutside(versions, 0, size).map(subtreeHasher(hash, spans, values));
 }
 
-/** The maximal subtrees without a leaf of `range`, left to right. */
-function spansOutside(range: Span, from: number, to: number): readonly Span[] {
-  if (to <= range.from || from >= range.to) return [{ from, to }];
-  if (from >= range.from && to <= range.to) return [];
+/** The maximal subtrees without any of the versions, left to right. */
+function spansOutside(versions: readonly number[], from: number, to: number): readonly Span[] {
+  const inside = versions.filter((version) => version >= from && version < to);
+  if (inside.length === 0) return [{ from, to }];
+  if (to - from === 1) return [];
   const middle = from + splitPoint(to - from);
-  return [...spansOutside(range, from, middle), ...spansOutside(range, middle, to)];
+  return [...spansOutside(inside, from, middle), ...spansOutside(inside, middle, to)];
 }
 
 function subtreeHasher(hash: Hash, spans: readonly Span[], values: Hashes) {

@@ -32,7 +32,7 @@ import {
 import { blind, tenantIdOf } from '../../protocol/tenant.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
-import { narrowRange } from '../../trees/history/derive.ts';
+import { narrowInclusions } from '../../trees/history/derive.ts';
 import { appendCheck, passed, type Check } from '../checks.ts';
 import {
   formatTenant,
@@ -71,12 +71,12 @@ export function formatSavedReceipt(
     const header = encodeHeader(decoded);
     return { ...receipt, version, eventDigest, header, headerDigest: hash.digest(header), kind: KIND.client };
   });
-  const leaves = entries.map((entry) => leafHash(hash, encodeEntry(entry)));
-  const whole = { from: receipt.version, leaves, proof: receipt.history };
-  const part = { from: receipt.version + start, to: receipt.version + end };
-  const history = narrowRange(hash, whole, signedSnapshot.snapshot.version + 1, part);
+  const leaves = entries.map((entry) => ({ version: entry.version, leaf: leafHash(hash, encodeEntry(entry)) }));
+  const versions = entries.slice(start, end).map(({ version }) => version);
+  const size = signedSnapshot.snapshot.version + 1;
+  const history = narrowInclusions(hash, [{ leaves, proof: receipt.history }], size, versions);
   return {
-    request: { from: part.from, events: events.slice(start, end).map(formatSent) },
+    request: { from: versions[0], events: events.slice(start, end).map(formatSent) },
     response: { entries: entries.slice(start, end).map(formatListedEntry), history: history.map(encodeHex) },
   };
 }

@@ -129,14 +129,16 @@ export function concludeFile(
     })),
   ];
   const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
+  if (content.kind === 'matches') caveats.push('completeness');
   const checked = conclude({ trust: { policy } }, requested, results, caveats);
   return { content, heads: history?.heads ?? [], quorumTime, ...checked };
 }
 
-function requestedChecks({ eventDigest, version, label, tenant, payloadsAsOf }: Expected): CheckName[] {
+function requestedChecks({ eventDigest, version, label, query, tenant, payloadsAsOf }: Expected): CheckName[] {
   const names: CheckName[] = [];
   if (eventDigest !== undefined || version !== undefined) names.push('event');
   if (label !== undefined) names.push('label');
+  if (query !== undefined) names.push('search');
   // With an event, the tenant is checked only if the event is present.
   if (tenant !== undefined && !eventDigest) names.push('tenant');
   if (payloadsAsOf) names.push('payloads');

@@ -19,6 +19,8 @@ export interface Expected {
   readonly version?: number | undefined;
   /** The expected label query. Default: taken from the file. */
   readonly label?: LabelQuery | undefined;
+  /** The expected search. A file can prove only one that consists of `label:` terms. */
+  readonly query?: string | undefined;
   /** The tenant of that event or label. Default: the default tenant. */
   readonly tenant?: string | TenantKey | undefined;
   /** Requires the payloads that had not expired at this past date. */

@@ -11,6 +11,7 @@ import {
 } from '../../protocol/proofs/proof.ts';
 import { asLogged, type LoggedEvent } from '../logged-event.ts';
 import { savedLabel } from '../queries/label.ts';
+import { savedMatches } from '../queries/matches.ts';
 import { savedMembership } from '../queries/membership.ts';
 import { type QueryContext } from '../queries/query.ts';
 import { savedRange } from '../queries/range.ts';
@@ -27,6 +28,7 @@ const KINDS = {
   receipt: savedReceipt,
   label: savedLabel,
   range: savedRange,
+  matches: savedMatches,
 };
 
 export type SavedKind = keyof typeof KINDS;

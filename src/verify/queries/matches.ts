@@ -1,0 +1,90 @@
+// The matches of a search that no label query or range selects. Only their inclusion is proven, so
+// that the planner is never part of a proof format.
+import { encodeHex } from '../../crypto/encoding.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { LIST_ENTRIES_MAX } from '../../protocol/proofs/list-proof.ts';
+import {
+  checkListedEntries,
+  formatListedEntry,
+  readListedEntry,
+  type ListedEntry,
+} from '../../protocol/proofs/listed-entry.ts';
+import {
+  HISTORY_PROOF_MAX,
+  malformed,
+  readDigests,
+  readList,
+  readObject,
+  readText,
+} from '../../protocol/proofs/proof.ts';
+import { narrowInclusions } from '../../trees/history/derive.ts';
+import { encodeEntry } from '../../trees/history/entry.ts';
+import { leafHash } from '../../trees/history/merkle.ts';
+import { passed } from '../checks.ts';
+import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+
+export interface SavedMatches extends SavedEvents {
+  readonly kind: 'matches';
+  /** According to the file. It is not verified. */
+  readonly query: string;
+}
+
+/** The verified entries of a page, with their joint inclusion proof. */
+export interface PageProof {
+  readonly entries: readonly ListedEntry[];
+  readonly history: readonly Uint8Array[];
+}
+
+export const END_OF_MATCHES = { matches: [], history: [] };
+
+/** The response to save for some events of the pages. It reveals nothing about the others. */
+export function formatMatches(
+  hash: Hash,
+  matches: readonly ListedEntry[],
+  pages: readonly PageProof[],
+  size: number,
+): object {
+  const proofs = pages.map(({ entries, history }) => ({
+    leaves: entries.map((entry) => ({ version: entry.version, leaf: leafHash(hash, encodeEntry(entry)) })),
+    proof: history,
+  }));
+  const versions = matches.map(({ version }) => version);
+  return {
+    matches: matches.map((match) => formatListedEntry({ ...match, erasedBy: undefined })),
+    history: narrowInclusions(hash, proofs, size, versions).map(encodeHex),
+  };
+}
+
+export function* savedMatches(json: unknown, context: SavedContext): SavedQuery<SavedMatches> {
+  const { query, order } = readObject(json, 'request', ['query', 'order']);
+  if (order !== 'asc' && order !== 'desc') throw malformed('order', 'is neither asc nor desc');
+  const sign = order === 'asc' ? 1 : -1;
+  let previous = -Infinity;
+  for (;;) {
+    const events = openMatches(yield { request: { path: '/events' } }, context);
+    if (events.length === 0) break;
+    for (const { version } of events) {
+      if (sign * version <= previous) throw malformed(`version ${version}`, 'is repeated or out of order');
+      previous = sign * version;
+    }
+    yield { page: { events } };
+  }
+  const tally = context.tally();
+  const message = `the log contains the events of this file: ${tally.eventCount}, of which ${tally.payloads.present} with a payload`;
+  return {
+    content: { kind: 'matches', query: readText(query, 'query'), ...tally },
+    checks: [passed('inclusion', message)],
+  };
+}
+
+function openMatches(json: unknown, { hash, snapshot }: SavedContext) {
+  const { matches, history } = readObject(json, 'the response', ['matches', 'history', 'signedSnapshot']);
+  const entries = readList(matches, 'matches', LIST_ENTRIES_MAX).map(readListedEntry);
+  const hashes = readDigests(history, 'history', entries.length * HISTORY_PROOF_MAX);
+  if (entries.length === 0) return [];
+  if (entries.some(({ erasedBy }) => erasedBy !== undefined)) throw malformed('a match', 'has an erasure');
+  return checkListedEntries(hash, entries, hashes, snapshot).map((event) => ({
+    ...event,
+    status: event.payload && ('present' as const),
+  }));
+}
