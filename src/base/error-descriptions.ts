@@ -16,8 +16,9 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'format-unsupported': 'The log has an entry of a kind that this release does not know. Upgrade qed.',
   'time-backwards': 'A record has an earlier timestamp than the previous record.',
   'record-out-of-order': 'A record does not follow the last applied one.',
-  'record-malformed':
-    'A node sent a record that cannot be decoded, so it was not proposed. Run the same version of qed on all nodes.',
+  'upgrade-required':
+    'The cluster uses a version or record that this release does not support. Upgrade this node.',
+  'record-malformed': 'A node sent a record that cannot be decoded, so it was not proposed.',
   'key-missing':
     'The key file does not exist. Create one with qed generate keypair or ssh-keygen -t ed25519.',
   'key-malformed':

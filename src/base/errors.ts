@@ -109,6 +109,7 @@ const rows = {
   'etcd-lost': { kind: 'verification', status: 500 },
   'engine-mismatch': { kind: 'caller', status: 409 },
   'read-only': { kind: 'unavailable', status: 503 },
+  'upgrade-required': { kind: 'unavailable', status: 503 },
   'node-removed': { kind: 'unavailable', status: 503 },
   diverged: { kind: 'verification', status: 500 },
 

@@ -83,6 +83,8 @@ export interface ClusterEngine extends Engine {
   /** Undefined if there is no known leader. */
   readonly leader: () => MemberRecord | undefined;
   readonly members: () => readonly MemberStatus[];
+  /** The voters of the newest known membership, which may be ahead of the local log. */
+  readonly voters: () => readonly MemberRecord[];
   /**
    * How many peers form a majority with this node. etcd commits without them, so that engine counts
    * no more than are connected.

@@ -1,5 +1,5 @@
 // The engine suite for the embedded engine, on fake disks.
-import { recordOf, TICK_MS } from '../../testutils/fixtures/engine-cluster.ts';
+import { LOG_PRIVATE_KEY, recordOf, TICK_MS } from '../../testutils/fixtures/engine-cluster.ts';
 import { createFakeDisk } from '../../testutils/fakes/fake-disk.ts';
 import { newEndpoint, type NodeEndpoint } from '../../testutils/fixtures/etcd-nodes.ts';
 import { type ClusterEngine } from './cluster-engine.ts';
@@ -22,6 +22,7 @@ function embedded(): Promise<EngineBench> {
         disk: place.disk,
         self,
         nodeKey: place.nodeKey,
+        logKey: LOG_PRIVATE_KEY,
         listen: place.address,
         start,
         tickMs: TICK_MS,

@@ -20,6 +20,7 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
   });
   return {
     ...log,
+    version: () => state.clusterVersion,
     admin: isReadOnly ? { ...log, join: () => Promise.reject(readOnlyError('add a member')) } : log,
     // A new leader initialises every match index to 0, meaning unknown.
     eventsBehind: async ({ matchIndex = 0 }) =>

@@ -37,6 +37,7 @@ import {
   type Reader,
   type Service,
 } from './node.ts';
+import { clusterVersionService } from './cluster-version.ts';
 import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
 import { withheldPayloadService } from './read/withheld-payloads.ts';
@@ -114,7 +115,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   for (const { service } of options.features) if (service) services.push(service(node, context));
   const clocks = registerClockGuard(context);
   runtime.clocks = clocks;
-  services.push(withheldPayloadService(context));
+  services.push(withheldPayloadService(context), clusterVersionService(context));
   // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
 

@@ -3,7 +3,7 @@
 import { recordBytes } from '../../testutils/fixtures/records.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../base/errors.ts';
-import { encodeComparison } from '../state/record.ts';
+import { encodeComparison, encodeVersionChange } from '../state/record.ts';
 import {
   random,
   closeAll,
@@ -58,7 +58,6 @@ const tooMany = Array.from({ length: 2 }, () => ({
   eventDigests: new Uint8Array(32 * 6000),
 }));
 const unreadable: readonly (readonly [string, Uint8Array])[] = [
-  ['an unknown format', Uint8Array.of(7, 7, 7)],
   ['a truncated record', oneEvent().slice(0, -1)],
   ['more events than a batch holds', recordBytes({ time: Date.now(), requests: tooMany })],
 ];
@@ -73,6 +72,8 @@ it('rejects invalid records forwarded by a peer', async () => {
   const comparison = { number: 1, stateDigest: new Uint8Array(32) };
   const rows = [
     ...unreadable,
+    ['an unknown type', Uint8Array.of(200, 7, 7)],
+    ['a cluster version, which only the leader sets', encodeVersionChange({ clusterVersion: 99 })],
     ['a record of another century', recordBytes({ time: Date.UTC(2095, 1), requests: tooMany.slice(1) })],
     ['a comparison, which only the leader makes', encodeComparison(comparison)],
   ] as const;

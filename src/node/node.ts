@@ -200,6 +200,8 @@ export interface Cluster extends Pick<
   ClusterEngine,
   'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone'
 > {
+  /** The replicated cluster version (cluster-version.ts). */
+  readonly version: () => number;
   /** Admin commands, available on any node. */
   readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;
   /** A member's lag in events. Available only on the leader, for peers that it has reached. */

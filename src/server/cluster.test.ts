@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { joining } from '../../testutils/fixtures/servers.ts';
-import { formatTag } from '../base/format-version.ts';
+import { PEER_PROTOCOLS } from '../base/versions.ts';
 import { withNodes, startThree, send, add, manage, addWithRetry, expectAgreement } from './cluster.suite.ts';
 
 it('forms a cluster, serves appends and reads on every node, and replicates payloads', () =>
@@ -53,7 +53,7 @@ it('removes members, transfers leadership and rejects invalid commands', () =>
     const { signer, joinMac } = a.node.identity;
     const withMac = (record: typeof nowhere) => {
       const nonce = '11'.repeat(16);
-      const body = { ...record, format: formatTag('peer'), vkey: signer.vkey, nonce };
+      const body = { ...record, protocols: PEER_PROTOCOLS, vkey: signer.vkey, nonce };
       return { ...body, mac: joinMac.ofRequest(nonce, { ...record, nodeKey: new Uint8Array(32) }) };
     };
     const somewhere = { ...nowhere, raftAddr: 'x:1' };
@@ -61,7 +61,7 @@ it('removes members, transfers leadership and rejects invalid commands', () =>
       ['/join', withMac(nowhere), 400, 'bad-request'],
       ['/join', { ...withMac(somewhere), mac: '00'.repeat(32) }, 409, 'node-mismatch'],
       ['/join', { ...withMac(somewhere), raftAddr: 'y:1' }, 409, 'node-mismatch'],
-      ['/join', { ...withMac(somewhere), format: 'qed peer v99' }, 409, 'node-mismatch'],
+      ['/join', { ...withMac(somewhere), protocols: ['qed peer v99'] }, 409, 'node-mismatch'],
       ['/join', { ...withMac(somewhere), nonce: '12'.repeat(16) }, 409, 'node-mismatch'],
       ['/join', { ...withMac(somewhere), vkey: 'other+00000000+AAAA' }, 409, 'node-mismatch'],
     );

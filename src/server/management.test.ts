@@ -6,7 +6,7 @@ import { publicKeyOf } from '../crypto/ed25519-node.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { buildManagement } from './management.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
-import { formatTag } from '../base/format-version.ts';
+import { PEER_PROTOCOLS } from '../base/versions.ts';
 
 const nonce = '0'.repeat(32);
 const addresses = { httpAddr: null, mgmtAddr: null, raftAddr: null, metricsAddr: null, gossipAddr: null };
@@ -27,7 +27,7 @@ it('rejects unreachable peer addresses with a hint', async () => {
   async function join(raftAddr: string, remoteAddress: string): Promise<[number, unknown]> {
     const record = { nodeId: 'b', nodeKey, raftAddr, httpAddr: 'x:2', mgmtAddr: 'x:3' };
     const proof = {
-      format: formatTag('peer'),
+      protocols: PEER_PROTOCOLS,
       vkey: signer.vkey,
       nonce,
       mac: joinMac.ofRequest(nonce, record),

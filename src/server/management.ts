@@ -12,7 +12,7 @@ import { macEquals } from '../node/startup/join-mac.ts';
 import { isLoopback, isLocalAddress, parseAddress, reachableHost } from '../http/listen.ts';
 import { type Metrics } from '../http/metrics.ts';
 import { type Node } from '../node/node.ts';
-import { checkFormat } from '../base/format-version.ts';
+import { peerProtocol } from '../base/versions.ts';
 import { optionalBody } from '../http/request-body.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { logMembership } from '../features/usage/membership-log.ts';
@@ -32,7 +32,7 @@ const config = { scope: 'admin' } as const;
 
 const nodeId = z.string().min(1).max(64);
 const joinBody = z.looseObject({
-  format: z.string().regex(/^qed peer v\d{1,9}$/),
+  protocols: z.array(z.string().max(32)).max(64),
   vkey: z.string().max(512),
   nonce: z.string().regex(/^[0-9a-f]{32}$/),
   keepsEvents: z.boolean().optional(),
@@ -64,8 +64,12 @@ function memberRoutes(app: App, node: Node): void {
   const { admin } = node.cluster;
 
   app.post('/join', { config }, async (request, reply) => {
-    const { format, vkey, nonce, keepsEvents, mac, ...record } = optionalBody(joinBody, request.body);
-    checkFormat({ format }, 'the joining node');
+    const { protocols, vkey, nonce, keepsEvents, mac, ...record } = optionalBody(joinBody, request.body);
+    const version = node.cluster.version();
+    if (!protocols.includes(peerProtocol(version)))
+      throw new QedError('node-mismatch', `the joining node does not support cluster version ${version}`, {
+        hint: 'Install the release that the members run.',
+      });
     const joiner = checkNode(record);
     checkLogKey(identity.signer.vkey, vkey, 'this address');
     if (!macEquals(mac, identity.joinMac.ofRequest(nonce, joiner, keepsEvents)))

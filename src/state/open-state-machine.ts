@@ -20,11 +20,13 @@ import {
   decodeLogItem,
   type Comparison,
   type DecodedRecord,
+  type LogItem,
   type AppendRequest,
 } from './record.ts';
 import { IdempotencyTable, requestsFrom, requestsTo, rowKey } from './idempotency.ts';
 import { decodeUtf8, encodeHex, encodeU64, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { assert, QedError } from '../base/errors.ts';
+import { checkClusterVersion, PEER_VERSION_MIN } from '../base/versions.ts';
 import { importInto } from './import-batches.ts';
 import { findBatchEnds } from './batch-boundaries.ts';
 import {
@@ -70,6 +72,8 @@ interface Prepared extends NextRecord {
 
 export async function openStateMachine(options: StateMachineOptions): Promise<StateMachine> {
   const { store, hash, recordWindow = RECORD_WINDOW } = options;
+  let clusterVersion = readU64(store.get(VERSION_KEY) ?? new Uint8Array(0)) ?? PEER_VERSION_MIN;
+  checkClusterVersion(clusterVersion);
   const storage = await openStorage(options);
   const { writeBuffer, entries, balloon, hyperStore, tables, payloads, tenantOf, flush, range, durable } =
     storage;
@@ -186,6 +190,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   function stepOf({ index, payload }: NextRecord): Step {
     const item = read(index, payload);
     if (item === undefined) return noop;
+    if ('clusterVersion' in item) return planVersion(item.clusterVersion);
     if ('stateDigest' in item) {
       checkState(item);
       return noop;
@@ -196,8 +201,18 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     return { ...noop, write: () => payloads.noteDuplicates(item.requests, records.find(id)) };
   }
 
+  function planVersion(version: number): Step {
+    checkClusterVersion(version);
+    if (version <= clusterVersion) return noop;
+    return {
+      ...noop,
+      write: () => writeBuffer.add([{ type: 'put', key: VERSION_KEY, value: encodeU64(version) }]),
+      commit: () => void (clusterVersion = version),
+    };
+  }
+
   /** Returns undefined for an item that changes nothing on any node. */
-  function read(index: number, payload: Uint8Array): DecodedRecord | Comparison | undefined {
+  function read(index: number, payload: Uint8Array): LogItem | undefined {
     try {
       const item = decodeLogItem(payload);
       if ('requests' in item) checkEvents(item, hash);
@@ -348,11 +363,13 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     }
   }
 
-  async function finishImport(upTo: number, rows: readonly Write[]): Promise<void> {
+  async function finishImport(upTo: number, rows: readonly Write[], version = clusterVersion): Promise<void> {
     checkUsable();
+    const upgrade = planVersion(version);
     for await (const [key] of range({ from: recordsFrom, to: recordsTo }))
       writeBuffer.add([{ type: 'del', key }]);
     writeBuffer.add(rows);
+    upgrade.write();
     writeBuffer.add([
       { type: 'put', key: POSITION_KEY, value: encodeU64(upTo) },
       { type: 'del', key: IMPORTING_KEY },
@@ -360,6 +377,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     await flush({ durable: true });
     ({ requests, records } = await loadTables());
     position = upTo;
+    upgrade.commit();
     last = [];
     isImporting = false;
   }
@@ -368,6 +386,9 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     balloon,
     get position() {
       return position;
+    },
+    get clusterVersion() {
+      return clusterVersion;
     },
     get count() {
       return records.count;
@@ -421,6 +442,8 @@ export const storedPosition = (store: StateMachineOptions['store']): number =>
   readU64(store.get(POSITION_KEY) ?? encodeU64(0)) ?? 0;
 
 // 'b' 'p': applied position. 'b' 'a': set during an import. 'b' 'd': reason for a divergence.
+// 'b' 'v': cluster version.
+const VERSION_KEY = Uint8Array.of(0x62, 0x76);
 const POSITION_KEY = Uint8Array.of(0x62, 0x70);
 const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
 const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);

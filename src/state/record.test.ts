@@ -72,7 +72,7 @@ it('rejects altered payloads even if the record id matches', () => {
       checkEvents(read, nativeHash);
       if (recordId(nativeHash, read.front) === id) throw new Error('two records have one id');
     });
-    if (code === 'record-malformed') spoiled += 1;
+    if (code === 'record-malformed' || code === 'upgrade-required') spoiled += 1;
     else expect(code).toBe('accepted');
   }
   expect(spoiled).toBeGreaterThan(20);
@@ -88,6 +88,7 @@ it('rejects invalid lengths cheaply', () => {
   }
   const many = new Uint8Array(RECORD_HEADER_BYTES + 100_000).fill(255);
   many[0] = 5;
+  many[RECORD_HEADER_BYTES] = KIND.client;
   many.fill(0, 1, RECORD_HEADER_BYTES - 2);
   expect(codeOf(() => decodeRecord(many))).toBe('record-malformed');
 });
@@ -109,7 +110,6 @@ it.each<[string, TestRequest[]]>([
   ['more than 10,000 events', [{ eventDigests: new Uint8Array(32 * 10_000) }, { eventDigests }]],
   ['a system event that is not alone', [{ eventDigests }, erasure]],
   ['a system event without its payload', [{ ...erasure, events: [null] }]],
-  ['an unknown kind', [{ ...erasure, kind: 200 }]],
 ])('is rejected with %s', (_, requests) => {
   expect(codeOf(() => decodeRecord(recordBytes({ time: 1, requests })))).toBe('record-malformed');
 });

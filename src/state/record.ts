@@ -6,16 +6,17 @@
 //   front       5 ‖ u64 since ‖ nonce[16] ‖ u64 time in ms ‖ u16 number of requests
 //               ‖ requests (request-codec.ts)
 //   comparison  4 ‖ u64 number of records that were applied ‖ state digest[32]
+//   version     7 ‖ u64 new cluster version
 //
 // Retries are deduplicated by idempotency key (idempotency.ts) and by record id
 // (applied-records.ts), a hash of the front. Payloads must match the digests in the front, so the
 // front fully determines a record's effect. A copy corrupted in transit is ignored, and an intact
 // one with the same id can still be applied.
 //
-// Anything else is `record-malformed`: the leader does not propose it, and every node skips it if
-// it is committed anyway. This includes unknown types; otherwise one byte from a malicious leader
-// would halt all nodes permanently. A release that adds a type or request kind must raise
-// FORMAT_VERSION.
+// An invalid item of a known type is `record-malformed`: the leader does not propose it, and every
+// node skips it if it is committed anyway. An unknown type or request kind is `upgrade-required`
+// and stops the node, because a newer release may have applied it. To add one, see PEER_VERSION.
+import { upgradeRequired } from '../base/versions.ts';
 import { ByteReader, ByteWriter } from '../base/bytes.ts';
 import { concat, encodeU64, equalBytes, readU64, U64_BYTES } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
@@ -56,8 +57,15 @@ export interface Comparison {
   readonly stateDigest: Uint8Array;
 }
 
+export interface VersionChange {
+  readonly clusterVersion: number;
+}
+
+export type LogItem = DecodedRecord | Comparison | VersionChange;
+
 const RECORD = 5;
 const COMPARISON = 4;
+const VERSION_CHANGE = 7;
 export const NONCE_BYTES = 16;
 const COMPARISON_BYTES = 1 + U64_BYTES + DIGEST_BYTES;
 /** Size of the fixed header. */
@@ -82,7 +90,8 @@ export function encodeRecord(
 
 export function decodeRecord(bytes: Uint8Array): DecodedRecord {
   const reader = new ByteReader(bytes, malformed);
-  check(reader.u8() === RECORD, 'unknown record type');
+  const type = reader.u8();
+  if (type !== RECORD) throw upgradeRequired(`record type ${type}`);
   const since = reader.u64();
   reader.bytes(NONCE_BYTES);
   const [time, length] = [reader.u64(), reader.u16()];
@@ -125,8 +134,22 @@ export function encodeComparison({ number, stateDigest }: Comparison): Uint8Arra
   return concat(Uint8Array.of(COMPARISON), encodeU64(number), stateDigest);
 }
 
-export function decodeLogItem(bytes: Uint8Array): DecodedRecord | Comparison {
-  if (bytes[0] !== COMPARISON) return decodeRecord(bytes);
+export function encodeVersionChange({ clusterVersion }: VersionChange): Uint8Array {
+  return concat(Uint8Array.of(VERSION_CHANGE), encodeU64(clusterVersion));
+}
+
+export function decodeLogItem(bytes: Uint8Array): LogItem {
+  if (bytes[0] === COMPARISON) return decodeComparison(bytes);
+  return bytes[0] === VERSION_CHANGE ? decodeVersionChange(bytes) : decodeRecord(bytes);
+}
+
+function decodeVersionChange(bytes: Uint8Array): VersionChange {
+  const clusterVersion = readU64(bytes, 1);
+  check(clusterVersion !== undefined && bytes.length === 1 + U64_BYTES, 'invalid cluster version');
+  return { clusterVersion };
+}
+
+function decodeComparison(bytes: Uint8Array): Comparison {
   const number = readU64(bytes, 1);
   check(number !== undefined && bytes.length === COMPARISON_BYTES, 'invalid state comparison');
   return { number, stateDigest: bytes.slice(1 + U64_BYTES) };

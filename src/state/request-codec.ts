@@ -17,6 +17,7 @@ import { checkGivenLabels } from '../protocol/labels.ts';
 import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX, REQUEST_LABELS_MAX } from '../protocol/limits.ts';
 import { SEED_BYTES } from '../protocol/salt.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
+import { upgradeRequired } from '../base/versions.ts';
 import { parseWriter, RANGE_MAX } from '../protocol/writer-identity.ts';
 import { REQUEST_KEY_BYTES, type AppendRequest, type GatewayDelivery } from './request.ts';
 
@@ -124,6 +125,7 @@ function writeNames(out: ByteWriter, names: readonly (string | undefined)[]): vo
 /** Returns a function that completes the request, once the reader has reached its payloads. */
 export function readRequest(reader: ByteReader): () => AppendRequest {
   const kind = reader.u8() || undefined;
+  if (kind && !kindName(kind)) throw upgradeRequired(`event kind ${kind}`);
   const writer = String.fromCharCode(...reader.bytes(reader.u8()));
   const seed = reader.bytes(SEED_BYTES);
   const gateway = reader.flag() ? readGateway(reader) : undefined;

@@ -118,7 +118,7 @@ describe('StateMachine', () => {
     const made = records.map((record, at) => recordBytes(record, at));
     const payloads = [...made];
     // Duplicate and malformed records must change nothing.
-    payloads.splice(20, 0, payloads[10]!, Uint8Array.of(9, 9), payloads[19]!);
+    payloads.splice(20, 0, payloads[10]!, Uint8Array.of(4, 9), payloads[19]!);
     const next = payloads.map((payload, at) => ({ index: 1 + 2 * at, payload }));
     const disks = [memoryDisk(), memoryDisk()] as const;
     const [one, many] = await Promise.all(
@@ -147,7 +147,7 @@ describe('StateMachine', () => {
       while (jointly.length < end) jointly.push(resultOf(many!, jointly.length));
     }
     expect(jointly.slice(0, -1)).toEqual(singly);
-    expect(alarms).toEqual(['record 43 was skipped: malformed record: unknown record type']);
+    expect(alarms).toEqual(['record 43 was skipped: malformed record: invalid state comparison']);
     expect(many!.position).toBe(210);
     await one!.applyAll(rest.slice(-1));
     // When a record in a group fails, the records before it are applied. The error comes when the

@@ -85,6 +85,8 @@ export interface StateMachine {
   readonly position: number;
   /** How many records were applied. */
   readonly count: number;
+  /** The peer version that all members support. Nothing newer may be proposed. */
+  readonly clusterVersion: number;
   /** Not verified against the history tree. Read only versions below `balloon.size`. */
   readonly entries: Omit<EntrySegments, 'append'>;
   readonly payloads: PayloadStore;
@@ -102,7 +104,7 @@ export interface StateMachine {
   /**
    * Applies as many leading records as fit in one write (at least one) and resolves with their
    * count. Duplicate, stale and malformed records are skipped. If a state comparison fails, this
-   * and all later calls reject with `diverged`.
+   * and all later calls reject with `diverged`. An unknown record rejects with `upgrade-required`.
    */
   readonly applyAll: (records: readonly NextRecord[]) => Promise<number>;
   /** Advances the position over indexes that contain no records. */
@@ -157,7 +159,11 @@ export interface StateMachine {
    */
   readonly importRequests: (first: number, pieces: AsyncIterable<readonly Uint8Array[]>) => Promise<void>;
   /** Call after all batches are imported. Makes the state durable as of `position`. */
-  readonly finishImport: (position: number, records: readonly Write[]) => Promise<void>;
+  readonly finishImport: (
+    position: number,
+    records: readonly Write[],
+    clusterVersion?: number,
+  ) => Promise<void>;
   /** True during an import, while the tables do not match the trees. */
   readonly isImporting: boolean;
   /** Set if this node has diverged from the cluster and must stop serving. */

@@ -28,7 +28,7 @@ import { openLevel } from './level-open.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 import { checkRange, checkWrites, type Range, type Span, type Store, type Write } from './store.ts';
 import { checkTables } from './sstable-checksums.ts';
-import { checkFormat, formatTag } from '../base/format-version.ts';
+import { checkFormat, formatTag } from '../base/versions.ts';
 
 export interface LevelOptions {
   /** Block cache size. */

@@ -15,7 +15,7 @@ import { createCatchUpServer } from '../../src/node/catch-up/catch-up-server.ts'
 import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { type Applier } from '../../src/node/write/applier.ts';
 import { openPipeline } from '../../src/node/write/pipeline.ts';
-import { type MemberRecord } from '../../src/consensus/peers/members.ts';
+import { emptyTable, type MemberRecord, type MemberTable } from '../../src/consensus/peers/members.ts';
 import { type Peer } from '../../src/consensus/peers/peer.ts';
 import { noMembers, type Membership } from '../../src/consensus/raft/membership.ts';
 import { type Message } from '../../src/consensus/raft/message.ts';
@@ -27,6 +27,7 @@ import { type Disk } from '../../src/storage/disk.ts';
 import { openWal } from '../../src/consensus/wal/wal.ts';
 import { createFakeDisk } from '../fakes/fake-disk.ts';
 import { describeMessage } from '../raft-conformance/format-output.ts';
+import { Admission } from './admission.ts';
 import { type Invariants } from './invariants.ts';
 import { type MutationHooks } from './mutation-hooks.ts';
 import { type Environment } from './environment.ts';
@@ -47,6 +48,8 @@ export interface Cluster {
   readonly settings: Settings;
   readonly hooks: MutationHooks;
   readonly members: Map<number, Member>;
+  /** Without it, all members can connect to each other and participate at once. */
+  readonly hasAdmission?: boolean;
   /** Observes each member's replicated log. */
   readonly watcher?: LogOptions['watcher'];
 }
@@ -79,20 +82,33 @@ export class Member {
   /** Counts the starts of the process, so that callbacks of an earlier one are ignored. */
   #lives = 0;
   #log: ReplicatedLog | undefined;
+  #admission: Admission | undefined;
   #life: ProcessState | undefined;
   /** Callbacks deferred while the process is paused. */
   #held: (() => void)[] | undefined;
 
   constructor(id: number, cluster: Cluster, start: LogOptions['start'] = { id, members: [] }) {
-    const [nodeId, address] = [`n${id}`, `n${id}:1`];
-    const nodeKey = new Uint8Array(32).fill(id);
-    this.record = { id, nodeId, nodeKey, raftAddr: address, httpAddr: address, mgmtAddr: address };
+    this.record = Member.recordOf(id);
     this.id = id;
     this.cluster = cluster;
     this.#start = start;
   }
 
+  static recordOf(id: number): MemberRecord {
+    const [nodeId, address] = [`n${id}`, `n${id}:1`];
+    const nodeKey = new Uint8Array(32).fill(id);
+    return { id, nodeId, nodeKey, raftAddr: address, httpAddr: address, mgmtAddr: address };
+  }
+
   // --- accessors
+
+  get admission(): Admission | undefined {
+    return this.#admission;
+  }
+
+  get table(): MemberTable {
+    return this.#log?.memberState().table ?? emptyTable;
+  }
 
   get status(): Status | undefined {
     return this.#log?.driver.status;
@@ -163,6 +179,10 @@ export class Member {
       watcher: this.cluster.watcher,
     });
     this.#log = log;
+    if (this.cluster.hasAdmission) {
+      const peer = (id: number) => this.cluster.members.get(id)?.admission;
+      this.#admission = new Admission({ record: this.record, log, clock, isNew: this.#lives === 1, peer });
+    }
     await log.start();
     const peers = (): Peer[] => this.#peers(clock);
     const whole: Engine = { ...log, peers, resign: () => Promise.resolve() };
@@ -215,6 +235,7 @@ export class Member {
     this.isRunning = false;
     this.#held = undefined;
     this.#log = undefined;
+    this.#admission = undefined;
     this.#life = undefined;
     const survival = random.pick(['synced', 'written', 'any'] as const);
     this.disk.faults = { powerOffAt: this.disk.steps };
@@ -295,11 +316,14 @@ export class Member {
 
   #isConnected(id: number): boolean {
     const { env, members } = this.cluster;
+    if (this.#admission && !this.#admission.connect(id)) return false;
     return env.isOpen(this.id, id) && env.isOpen(id, this.id) && members.get(id)?.isRunning === true;
   }
 
   #send(m: Message): boolean {
     const { hooks, env, members } = this.cluster;
+    const admission = this.#admission;
+    if (admission && !(admission.participates && admission.connect(m.to)?.participates)) return false;
     const sent = hooks.send?.(this, m) ?? m;
     const what = (): string => describeMessage(sent);
     env.send(this.id, sent.to, what, () => members.get(sent.to)?.receive(sent));
@@ -315,7 +339,9 @@ export class Member {
   /** All other members, starting with a random one. */
   #peers(clock: Clock): Peer[] {
     const { members, env, hooks } = this.cluster;
-    const others = [...members.values()].filter(({ id }) => id !== this.id);
+    const others = [...members.values()].filter(
+      ({ id }) => id !== this.id && (!this.#admission || this.#admission.connect(id)),
+    );
     const from = env.random.below(others.length + 1);
     return [...others.slice(from), ...others.slice(0, from)].map((other) => ({
       nodeId: other.record.nodeId,

@@ -15,9 +15,11 @@ import { RaftLog } from '../../src/consensus/raft/log.ts';
 import { noBytes, NONE, message, type Message } from '../../src/consensus/raft/message.ts';
 import { RaftNode } from '../../src/consensus/raft/node.ts';
 import { type StateMachine } from '../../src/state/state-machine.ts';
+import { PeerDirectory } from '../../src/consensus/peers/peer-directory.ts';
+import { changeMembers } from './membership.ts';
 import { type Member } from './member.ts';
 import { replaceMethod, type MutationHooks } from './mutation-hooks.ts';
-import { describeFailure, simulate, type Outcome } from './simulate.ts';
+import { describeFailure, simulate, type Outcome, type Scenario } from './simulate.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -28,11 +30,30 @@ export interface Mutant {
    * another, which only takes time.
    */
   readonly seed: number;
+  readonly scenario?: Scenario | undefined;
 }
 
-const bug = (name: string, make: () => MutationHooks, seed = 1): Mutant => ({ name, make, seed });
+const bug = (name: string, make: () => MutationHooks, seed = 1, scenario?: Scenario): Mutant => ({
+  name,
+  make,
+  seed,
+  scenario,
+});
 
 export const mutants: readonly Mutant[] = [
+  // Peer admission
+  bug(
+    'admits only the members that it or its peers know',
+    () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addCertified', () => undefined) }),
+    1001,
+    changeMembers,
+  ),
+  bug(
+    'counts handshakes against its own membership',
+    () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addReport', () => undefined) }),
+    1002,
+    changeMembers,
+  ),
   // Votes
   bug('gives a second vote in a term', voteTwice, 43),
   bug(
@@ -375,8 +396,8 @@ export interface Found {
   readonly outcome: Outcome;
 }
 
-export async function isDetectedBy({ make }: Mutant, seed: number): Promise<boolean> {
-  return (await simulate(seed, make())).failure !== undefined;
+export async function isDetectedBy({ make, scenario }: Mutant, seed: number): Promise<boolean> {
+  return (await simulate(seed, make(), false, scenario)).failure !== undefined;
 }
 
 /**
@@ -384,7 +405,7 @@ export async function isDetectedBy({ make }: Mutant, seed: number): Promise<bool
  */
 export async function find(mutant: Mutant, most: number): Promise<Found | undefined> {
   for (let seed = 1; seed <= most; seed += 1) {
-    const outcome = await simulate(seed, mutant.make());
+    const outcome = await simulate(seed, mutant.make(), false, mutant.scenario);
     if (outcome.failure !== undefined) return { seeds: seed, outcome };
   }
   return undefined;

@@ -5,7 +5,8 @@ import { fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
+import { changeMembers } from './membership.ts';
+import { describeFailure, runFaults, simulate, sumUp, type Outcome } from './simulate.ts';
 
 const BATCH = 500;
 
@@ -39,16 +40,18 @@ async function play(): Promise<void> {
   for (let done = 0; done < seeds; done += BATCH) {
     const outcomes: Outcome[] = [];
     for (let seed = from + done; seed < from + Math.min(done + BATCH, seeds); seed += 1) {
-      const outcome = await simulate(seed);
-      outcomes.push(outcome);
-      if (outcome.failure === undefined) continue;
-      failed += 1;
-      process.exitCode = 1;
-      console.log(await describeFailure(outcome));
+      for (const scenario of [runFaults, changeMembers]) {
+        const outcome = await simulate(seed, {}, false, scenario);
+        outcomes.push(outcome);
+        if (outcome.failure === undefined) continue;
+        failed += 1;
+        process.exitCode = 1;
+        console.log(await describeFailure(outcome));
+      }
     }
     const sum = [...sumUp(outcomes)].map(([what, count]) => `${what} ${count}`);
     const seconds = (process.cpuUsage().user / 1e6).toFixed(1);
-    const last = from + done + outcomes.length - 1;
+    const last = from + Math.min(done + BATCH, seeds) - 1;
     console.log(`seeds ${from} to ${last}, ${failed} failed, ${seconds} s of CPU; latest: ${sum.join(', ')}`);
   }
 }

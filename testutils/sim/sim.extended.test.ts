@@ -1,4 +1,5 @@
 // Simulates clusters under faults. No seed may violate an invariant, and every mutant must.
+import { changeMembers } from './membership.ts';
 import { find, isDetectedBy, mutants } from './mutants.ts';
 import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
 
@@ -15,6 +16,13 @@ describe('a simulated cluster', () => {
     for (let seed = first; seed < first + BATCH; seed += 1) {
       const outcome = await simulate(seed);
       outcomes.push(outcome);
+      if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
+    }
+  });
+
+  it('elects a leader with any majority after membership changes', async () => {
+    for (let seed = 1; seed <= BATCH; seed += 1) {
+      const outcome = await simulate(seed, {}, false, changeMembers);
       if (outcome.failure !== undefined) throw new Error(await describeFailure(outcome));
     }
   });

@@ -20,7 +20,10 @@ const FAULT_PHASE_MS = 10_000;
 const SETTLE_MS = 30_000;
 const CLIENTS = 3;
 
+export type Scenario = (cluster: Cluster) => Promise<void>;
+
 export interface Outcome {
+  readonly scenario: Scenario;
   readonly seed: number;
   /** The first invariant violation, if any. */
   readonly failure: string | undefined;
@@ -30,7 +33,12 @@ export interface Outcome {
   readonly tally: ReadonlyMap<string, number>;
 }
 
-export async function simulate(seed: number, hooks: MutationHooks = {}, isTraced = false): Promise<Outcome> {
+export async function simulate(
+  seed: number,
+  hooks: MutationHooks = {},
+  isTraced = false,
+  scenario: Scenario = runFaults,
+): Promise<Outcome> {
   const env = new Environment(seed, isTraced);
   const { random } = env;
   const settings: Settings = {
@@ -49,7 +57,7 @@ export async function simulate(seed: number, hooks: MutationHooks = {}, isTraced
   const onRejection = (error: unknown): void => env.fail(`unhandled rejection: ${describe(error)}`);
   process.on('unhandledRejection', onRejection);
   try {
-    await run(cluster);
+    await scenario(cluster);
   } catch (error) {
     env.fail(describe(error));
   } finally {
@@ -60,7 +68,7 @@ export async function simulate(seed: number, hooks: MutationHooks = {}, isTraced
   }
   env.tally.set('elections', checks.electionCount);
   env.tally.set('acknowledged', checks.calls.filter(({ response }) => typeof response === 'object').length);
-  return { seed, failure: env.failure, trace: env.trace, steps: env.steps, tally: env.tally };
+  return { scenario, seed, failure: env.failure, trace: env.trace, steps: env.steps, tally: env.tally };
 }
 
 /** Adds up the tallies of several runs. */
@@ -74,10 +82,10 @@ export function sumUp(outcomes: Iterable<Outcome>): ReadonlyMap<string, number> 
 
 /** Repeats a failed run and returns its trace. */
 export async function describeFailure(
-  { seed, failure }: Outcome,
+  { scenario, seed, failure }: Outcome,
   hooks: MutationHooks = {},
 ): Promise<string> {
-  const { trace } = await simulate(seed, hooks, true);
+  const { trace } = await simulate(seed, hooks, true, scenario);
   const result = `seed ${seed}: ${failure ?? 'no failure'}`;
   return [result, ...trace, result, `Again: npm run chaos sim -- --from ${seed} --seeds 1`].join('\n');
 }
@@ -101,7 +109,7 @@ export function watchCores(checks: Invariants): () => void {
   return () => undo.forEach((one) => one());
 }
 
-async function run(cluster: Cluster): Promise<void> {
+export async function runFaults(cluster: Cluster): Promise<void> {
   const { env } = cluster;
   await bootstrap(cluster, env.random.pick([1, 3, 3, 3, 5]));
   const calmFrom = env.clock.now() + FAULT_PHASE_MS;

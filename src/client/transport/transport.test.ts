@@ -11,7 +11,7 @@ import { nodeTransport } from './transport-node.ts';
 import { RESPONSE_BYTES_MAX, fetchTransport, responseBytesMax, type Transport } from './transport.ts';
 import { chunkPath, encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
 import { CHUNK_BYTES } from '../../archive/private-reader.ts';
-import { selfSigned } from '../../consensus/peers/certificate.ts';
+import { createCertificate } from '../../consensus/peers/certificate.ts';
 import { RULES_MAX } from '../../protocol/label-rules/rule.ts';
 import { HEADER_BYTES_MAX } from '../../protocol/header.ts';
 import { BATCH_EVENTS_MAX, EVENT_BYTES_MAX } from '../../protocol/limits.ts';
@@ -32,7 +32,7 @@ async function withServer<Result>(
 
 const { privateKey } = generateKeyPairSync('ed25519');
 const credentials = {
-  cert: selfSigned(privateKey, 'test'),
+  cert: createCertificate(privateKey, 'test'),
   key: privateKey.export({ format: 'pem', type: 'pkcs8' }),
 };
 

@@ -1,27 +1,23 @@
 // The embedded engine: combines the replicated log, the peer transport and admin commands. A single
 // node runs the same code. Only members can connect, authenticated by their node keys.
-import { randomBytes, type KeyObject } from 'node:crypto';
+import { randomBytes, type KeyObject, type X509Certificate } from 'node:crypto';
 import { nodeClock } from '../../base/clock.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
-import { createCredentials } from '../peers/mutual-tls.ts';
+import { certifiedMember, createCredentials } from '../peers/mutual-tls.ts';
 import {
   checkNode,
-  emptyTable,
-  formatTable,
-  knownMembers,
+  formatMemberState,
   memberByKey,
-  parseTable,
+  parseMemberState,
   sameRecord,
   type MemberRecord,
-  type NodeRecord,
   type MembershipSnapshot,
 } from '../peers/members.ts';
 import { decodeMessage, encodeMessage } from '../peers/message-codec.ts';
-import { type Caller } from '../peers/peer-server.ts';
+import { PeerDirectory } from '../peers/peer-directory.ts';
 import { openTransport, type Transport } from '../peers/transport.ts';
-import { NONE } from '../raft/message.ts';
 import { watchRaft } from '../trace/raft-events.ts';
 import { nodeDisk, type Disk } from '../../storage/disk.ts';
 import { openWal } from '../wal/wal.ts';
@@ -35,10 +31,12 @@ export interface EmbeddedEngineOptions
   readonly disk?: Disk;
   readonly segmentBytes?: number;
   readonly nodeKey: KeyObject;
+  /** Certifies the node keys of all members. */
+  readonly logKey: KeyObject;
 }
 
 const PING_MS = 1_000;
-const MEMBERS_PATH = 'member-table';
+const MEMBERS_PATH = 'membership';
 const MEMBERS_LIMITS = { bytesMax: 256 * 1024, timeoutMs: 2_000, isFrequent: true } as const;
 
 /** True if there is no log in the directory yet. This creates and locks the directory. */
@@ -51,14 +49,12 @@ export async function isNewLog(directory: string): Promise<boolean> {
 
 export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promise<ClusterEngine> {
   const { clock = nodeClock, tickMs = TICK_MS, electionTicks = ELECTION_TICKS } = options;
-  const { nodeKey, canParticipate = () => true, onEvent = () => undefined } = options;
+  const { nodeKey, logKey, canParticipate = () => true, onEvent = () => undefined } = options;
   const self = checkNode({ ...options.self, nodeKey: encodeHex(publicKeyOf(nodeKey)) });
   const pingTicks = Math.ceil(PING_MS / tickMs);
   let transport: Transport | undefined;
   /** Earliest tick for the next address announcement. */
   let announceAt = 0;
-  /** The newest member table that a peer has reported. */
-  let reported = emptyTable;
   let closing: Promise<void> | undefined;
   /** Ends the leadership transfer of a closing node once no peer is left to take over. */
   const alone = new AbortController();
@@ -84,8 +80,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       announce();
       if (driver.ticks % pingTicks !== 0) return;
       transport?.ping();
-      // Only a voter has an election timeout. Other members never forget their last leader.
-      if (driver.leader === NONE || !memberState().membership.voters.includes(ownId)) discoverMembers();
+      if (directory.mayBeStale()) discoverMembers();
     },
     onMembers,
     onRaftEvent: (event) => onEvent({ kind: 'raft', event }),
@@ -93,6 +88,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   });
   const { driver, memberState } = log;
   const { id: ownId } = memberState();
+  const directory = new PeerDirectory(memberState, () => driver.leader);
   const commands = createAdminCommands({
     driver,
     memberState,
@@ -112,17 +108,12 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   // --- members
 
-  const known = (): readonly MemberRecord[] => knownMembers(memberState());
+  const known = (): readonly MemberRecord[] => directory.connectable();
 
-  /** The known members and those that were added after the end of the local log. */
-  function connectable(): readonly MemberRecord[] {
-    const local = known();
-    const isLater = ({ id }: MemberRecord): boolean =>
-      id >= memberState().table.nextId && !local.some((member) => member.id === id);
-    return [...local, ...reported.members.filter(isLater)];
+  function updatePeers(): void {
+    if (!closing && !log.status().failure) transport?.setPeers(known());
   }
 
-  /** Only the leader sends the log, so a leader that joined later must be learned from a peer. */
   function discoverMembers(): void {
     for (const peer of known().filter(({ id }) => id !== ownId && isConnected(id)))
       transport
@@ -132,10 +123,17 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   }
 
   function onReported(bytes: Uint8Array): void {
-    const table = parseTable(bytes);
-    if (!table || table.nextId < reported.nextId || closing || log.status().failure) return;
-    reported = table;
-    transport?.setPeers(connectable());
+    const report = parseMemberState(bytes);
+    if (!report) return;
+    directory.addReport(report);
+    updatePeers();
+  }
+
+  function onCertificate(certificate: X509Certificate): void {
+    const member = certifiedMember(certificate, logKey);
+    if (!member) return;
+    directory.addCertified(member);
+    updatePeers();
   }
 
   function nameOf(id: number): string {
@@ -154,20 +152,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     }));
   }
 
-  function callersOf(key: Uint8Array): readonly Caller[] {
-    const hasKey = ({ nodeKey: other }: Pick<NodeRecord, 'nodeKey'>): boolean => equalBytes(other, key);
-    return [
-      ...connectable()
-        .filter(hasKey)
-        .map(({ id }) => ({ id, isRemoved: false })),
-      ...memberState()
-        .table.removed.filter(hasKey)
-        .map(({ id }) => ({ id, isRemoved: true })),
-    ];
-  }
-
   function onMembers({ table }: MembershipSnapshot): void {
-    transport?.setPeers(connectable());
+    updatePeers();
     if (table.removed.some(({ id }) => id === ownId)) onRemoved();
     onEvent({ kind: 'members', members: members() });
   }
@@ -214,7 +200,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   });
 
   try {
-    const credentials = createCredentials(nodeKey);
+    const credentials = createCredentials(nodeKey, { member: { ...self, id: ownId }, logKey });
     transport = await openTransport({
       credentials,
       ownId,
@@ -223,11 +209,12 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       now: clock.now,
       random: Math.random,
       tickMs,
-      callersOf,
+      onCertificate,
+      callersOf: (key) => directory.callersOf(key),
       onMessage: receive,
       onCommand: commands.execute,
       onFetch: async (path) =>
-        path === MEMBERS_PATH ? formatTable(memberState().table) : options.serve(path),
+        path === MEMBERS_PATH ? formatMemberState(memberState()) : options.serve(path),
       onRejected: (reason, remote) => onEvent({ kind: 'peer-refused', why: reason, remote }),
       onConnected: log.refreshStatus,
       onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),
@@ -251,10 +238,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     compact: log.compact,
     rollSegment: log.rollSegment,
     resign,
-    peers: () =>
-      known()
-        .filter(({ id }) => id !== ownId)
-        .map(requireTransport().peer),
+    peers: () => directory.peers().map(requireTransport().peer),
+    voters: () => directory.voters(),
     close: () => (closing ??= close()),
     leader: () => known().find(({ id }) => id === driver.leader),
     members,

@@ -108,6 +108,21 @@ describe('members', () => {
     await stopAll([a, nodes[1]!, late, d]);
   });
 
+  it('elect a leader with a member whose join they have missed', async () => {
+    const nodes = await startCluster(['a', 'b', 'c']);
+    const [a, b, c, d] = [nodes[0]!, nodes[1]!, nodes[2]!, await createTestNode('d')];
+    await stopNode(c);
+    const log = await startNode(d, await join(a, d));
+    await until(() => log.members().some(({ nodeId, isVoter }) => nodeId === 'd' && isVoter), 'd votes');
+    await log.transferLeadership('d');
+    await append(b, 'x');
+    await log.remove('a');
+    await stopAll([a, b]);
+    await startNode(c);
+    await append(c, 'y');
+    await stopAll([c, d]);
+  });
+
   it('follow a leader that joined while they were a lagging learner', async () => {
     const [a, b, c] = [await createTestNode('a'), await createTestNode('b'), await createTestNode('c')];
     const first = await startNode(a);

@@ -118,10 +118,11 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     known()
       .filter(({ id }) => id !== ownId)
       .map((member) => requireTransport().peer(member));
+  const voters = () => (view ? votersOf(view) : []);
   const revisionGuard = createRevisionGuard({
     now: clock.now,
     peers,
-    voters: () => (view ? votersOf(view) : []).map(({ nodeId }) => nodeId),
+    voters: () => voters().map(({ nodeId }) => nodeId),
     readRevision: async () => (await readIndex(timeoutSignal(TIMEOUT_MS))) - epoch.base,
   });
 
@@ -417,6 +418,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     peers,
     leader: () => known().find(({ nodeId }) => nodeId === leaderName(view?.leader)),
     members,
+    voters,
     quorumPeers: () =>
       Math.min(known().length >> 1, known().filter(({ id }) => transport.isConnected(id)).length),
     isStandalone: () => false,

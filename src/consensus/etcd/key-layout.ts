@@ -19,7 +19,7 @@ import { z } from 'zod';
 import { concat, decodeHex, decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { checkNode, formatJson, type MemberRecord, type NodeRecord } from '../peers/members.ts';
 import { type KeyValue } from './client.ts';
-import { formatTag } from '../../base/format-version.ts';
+import { formatTag } from '../../base/versions.ts';
 
 /** Computes a 32-byte MAC over `purpose` and `content` with the log's secret. */
 export type MacFunction = (purpose: string, content: Uint8Array) => Uint8Array;

@@ -30,7 +30,7 @@ import {
   type MacFunction,
 } from './key-layout.ts';
 import { readClusterView, type ClusterView } from './cluster-view.ts';
-import { checkFormat } from '../../base/format-version.ts';
+import { checkFormat } from '../../base/versions.ts';
 
 export interface RegistrationOptions {
   readonly etcd: EtcdConfig;

@@ -1,9 +1,9 @@
 import { createPublicKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { selfSigned } from './certificate.ts';
+import { createCertificate } from './certificate.ts';
 
 it.each(['', 'qed node 0123456789abcdef'])('signs a certificate for %j with its own key', (name) => {
   const { privateKey, publicKey } = generateKeyPairSync('ed25519');
-  const certificate = new X509Certificate(selfSigned(privateKey, name));
+  const certificate = new X509Certificate(createCertificate(privateKey, name));
   expect(certificate.verify(publicKey)).toBe(true);
   expect(certificate.verify(createPublicKey(generateKeyPairSync('ed25519').privateKey))).toBe(false);
   expect(certificate.publicKey.equals(publicKey)).toBe(true);
@@ -15,5 +15,5 @@ it.each(['', 'qed node 0123456789abcdef'])('signs a certificate for %j with its 
 
 it('rejects an oversized name', () => {
   const { privateKey } = generateKeyPairSync('ed25519');
-  expect(() => selfSigned(privateKey, 'n'.repeat(300))).toThrow('300 bytes');
+  expect(() => createCertificate(privateKey, 'n'.repeat(70_000))).toThrow('70000 bytes');
 });

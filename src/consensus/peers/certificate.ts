@@ -1,5 +1,5 @@
-// Generates a node's self-signed certificate. Node.js cannot create certificates, and an X.509
-// library would slow down startup.
+// Generates a node's certificate. Node.js cannot create certificates, and an X.509 library would
+// slow down startup.
 import { createPublicKey, sign, type KeyObject } from 'node:crypto';
 
 /** ASN.1 DER tags. */
@@ -16,22 +16,34 @@ const VALIDITY = der(
   der(GENERALIZED_TIME, Buffer.from('99991231235959Z')),
 );
 
-/** A certificate in PEM for an Ed25519 key, signed by the key itself, which never expires. */
-export function selfSigned(key: KeyObject, commonName: string): string {
-  const name = der(SEQUENCE, der(SET, der(SEQUENCE, COMMON_NAME, der(UTF8_STRING, Buffer.from(commonName)))));
+/**
+ * A certificate in PEM for an Ed25519 key, which never expires. The signed bytes contain control
+ * characters, so the signature cannot be mistaken for that of a checkpoint.
+ */
+export function createCertificate(key: KeyObject, commonName: string, issuerKey = key): string {
+  const subject = nameOf(commonName);
+  const issuer = issuerKey === key ? subject : nameOf('qed log');
   const publicKey = createPublicKey(key).export({ format: 'der', type: 'spki' });
-  const content = der(SEQUENCE, X509_V3, SERIAL, ED25519, name, VALIDITY, name, publicKey);
+  const content = der(SEQUENCE, X509_V3, SERIAL, ED25519, issuer, VALIDITY, subject, publicKey);
   // The first byte is the number of unused trailing bits.
-  const signature = der(BIT_STRING, [0], sign(null, content, key));
+  const signature = der(BIT_STRING, [0], sign(null, content, issuerKey));
   const lines = der(SEQUENCE, content, ED25519, signature)
     .toString('base64')
     .match(/.{1,64}/g)!;
   return ['-----BEGIN CERTIFICATE-----', ...lines, '-----END CERTIFICATE-----', ''].join('\n');
 }
 
+function nameOf(commonName: string): Buffer {
+  return der(SEQUENCE, der(SET, der(SEQUENCE, COMMON_NAME, der(UTF8_STRING, Buffer.from(commonName)))));
+}
+
+function lengthOf({ length }: Buffer): readonly number[] {
+  if (length > 0xffff) throw new RangeError(`DER value of ${length} bytes is too long`);
+  if (length > 0xff) return [0x82, length >> 8, length & 0xff];
+  return length < 0x80 ? [length] : [0x81, length];
+}
+
 function der(tag: number, ...parts: readonly (Uint8Array | readonly number[])[]): Buffer {
   const content = Buffer.concat(parts.map((part) => Uint8Array.from(part)));
-  if (content.length > 0xff) throw new RangeError(`DER value of ${content.length} bytes is too long`);
-  const length = content.length < 0x80 ? [content.length] : [0x81, content.length];
-  return Buffer.concat([Buffer.from([tag, ...length]), content]);
+  return Buffer.concat([Buffer.from([tag, ...lengthOf(content)]), content]);
 }

@@ -200,7 +200,7 @@ export function formatMemberState(memberState: MembershipSnapshot): Uint8Array {
 }
 
 /** The parsers return undefined for malformed input. */
-const parseMember = (bytes: Uint8Array): MemberRecord | undefined => parse(memberSchema, bytes);
+export const parseMember = (bytes: Uint8Array): MemberRecord | undefined => parse(memberSchema, bytes);
 export const parseTable = (bytes: Uint8Array): MemberTable | undefined => parse(tableSchema, bytes);
 
 export function parseMemberState(bytes: Uint8Array): MembershipSnapshot | undefined {

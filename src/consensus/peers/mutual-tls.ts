@@ -1,7 +1,7 @@
-// Peer authentication with mutual TLS 1.3. Each side presents a certificate self-signed with its
-// node key. There is no CA: TLS proves possession of the key, which is compared with the pinned
-// one.
-import { type KeyObject } from 'node:crypto';
+// Peer authentication with mutual TLS 1.3. TLS proves possession of the node key, which is compared
+// with the pinned one. With the embedded engine, the log key signs the certificate, whose subject
+// is the member record. That identifies a member to peers that have missed its join.
+import { createPublicKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import {
   connect,
   createSecureContext,
@@ -9,15 +9,15 @@ import {
   type SecureContext,
   type TLSSocket,
 } from 'node:tls';
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { decodeHex, encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { QedError } from '../../base/errors.ts';
-import { selfSigned } from './certificate.ts';
-import { FORMAT_VERSION, formatTag } from '../../base/format-version.ts';
+import { createCertificate } from './certificate.ts';
+import { formatMember, parseMember, type MemberRecord } from './members.ts';
+import { PEER_PROTOCOLS } from '../../base/versions.ts';
 
-/** Negotiated with ALPN, so that nodes of different formats exchange no data. */
-export const PEER_PROTOCOL = formatTag('peer');
-export const FORMAT_MISMATCH = `the peer does not support format ${FORMAT_VERSION}`;
+/** The version is negotiated with ALPN, so that incompatible nodes exchange no data. */
+export const VERSION_MISMATCH = `the peer does not support ${PEER_PROTOCOLS.join(' or ')}`;
 
 export interface Credentials {
   readonly cert: string;
@@ -27,17 +27,30 @@ export interface Credentials {
 }
 
 /** The certificate never expires. A key becomes invalid when its node leaves the membership. */
-export function createCredentials(nodeKey: KeyObject): Credentials {
+export function createCredentials(
+  nodeKey: KeyObject,
+  certified?: { readonly member: MemberRecord; readonly logKey: KeyObject },
+): Credentials {
+  const subject = encodeHex(certified ? formatMember(certified.member) : publicKeyOf(nodeKey));
   const pem = {
-    cert: selfSigned(nodeKey, `qed node ${encodeHex(publicKeyOf(nodeKey)).slice(0, 16)}`),
+    cert: createCertificate(nodeKey, subject, certified?.logKey),
     key: nodeKey.export({ format: 'pem', type: 'pkcs8' }).toString(),
   };
   return { ...pem, secureContext: createSecureContext(tlsOptions(pem)) };
 }
 
-/** The peer's authenticated Ed25519 key, or undefined if it presented none. */
-export function keyOfPeer(socket: TLSSocket): Uint8Array | undefined {
-  const key = socket.getPeerX509Certificate()?.publicKey;
+/** The member record in a certificate, if the log key has signed it for the certificate's key. */
+export function certifiedMember(certificate: X509Certificate, logKey: KeyObject): MemberRecord | undefined {
+  const key = nodeKeyOf(certificate);
+  if (!key || !certificate.verify(createPublicKey(logKey))) return undefined;
+  const subject = decodeHex(/^CN=(\w+)$/.exec(certificate.subject)?.[1] ?? '');
+  const member = subject && parseMember(subject);
+  return member && equalBytes(member.nodeKey, key) ? member : undefined;
+}
+
+/** The Ed25519 key of a peer's certificate, or undefined if it presented none. */
+export function nodeKeyOf(certificate: X509Certificate | undefined): Uint8Array | undefined {
+  const key = certificate?.publicKey;
   if (key?.asymmetricKeyType !== 'ed25519') return undefined;
   const { x } = key.export({ format: 'jwk' });
   return x === undefined ? undefined : new Uint8Array(Buffer.from(x, 'base64url'));
@@ -51,7 +64,7 @@ export interface Target {
 
 /**
  * TLS settings for both sides. The certificate chain is not checked, because there is none:
- * `keyOfPeer` takes its place.
+ * `nodeKeyOf` takes its place.
  */
 export function tlsOptions({ cert, key }: Pick<Credentials, 'cert' | 'key'>) {
   return {
@@ -59,7 +72,7 @@ export function tlsOptions({ cert, key }: Pick<Credentials, 'cert' | 'key'>) {
     key,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.3' as const,
-    ALPNProtocols: [PEER_PROTOCOL],
+    ALPNProtocols: [...PEER_PROTOCOLS],
   };
 }
 
@@ -85,10 +98,10 @@ export function connectTo(
     signal?.addEventListener('abort', abort, { once: true });
     if (signal?.aborted) fail('aborted');
     socket.once('error', (cause: Error) =>
-      fail(cause.message.includes('no application protocol') ? FORMAT_MISMATCH : cause.message, cause),
+      fail(cause.message.includes('no application protocol') ? VERSION_MISMATCH : cause.message, cause),
     );
     socket.once('secureConnect', () => {
-      const found = keyOfPeer(socket);
+      const found = nodeKeyOf(socket.getPeerX509Certificate());
       if (!found || !equalBytes(found, nodeKey)) {
         fail('node key mismatch');
         return;

@@ -8,6 +8,7 @@
 // violations also close the connection. Connections, headers, bodies, frames, handshake time and
 // idle time are all limited. Unauthenticated connections have a separate limit, so they cannot
 // starve members.
+import { type X509Certificate } from 'node:crypto';
 import { createServer, type Server } from 'node:https';
 import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
@@ -24,14 +25,7 @@ import {
   type Frame,
 } from './frames.ts';
 import { createDelayQueue, type Faults } from './fault-injection.ts';
-import {
-  FORMAT_MISMATCH,
-  PEER_PROTOCOL,
-  keyOfPeer,
-  parseAddress,
-  tlsOptions,
-  type Credentials,
-} from './mutual-tls.ts';
+import { VERSION_MISMATCH, nodeKeyOf, parseAddress, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { formatError, toQedError } from './peer-error.ts';
 import { limitUnauthenticated } from '../../http/unauthenticated-connections.ts';
 import { boundPort } from '../../base/address.ts';
@@ -47,6 +41,8 @@ export interface PeerServerOptions {
   readonly beforeListening?: (() => Promise<void>) | undefined;
   readonly handshakeMs?: number;
   readonly idleTimeoutMs?: number;
+  /** Called for each connection, before `callersOf`. The peer holds the certificate's key. */
+  readonly onCertificate?: (certificate: X509Certificate) => void;
   /** All current or removed members with this key. */
   readonly callersOf: (nodeKey: Uint8Array) => readonly Caller[];
   /** Returns false on a protocol violation. */
@@ -110,20 +106,22 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
   await listen(server, options.address);
 
   function admit(socket: TLSSocket): void {
-    const key = keyOfPeer(socket);
+    const certificate = socket.getPeerX509Certificate();
+    const key = nodeKeyOf(certificate);
     socket.on('error', () => undefined);
     // The server was closed during the handshake.
     if (closing.signal.aborted) {
       socket.destroy();
       return;
     }
+    if (certificate) options.onCertificate?.(certificate);
     if (!key || callersOf(key).length === 0) {
       onRejected(key ? 'key does not belong to a member' : 'no node key presented', remoteOf(socket));
       socket.destroy();
       return;
     }
-    if (socket.alpnProtocol !== PEER_PROTOCOL) {
-      onRejected(FORMAT_MISMATCH, remoteOf(socket));
+    if (!socket.alpnProtocol) {
+      onRejected(VERSION_MISMATCH, remoteOf(socket));
       socket.destroy();
       return;
     }

@@ -118,7 +118,7 @@ describe('peer authentication', () => {
       raftAddr: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     };
     const connecting = connectTo(target, credentials, { timeoutMs: 20_000 }).finally(() => server.close());
-    await expect(connecting).rejects.toThrow('does not support format');
+    await expect(connecting).rejects.toThrow('does not support qed peer');
   });
 
   it('rejects plaintext and old TLS versions', async () => {

@@ -65,6 +65,7 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
   const json = snapshot ? JSON.stringify(formatSignedSnapshot(sign(snapshot.version))) : '';
   const { count, rows } = records.table();
   return encodeHead({
+    clusterVersion: state.clusterVersion,
     position,
     count,
     rowsFrom: idempotency.table.first,

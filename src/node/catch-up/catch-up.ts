@@ -16,6 +16,7 @@ import { type Verify } from '../../crypto/ed25519.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { QedError } from '../../base/errors.ts';
+import { checkClusterVersion } from '../../base/versions.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
@@ -68,6 +69,7 @@ export interface CatchUpOptions {
 }
 
 interface PeerHead {
+  readonly clusterVersion: number;
   /** Undefined while the log is empty. */
   readonly signed: SignedHead | undefined;
   readonly size: number;
@@ -109,7 +111,7 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
     if (event.kind === 'violation') throw event.error;
     options.onProgress?.({ versions: event.size, of: head.size });
   }
-  await state.finishImport(head.position, head.records);
+  await state.finishImport(head.position, head.records, head.clusterVersion);
 }
 
 async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead> {
@@ -119,7 +121,8 @@ async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead>
     await peer.fetch(`head/${index}`, { bytesMax: headBytesMax(recordWindow), signal }),
   );
   if (!response) throw invalidResponse(peer, 'head');
-  const { position, count, rowsFrom, rowsTo, json } = response;
+  const { clusterVersion, position, count, rowsFrom, rowsTo, json } = response;
+  checkClusterVersion(clusterVersion);
   const snapshot = json.length > 0 ? parseSignedSnapshot(decodeJson(json)) : undefined;
   if (snapshot) checkSignedSnapshot(snapshot, { log }, { hash, verify });
   const signed = snapshot && headOf(snapshot);
@@ -127,6 +130,7 @@ async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead>
   const records = tableWrites({ count, rows: response.records }, size, recordWindow);
   if (!records) throw invalidResponse(peer, 'record table');
   return {
+    clusterVersion,
     signed,
     size,
     // The engine has internal entries, so the last record can precede the requested index.

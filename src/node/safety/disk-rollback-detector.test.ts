@@ -11,20 +11,30 @@ import {
   type RollbackDetector,
 } from './disk-rollback-detector.ts';
 
-it('waits for all peers until the timeout, and for a majority indefinitely', () => {
-  const rows = [
-    [{ peers: 0, met: 0, waitedMs: 0 }, true],
-    [{ peers: 2, met: 2, waitedMs: 0 }, true],
-    [{ peers: 2, met: 1, waitedMs: TIMEOUT_MS - 1 }, false],
-    [{ peers: 2, met: 1, waitedMs: TIMEOUT_MS }, true],
-    [{ peers: 2, met: 0, waitedMs: 100 * TIMEOUT_MS }, false],
-    [{ peers: 1, met: 0, waitedMs: 100 * TIMEOUT_MS }, false],
-    [{ peers: 4, met: 1, waitedMs: 100 * TIMEOUT_MS }, false],
-    [{ peers: 4, met: 2, waitedMs: TIMEOUT_MS }, true],
-  ] as const;
-  for (const [handshake, expected] of rows)
-    expect([handshake, mayParticipate(handshake)]).toEqual([handshake, expected]);
-});
+// This node is a. Each letter is a node.
+it.each([
+  ['', 'a', '', 0, true],
+  ['bc', 'abc', 'bc', 0, true],
+  ['bc', 'abc', 'b', TIMEOUT_MS - 1, false],
+  ['bc', 'abc', 'b', TIMEOUT_MS, true],
+  ['bc', 'abc', '', Infinity, false],
+  ['b', 'ab', '', Infinity, false],
+  ['bcde', 'abcde', 'b', Infinity, false],
+  ['bcde', 'abcde', 'bc', TIMEOUT_MS, true],
+  // Learners and removed members count neither for nor against a majority.
+  ['bcd', 'abc', 'b', TIMEOUT_MS, true],
+  ['bcd', 'abc', 'd', Infinity, false],
+  ['bcd', 'bcd', 'b', Infinity, false],
+  ['de', 'ade', 'bc', Infinity, false],
+])(
+  'participates with peers %j, voters %j and responses %j after %d ms: %s',
+  (peers, voters, responded, waitedMs, expected) => {
+    const named = (names: string) =>
+      Array.from(names, (nodeId) => ({ nodeId, id: 1 + 'abcde'.indexOf(nodeId) }));
+    const cluster = { ownId: 1, peers: named(peers), voters: named(voters) };
+    expect(mayParticipate({ ...cluster, responded: new Set(responded), waitedMs })).toBe(expected);
+  },
+);
 
 interface Side {
   readonly nodeId: string;
@@ -79,6 +89,7 @@ async function start(one: Side, other: Side): Promise<void> {
       ownId: one.ownId,
       peers: () => [{ nodeId: other.nodeId, fetch: query }],
       members: () => members,
+      voters: () => members,
     },
     book: await openHandshakeCounters('/raft', one.disk),
     isNew: false,

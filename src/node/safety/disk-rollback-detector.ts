@@ -33,9 +33,15 @@ import { replaceFile, diskError, type Disk } from '../../storage/disk.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 
+type Member = Pick<MemberRecord, 'id' | 'nodeId'>;
+
 export interface HandshakeProgress {
-  readonly peers: number;
-  readonly met: number;
+  readonly ownId: number;
+  readonly peers: readonly Pick<Peer, 'nodeId'>[];
+  /** From the newest reported membership: the local one may list nodes that no longer exist. */
+  readonly voters: readonly Member[];
+  /** The node ids of the peers that have completed a handshake. */
+  readonly responded: ReadonlySet<string>;
   readonly waitedMs: number;
 }
 
@@ -45,9 +51,11 @@ export interface HandshakeProgress {
  */
 export const TIMEOUT_MS = 3_000;
 
-export function mayParticipate({ peers, met, waitedMs }: HandshakeProgress, timeoutMs = TIMEOUT_MS): boolean {
-  if (met === peers) return true;
-  return waitedMs >= timeoutMs && (met + 1) * 2 > peers + 1;
+export function mayParticipate(progress: HandshakeProgress, timeoutMs = TIMEOUT_MS): boolean {
+  const { ownId, peers, voters, responded, waitedMs } = progress;
+  if (peers.every(({ nodeId }) => responded.has(nodeId))) return true;
+  const present = voters.filter(({ id, nodeId }) => id === ownId || responded.has(nodeId));
+  return waitedMs >= timeoutMs && present.length * 2 > voters.length;
 }
 
 /** Persistent handshake counters. */
@@ -63,7 +71,8 @@ export interface HandshakeCounters {
 interface Cluster {
   readonly ownId: number;
   readonly peers: () => readonly Peer[];
-  readonly members: () => readonly Pick<MemberRecord, 'id' | 'nodeId'>[];
+  readonly members: () => readonly Member[];
+  readonly voters: () => readonly Member[];
 }
 
 export interface RollbackDetectorOptions {
@@ -188,16 +197,15 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
     const from = performance.now();
     const responded = new Set<string>();
     while (!isAdmitted && !isOver()) {
-      const peers = log.peers();
-      const missing = peers.filter(({ nodeId }) => !responded.has(nodeId));
+      const missing = log.peers().filter(({ nodeId }) => !responded.has(nodeId));
       const round = missing.map(async (peer) => {
         if (await handshake(peer, true)) responded.add(peer.nodeId);
       });
       // Time out so that an unresponsive peer does not block the others.
       await Promise.race([Promise.all(round), pause(RETRY_MS)]);
       const waitedMs = performance.now() - from;
-      isAdmitted =
-        !isOver() && mayParticipate({ peers: peers.length, met: responded.size, waitedMs }, timeoutMs);
+      const progress = { ownId: log.ownId, peers: log.peers(), voters: log.voters(), responded, waitedMs };
+      isAdmitted = !isOver() && mayParticipate(progress, timeoutMs);
       if (!isAdmitted) await pause(RETRY_MS);
     }
   }

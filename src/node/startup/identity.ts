@@ -15,7 +15,7 @@ import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../
 import { QedError } from '../../base/errors.ts';
 import { readState } from './directory-state.ts';
 import { createJoinMac, type JoinMac } from './join-mac.ts';
-import { checkFormat, formatTag } from '../../base/format-version.ts';
+import { checkFormat, formatTag } from '../../base/versions.ts';
 
 const LOG_KEY_FILE = 'log_key.pem';
 

@@ -14,7 +14,7 @@ import { checkLogKey, type ClusterLogName, type Identity } from './identity.ts';
 import { macEquals } from './join-mac.ts';
 import { urlMatchesAddress, urlOf, type Address } from '../../http/listen.ts';
 import { requestManagement } from '../../http/management-client.ts';
-import { formatTag } from '../../base/format-version.ts';
+import { PEER_PROTOCOLS } from '../../base/versions.ts';
 
 export interface JoinOptions {
   /** Management addresses of members: host:port, or a URL. */
@@ -116,7 +116,7 @@ export function joinCluster(
   const { signal } = joinContext;
   const nonce = randomBytes(NONCE_BYTES).toString('hex');
   const proof = { vkey: signer.vkey, nonce, keepsEvents, mac: joinMac.ofRequest(nonce, node, keepsEvents) };
-  const body = { format: formatTag('peer'), ...node, nodeKey: encodeHex(node.nodeKey), ...proof };
+  const body = { protocols: PEER_PROTOCOLS, ...node, nodeKey: encodeHex(node.nodeKey), ...proof };
   return retryUntilResponse(options, joinContext, async (url) => {
     const { json } = await requestManagement(`${url}/join`, body, { ...options, signal });
     const parsed = joinResponse.safeParse(json);

@@ -13,7 +13,8 @@ export async function prepareEmbedded(context: StartupContext): Promise<EngineOp
     folder: raftPath,
     isNew: start !== 'resume',
     openLog(hooks) {
-      const own = { directory: raftPath, self, nodeKey: identity.nodeKey, listen, beforeListening, start };
+      const { nodeKey, logKey } = identity;
+      const own = { directory: raftPath, self, nodeKey, logKey, listen, beforeListening, start };
       return openEmbeddedEngine({ ...own, ...hooks });
     },
   };

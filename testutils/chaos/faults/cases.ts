@@ -17,6 +17,7 @@ import { sendAdminCommand, until, fetchStatus } from '../../../cmd/cluster/local
 import { QedError } from '../../../src/base/errors.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { detachArchive, killGateway, loseQuorum, replace } from './feature-cases.ts';
+import { replaceWhileDown } from './replace-node.ts';
 import { request } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
 import { type Random } from '../../fixtures/random.ts';
@@ -28,6 +29,7 @@ const READY_MS = 10_000;
 export const CASES = {
   kill,
   replace,
+  'replace-while-down': replaceWhileDown,
   pause: pauseOne,
   partition,
   slow,

@@ -13,6 +13,7 @@ import {
 import { parseList } from '../../../src/protocol/proofs/list-proof.ts';
 import { parseMemberships } from '../../../src/protocol/proofs/multiproof.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
+import { PEER_VERSION } from '../../../src/base/versions.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { tileBytes } from '../../../src/trees/history/tlog-tiles.ts';
 import { buildApi } from '../../../src/server/api.ts';
@@ -288,6 +289,7 @@ function nodeOf(served: ServedState): Node {
       leader: () => undefined,
       members: () => [],
       isStandalone: () => false,
+      version: () => PEER_VERSION,
       eventsBehind: () => Promise.resolve(undefined),
       onChange: () => () => undefined,
       admin: { join: none, checkRemoval: none, remove: none, transferLeadership: none, setFault: none },

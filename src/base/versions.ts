@@ -1,0 +1,50 @@
+// The versions of what verifiers check, what nodes store and what they exchange. Each changes
+// independently of the others and of the release number.
+import { fieldOf } from './json.ts';
+import { QedError } from './errors.ts';
+
+/** Entries, proofs and the archive, as defined in docs/reference/spec.md. */
+export const PROOF_VERSION = 2;
+/** The layout of a data directory, and of the keys in etcd. */
+const STORAGE_VERSION = 2;
+/**
+ * Replicated records and peer requests. A release that adds or changes one raises this number, and
+ * uses the change only once the cluster version has reached it (node/cluster-version.ts).
+ */
+export const PEER_VERSION = 2;
+/** The oldest supported peer version, and the cluster version of a new log. */
+export const PEER_VERSION_MIN = 2;
+
+export const peerProtocol = (version: number): string => `qed peer v${version}`;
+
+/** The supported protocols, newest first. */
+export const PEER_PROTOCOLS: readonly string[] = Array.from(
+  { length: PEER_VERSION - PEER_VERSION_MIN + 1 },
+  (_, age) => peerProtocol(PEER_VERSION - age),
+);
+
+export function upgradeRequired(unsupported: string): QedError {
+  return new QedError('upgrade-required', `this release of qed does not support ${unsupported}`, {
+    hint: 'Install the release that the other nodes run, and restart this node.',
+  });
+}
+
+export function checkClusterVersion(version: number): void {
+  if (version > PEER_VERSION) throw upgradeRequired(`cluster version ${version}`);
+}
+
+export function formatTag(kind: 'store' | 'node' | 'etcd'): string {
+  return `qed ${kind} v${STORAGE_VERSION}`;
+}
+
+/** Throws if `value.format` is the tag of another version. The caller validates everything else. */
+export function checkFormat(value: unknown, subject: string): void {
+  const tag = fieldOf(value, 'format');
+  const found = typeof tag === 'string' ? /^qed \w+ v(\d{1,9})$/.exec(tag)?.[1] : undefined;
+  if (found === undefined || Number(found) === STORAGE_VERSION) return;
+  throw new QedError(
+    'node-mismatch',
+    `${subject} has format ${found}, but format ${STORAGE_VERSION} is required`,
+    { hint: 'Run the release that wrote it. Formats are not converted.' },
+  );
+}

@@ -1,0 +1,38 @@
+// A node stops at what only a newer release can apply.
+import { payloadRequest, recordBytes } from '../../testutils/fixtures/records.ts';
+import { START } from '../../testutils/fixtures/test-state.ts';
+import { PEER_VERSION, PEER_VERSION_MIN } from '../base/versions.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { memoryDisk, openMemoryStore } from '../storage/memory.ts';
+import { openStateMachine } from './open-state-machine.ts';
+import { encodeVersionChange } from './record.ts';
+
+const open = (disk = memoryDisk()) =>
+  openStateMachine({ tables: [], store: openMemoryStore(disk), hash: nativeHash });
+const record = (event: string, kind?: number) =>
+  recordBytes({ time: START, requests: [payloadRequest([event], { kind })] });
+
+it.each([
+  ['record type', Uint8Array.of(200, 1)],
+  ['event kind', record('{}', 200)],
+  ['cluster version', encodeVersionChange({ clusterVersion: PEER_VERSION + 1 })],
+])('stops before an unknown %s', async (_, unknown) => {
+  const disk = memoryDisk();
+  const state = await open(disk);
+  const records = [record('a'), unknown, record('b')].map((payload, at) => ({ index: at + 1, payload }));
+  expect(await state.applyAll(records)).toBe(1);
+  await expect(state.applyAll(records.slice(1))).rejects.toMatchObject({ code: 'upgrade-required' });
+  await state.close();
+  const reopened = await open(disk);
+  expect([reopened.position, reopened.balloon.size]).toEqual([1, 1]);
+  await reopened.close();
+});
+
+it('never lowers the cluster version', async () => {
+  const state = await open();
+  await state.applyAll([
+    { index: 1, payload: encodeVersionChange({ clusterVersion: PEER_VERSION_MIN - 1 }) },
+  ]);
+  expect(state.clusterVersion).toBe(PEER_VERSION_MIN);
+  await state.close();
+});

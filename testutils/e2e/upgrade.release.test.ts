@@ -1,0 +1,126 @@
+// A rolling upgrade under load, to a patched build that appends with a new record type.
+import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { logPath, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
+import { findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
+import { startNode, stopNode } from '../../cmd/cluster/local/processes.ts';
+import { sleep } from '../../src/base/sleep.ts';
+import { PEER_VERSION } from '../../src/base/versions.ts';
+import { clientOf } from '../chaos/faults/requests.ts';
+import { itUnless } from '../fixtures/prerequisites.ts';
+import { until } from '../fixtures/wait-until.ts';
+import { withCluster } from './harness/cluster.ts';
+import { etcdMissing } from './harness/etcd.ts';
+import { programPath } from './harness/programs.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const NEXT_VERSION = PEER_VERSION + 1;
+const NEW_TYPE = 99;
+const MARKER = 'decoded the new record type';
+const WRITERS = 4;
+const PACE_MS = 100;
+const LIMIT_MS = 120_000;
+
+/** Spaces in a pattern match any whitespace, because the bundler breaks lines. */
+const PATCHES = [
+  [String.raw`\bPEER_VERSION = \d+`, `PEER_VERSION = ${NEXT_VERSION}`],
+  [
+    String.raw`return \{ payload , id : recordId`,
+    `if (state.clusterVersion >= ${NEXT_VERSION}) payload[0] = ${NEW_TYPE}; $&`,
+  ],
+  [
+    String.raw`if \( (type\d*) !== RECORD\d* \)`,
+    `if ($1 === ${NEW_TYPE}) console.error('${MARKER}'); else $&`,
+  ],
+] as const;
+
+function buildNextRelease(directory: string): string {
+  const bin = join(directory, 'dist', 'bin');
+  cpSync(dirname(programPath('qed')), bin, { recursive: true });
+  for (const name of ['node_modules', 'package.json']) symlinkSync(join(ROOT, name), join(directory, name));
+  const files = readdirSync(bin).flatMap((name) => (name.endsWith('.js') ? join(bin, name) : []));
+  for (const [source, replacement] of PATCHES) {
+    const pattern = new RegExp(source.replaceAll(' ', String.raw`\s*`));
+    const path = files.find((file) => pattern.test(readFileSync(file, 'utf8')));
+    if (path === undefined) throw new Error(`cannot patch the build: ${source} not found`);
+    writeFileSync(path, readFileSync(path, 'utf8').replace(pattern, replacement));
+  }
+  return join(bin, 'qed.js');
+}
+
+/** Appends through all nodes with the default retry policy of the SDK. */
+function startLoad(cluster: Cluster) {
+  const acknowledged: string[] = [];
+  const errors: unknown[] = [];
+  const stop = new AbortController();
+  const writers = Array.from({ length: WRITERS }, async (_, writer) => {
+    const client = clientOf(cluster, cluster.nodes);
+    for (let count = 0; !stop.signal.aborted; count++) {
+      const event = `event ${writer}/${count}`;
+      await client.add(event).then(
+        () => acknowledged.push(event),
+        (error: unknown) => errors.push(error),
+      );
+      await sleep(PACE_MS, stop.signal);
+    }
+  });
+  return {
+    acknowledged,
+    errors,
+    /** At the pace of the writers, this spans several version checks of the leader. */
+    async expectProgress() {
+      const wanted = acknowledged.length + 20 * WRITERS;
+      await until('appends continue', () => acknowledged.length >= wanted);
+    },
+    async stop() {
+      stop.abort();
+      await Promise.all(writers);
+    },
+  };
+}
+
+async function upgrade(current: Cluster, first: ClusterNode): Promise<void> {
+  const program = buildNextRelease(current.directory);
+  const next: Cluster = { ...current, launcher: () => [process.execPath, program] };
+  const [second, third] = current.nodes.filter((node) => node !== first) as [ClusterNode, ClusterNode];
+  const usesNewType = (node: ClusterNode): boolean =>
+    readFileSync(logPath(current, node), 'utf8').includes(MARKER);
+  const load = startLoad(current);
+  async function restart(node: ClusterNode, release: Cluster): Promise<void> {
+    await stopNode(current, node);
+    await startNode(release, node);
+    await untilSettled(current, LIMIT_MS);
+    await load.expectProgress();
+  }
+  try {
+    await restart(first, next);
+    await restart(second, next);
+    await restart(first, current);
+    await restart(third, next);
+    // Only upgraded nodes are running, but the stopped member still counts.
+    await stopNode(current, first);
+    await until('an upgraded node leads', async () => (await findLeader(current)) !== undefined);
+    await load.expectProgress();
+    expect(current.nodes.filter(usesNewType)).toEqual([]);
+    await restart(first, next);
+    await until('all nodes use the new record type', () => current.nodes.every(usesNewType));
+
+    await stopNode(current, second);
+    await expect(startNode(current, second)).rejects.toThrow(
+      `does not support cluster version ${NEXT_VERSION}`,
+    );
+    await restart(second, next);
+  } finally {
+    await load.stop();
+  }
+  expect(load.errors).toEqual([]);
+  await untilAgree(current, 'latest', { limitMs: LIMIT_MS });
+  const client = clientOf(current, current.nodes);
+  for (const event of load.acknowledged)
+    expect(await client.membership(event)).toMatchObject({ exists: true });
+}
+
+describe('a rolling upgrade with one rollback fails no append', () => {
+  it('on the embedded engine', () => withCluster(3, upgrade), 4 * LIMIT_MS);
+  itUnless(etcdMissing)('on etcd', () => withCluster(3, upgrade, 1), 4 * LIMIT_MS);
+});

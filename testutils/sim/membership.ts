@@ -1,0 +1,113 @@
+// Liveness with peer admission: after any sequence of joins and removals, which some members miss,
+// any majority of the voters elects a leader and appends. Unlike in faults.ts, membership changes
+// follow the rules of the admin commands: they carry member records and never reuse an id.
+import { formatMember } from '../../src/consensus/peers/members.ts';
+import { type Change } from '../../src/consensus/raft/membership.ts';
+import { noBytes } from '../../src/consensus/raft/message.ts';
+import { requestOf } from '../fixtures/records.ts';
+import { Member, type Cluster } from './member.ts';
+
+const ROUNDS = 3;
+const CHANGES_MAX = 4;
+const VOTERS_MAX = 5;
+const LIMIT_MS = 30_000;
+const POLL_MS = 250;
+
+export async function changeMembers(base: Cluster): Promise<void> {
+  const cluster = { ...base, hasAdmission: true };
+  const { random } = cluster.env;
+  const first = new Member(1, cluster, 'found');
+  cluster.members.set(1, first);
+  first.start();
+  await expectAppend(cluster);
+  let voters: readonly Member[] = [first, await addVoter(cluster), await addVoter(cluster)];
+  for (let round = 0; round < ROUNDS; round++) {
+    await runOnlyMajority(cluster, voters);
+    for (let left = 1 + random.below(CHANGES_MAX); left > 0; left--) {
+      const leaving = random.pick(voters);
+      const rest = voters.filter((voter) => voter !== leaving);
+      if (rest.filter(({ isRunning }) => isRunning).length * 2 > rest.length) {
+        await remove(cluster, leaving);
+        voters = rest;
+      } else if (voters.length < VOTERS_MAX) voters = [...voters, await addVoter(cluster)];
+    }
+    // A join that never completes leaves a learner behind.
+    if (random.chance(0.3)) await addLearner(cluster);
+  }
+  await runOnlyMajority(cluster, voters);
+}
+
+async function runOnlyMajority(cluster: Cluster, voters: readonly Member[]): Promise<void> {
+  const { random } = cluster.env;
+  const majority = new Set<Member>();
+  while (majority.size * 2 <= voters.length) majority.add(random.pick(voters));
+  for (const voter of voters) if (!majority.has(voter) || random.chance(0.3)) voter.crash();
+  for (const voter of majority) voter.start();
+  await expectAppend(cluster);
+}
+
+async function addLearner(cluster: Cluster): Promise<Member> {
+  const id = cluster.members.size + 1;
+  await commit(cluster, { type: 'learner', id }, formatMember(Member.recordOf(id)));
+  const member = new Member(id, cluster, { id, members: running(cluster)[0]!.table.members });
+  cluster.members.set(id, member);
+  return member;
+}
+
+async function addVoter(cluster: Cluster): Promise<Member> {
+  const member = await addLearner(cluster);
+  member.start();
+  await commit(cluster, { type: 'voter', id: member.id });
+  return member;
+}
+
+async function remove(cluster: Cluster, member: Member): Promise<void> {
+  const successor = running(cluster).find((other) => other !== member)!;
+  await retry(cluster, `${successor.id} takes over`, () => {
+    leader(cluster)?.order((node) => node.transferLeadership(successor.id));
+    return successor.leads;
+  });
+  await commit(cluster, { type: 'remove', id: member.id });
+  member.crash();
+  await expectAppend(cluster);
+}
+
+async function commit(cluster: Cluster, change: Change, context = noBytes): Promise<void> {
+  const { type, id } = change;
+  const isApplied = ({ id: own, membership: { voters, learners } }: Member): boolean =>
+    type === 'remove'
+      ? own === id || !voters.includes(id)
+      : (type === 'voter' ? voters : learners).includes(id);
+  await retry(cluster, `${type} ${id} is applied`, () => {
+    const proposer = leader(cluster);
+    if (proposer && !isApplied(proposer))
+      proposer.order((node) => node.proposeConfChange({ transition: 'auto', changes: [change], context }));
+    return running(cluster).every(isApplied);
+  });
+}
+
+/** Appends through every running member, so each has also caught up. */
+async function expectAppend(cluster: Cluster): Promise<void> {
+  await retry(cluster, 'a majority elects a leader', () => leader(cluster) !== undefined);
+  const waiting = new Set(running(cluster));
+  await retry(cluster, 'a majority appends', () => {
+    for (const member of leader(cluster) ? waiting : [])
+      member.add(requestOf({ eventDigests: cluster.env.random.bytes(32) }), (response) => {
+        if (typeof response === 'object') waiting.delete(member);
+      });
+    return waiting.size === 0;
+  });
+}
+
+async function retry({ env }: Cluster, what: string, attempt: () => boolean): Promise<void> {
+  for (let waitedMs = 0; !attempt(); waitedMs += POLL_MS) {
+    if (waitedMs > LIMIT_MS || env.failure !== undefined)
+      throw new Error(`not within ${LIMIT_MS} ms: ${what}`);
+    const next = env.clock.now() + POLL_MS;
+    await env.run(() => env.clock.now() >= next);
+  }
+}
+
+const running = ({ members }: Cluster): readonly Member[] =>
+  [...members.values()].filter(({ isRunning }) => isRunning);
+const leader = (cluster: Cluster): Member | undefined => running(cluster).find(({ leads }) => leads);
