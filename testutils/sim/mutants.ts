@@ -45,13 +45,13 @@ export const mutants: readonly Mutant[] = [
   bug(
     'admits only the members that it or its peers know',
     () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addCertified', () => undefined) }),
-    1001,
+    2,
     changeMembers,
   ),
   bug(
     'counts handshakes against its own membership',
     () => ({ patch: () => replaceMethod(PeerDirectory.prototype, 'addReport', () => undefined) }),
-    1002,
+    1,
     changeMembers,
   ),
   // Votes
