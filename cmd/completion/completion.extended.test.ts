@@ -23,7 +23,7 @@ describe.each(SHELLS)('%s', (shell) => {
     ['qed ar', 'archive'],
     ['qed archive ', 'sync serve restore clean'],
     ['qed key c', 'create confirm'],
-    ['qed archive --vk', '--vkey'],
+    ['qed archive --tru', '--trust'],
     ['qed member list --m', '--mgmt-endpoint'],
     ['qed gateway --tru', '--trust'],
     ['qed gateway status --pol', ''],
