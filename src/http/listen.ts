@@ -137,13 +137,16 @@ export async function listen(
   }
 }
 
+/** Node's default of 511 overflows when many clients reconnect at once, which resets some. */
+const BACKLOG = 4096;
+
 async function listenAt(app: FastifyInstance, { host, port }: Address): Promise<Address> {
   try {
-    await app.listen({ host: host ?? '::', port });
+    await app.listen({ host: host ?? '::', port, backlog: BACKLOG });
   } catch (error) {
     // This machine has no IPv6.
     if (host !== undefined || fieldOf(error, 'code') !== 'EAFNOSUPPORT') throw error;
-    await app.listen({ host: '0.0.0.0', port });
+    await app.listen({ host: '0.0.0.0', port, backlog: BACKLOG });
   }
   return { host, port: boundPort(app.server) ?? port };
 }
