@@ -78,7 +78,7 @@ it('reports a lost head once, rewinds a feed, and erases under no other origin',
     for (const user of ['kept', 'standby']) await qed(`client add --event e-${user} --trust @old`, user);
     await log.cut();
     for (const user of ['lost', 'bare']) await qed(`client add --event e-${user} --trust @old`, user);
-    const feed = 'client tail --cursor @cursor --trust';
+    const feed = 'search --cursor @cursor --trust';
     expect((await qed(`${feed} @old`)).out).toContain('e-lost');
     await log.recover();
 

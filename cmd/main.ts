@@ -23,6 +23,7 @@ export const modules: readonly Module[] = [
   { names: ['agent'], load: async () => (await import('./agent/agent.ts')).addAgent },
   { names: ['store'], load: async () => (await import('./store/store.ts')).addStore },
   { names: ['client'], load: async () => (await import('./client/client.ts')).addClient },
+  { names: ['search'], load: async () => (await import('./search/search.ts')).addSearch },
   { names: ['console'], load: async () => (await import('./console/console.ts')).addConsole },
   { names: ['audit'], load: async () => (await import('./audit/audit.ts')).addAudit },
   { names: ['archive'], load: async () => (await import('./archive/archive.ts')).addArchive },
@@ -51,7 +52,7 @@ export const modules: readonly Module[] = [
 /** The sections of the help and of the reference. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Run a log': ['start', 'gateway', 'agent', 'store'],
-  'Use a log': ['client', 'console'],
+  'Use a log': ['search', 'client', 'console'],
   'Audit and archive': ['audit', 'archive'],
   Administer: ['key', 'token', 'rules', 'retention', 'erase', 'member', 'rebuild', 'recover', 'generate'],
   'Learn and test': ['demo', 'lab', 'cluster', 'notifierstore'],

@@ -24,10 +24,7 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   'client add-bulk': '',
   'client import': '--format text',
   'client membership': '--event a --save $DIR/proof',
-  'client find': '--label x',
-  'client list': '',
-  'client tail': '',
-  'client export': '',
+  search: 'label:x',
   'client incremental': '--start 0 --end 0',
   'client get': '',
   'client verify': '$DIR/proof --event a --vkey $VKEY',
@@ -82,7 +79,7 @@ const seeded = new Set<string>();
 const withSharedLog = useMemoryServer();
 /** A command that changes keys, rules or retention would affect the others. */
 const logFor = (name: string): typeof withSharedLog =>
-  /^(?:client|console|token|key list|retention show)/.test(name) ? withSharedLog : withMemoryServer;
+  /^(?:client|search|console|token|key list|retention show)/.test(name) ? withSharedLog : withMemoryServer;
 
 it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
   logFor(name)(async (log) => {

@@ -11,7 +11,8 @@ type DeclaredNames = TypedNames &
     readonly alias: Readonly<Record<string, readonly string[]>>;
   };
 
-export function createParser(args: readonly string[]): Argv {
+export function createParser(given: readonly string[]): Argv {
+  const args = given[0] === 'search' ? protectTerms(given) : given;
   const parser = yargs([...args]);
   disableHelpCache(parser);
   return (
@@ -41,6 +42,17 @@ export function createParser(args: readonly string[]): Argv {
         throw new QedError('option-malformed', what, { hint: `${hint}See ${command.name} --help.` });
       })
   );
+}
+
+/** One dash and a word, other than `-k=KEY`, `-n5` or `-fn`. */
+const NEGATED_TERM = /^-(?!-|[a-z]$|[a-z]=|f?n\d*$)/;
+
+/** yargs would take some query terms for flags or for `help`. A leading space prevents that. */
+function protectTerms(args: readonly string[]): readonly string[] {
+  const end = args.includes('--') ? args.indexOf('--') : args.length;
+  const isTerm = (arg: string, at: number): boolean =>
+    at > end || (['help', '-'].includes(arg) ? !args[at - 1]?.startsWith('-') : NEGATED_TERM.test(arg));
+  return args.map((arg, at) => (isTerm(arg, at) ? ` ${arg}` : arg)).toSpliced(end, 1);
 }
 
 /** yargs drops `-` from a list of files, so standard input would be skipped silently. */

@@ -3,6 +3,7 @@ import { type ProcessContext } from './process-context.ts';
 
 export interface ProgressBar {
   readonly update: (done: number, of: number) => void;
+  /** Clears the bar until the next update. */
   readonly stop: () => void;
 }
 
@@ -10,7 +11,7 @@ export async function openProgressBar(context: ProcessContext, what: string): Pr
   if (!context.isTerminal) return { update: () => undefined, stop: () => undefined };
   const { SingleBar } = await import('cli-progress');
   const format = `{bar} {percentage}% | {value} of {total} ${what} | {eta_formatted} left`;
-  const bar = new SingleBar({ format, hideCursor: true, etaBuffer: 100, clearOnComplete: true });
+  const bar = new SingleBar({ format, linewrap: true, etaBuffer: 100, clearOnComplete: true });
   let isStarted = false;
   return {
     update(done, of) {
@@ -18,6 +19,9 @@ export async function openProgressBar(context: ProcessContext, what: string): Pr
       isStarted = true;
       bar.update(done);
     },
-    stop: () => bar.stop(),
+    stop() {
+      bar.stop();
+      isStarted = false;
+    },
   };
 }

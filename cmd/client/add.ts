@@ -45,7 +45,7 @@ export const add: Command<typeof options> = {
     ['git log -1 | $0 client add', 'read from a pipe'],
     [
       `$0 client add --json-event '{"paid":10}' --label user:alice --label account:42`,
-      'add an object that qed client find finds by its labels',
+      'add an object that qed search finds by its labels',
     ],
   ],
   async run(flags, context) {

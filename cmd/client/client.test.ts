@@ -16,10 +16,9 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { digestOf, logTransport } from '../../testutils/fakes/log-transport.ts';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { NOW, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
-import { addClient } from './client.ts';
 import { useConstantSeeds } from '../../testutils/fixtures/constant-seeds.ts';
 
 const DIRECTORY = new URL('testdata/', import.meta.url).pathname;
@@ -85,11 +84,11 @@ async function runLine([command, ...args]: readonly string[], { directory }: Tes
     writeFileSync(args[0] ?? '', (args[1] ?? '').replaceAll('\\n', '\n').replaceAll("'", '"'));
     return '';
   }
-  if (command !== 'qed' || args[0] !== 'client') throw new Error(`no command ${String(command)}`);
+  if (command !== 'qed') throw new Error(`no command ${String(command)}`);
   const at = args.indexOf('<');
   const stdin = at < 0 ? undefined : readFileSync(args[at + 1] ?? '');
   mkdirSync(join(directory, 'config'), { recursive: true });
-  const ran = await runCommand(addClient, args.slice(0, at < 0 ? undefined : at), {
+  const ran = await runQed(args.slice(0, at < 0 ? undefined : at), {
     stdin,
     random: (length) => new Uint8Array(length).fill(++drawn),
     configHome: join(directory, 'config'),

@@ -5,14 +5,10 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { add } from './add.ts';
 import { addBulk } from './add-bulk.ts';
 import { importFiles } from './import.ts';
-import { exportEvents } from './export.ts';
-import { find } from './find.ts';
 import { get } from './get.ts';
 import { incremental } from './incremental.ts';
 import { info } from './info.ts';
-import { list } from './list.ts';
 import { membership } from './membership.ts';
-import { tail } from './tail.ts';
 import { verify } from './verify.ts';
 
 const EPILOGUE =
@@ -29,10 +25,6 @@ export function addClient(main: Argv, context: ProcessContext): Argv {
       addCommand(client, addBulk, context);
       addCommand(client, importFiles, context);
       addCommand(client, membership, context);
-      addCommand(client, find, context);
-      addCommand(client, list, context);
-      addCommand(client, tail, context);
-      addCommand(client, exportEvents, context);
       addCommand(client, incremental, context);
       addCommand(client, get, context);
       addCommand(client, verify, context);

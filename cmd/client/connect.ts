@@ -17,10 +17,10 @@ import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readSeconds, readUrls, usage } from '../cli/flags.ts';
 import { readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { type Cursor } from './feed/cursor.ts';
+import { type Cursor } from '../search/cursor.ts';
 import { forgetHeads, openHeads } from './heads-file.ts';
 import { withRetryNotice } from './retry-notice.ts';
-import { readMoment } from './range-flags.ts';
+import { readTime } from '../cli/query-flags.ts';
 import { decodeHex } from '../../src/crypto/encoding.ts';
 import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
 
@@ -133,9 +133,8 @@ export const sendOptions = {
 type ScopeFlags = Partial<InferredOptionTypes<typeof tenantOptions & typeof payloadOptions>>;
 
 export function readScope(flags: ScopeFlags): Pick<ClientOptions, 'tenant' | 'payloadsAsOf'> {
-  const { tenant: name, 'tenant-key': hex } = flags;
-  const payloadsAsOf = readMoment(flags['payloads-as-of'], '--payloads-as-of');
-  if (typeof payloadsAsOf === 'number') throw usage('--payloads-as-of: not a date');
+  const { tenant: name, 'tenant-key': hex, 'payloads-as-of': date } = flags;
+  const payloadsAsOf = date === undefined ? undefined : readTime(date, '--payloads-as-of', Date.now());
   if (name === undefined || hex === undefined) return { tenant: name, payloadsAsOf };
   const key = decodeHex(hex, TENANT_KEY_BYTES);
   if (!key) throw usage('--tenant-key: not 32 lower-case hex digits');
@@ -187,7 +186,7 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
 export async function connect(
   flags: ConnectionFlags,
   context: ProcessContext,
-  extra: Pick<ClientOptions, 'sendEvents'> = {},
+  extra: Pick<ClientOptions, 'sendEvents' | 'allowIncomplete'> = {},
   cursor?: Cursor,
 ): Promise<Connection> {
   const given = givenTrust(flags);

@@ -1,7 +1,7 @@
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import {
   API_KEY,
   useMemoryServer,
@@ -20,8 +20,17 @@ function client({ url, vkey, directory }: MemoryServer, line: string, stdin?: Ui
   return runCommand(addClient, args, { stdin, configHome: join(directory, 'config') });
 }
 
+const search = ({ url, vkey }: MemoryServer, ...args: string[]) =>
+  runQed(['search', ...args, '-e', url, '-k', API_KEY, '--trust', vkey]);
+
+async function exportOf(log: MemoryServer): Promise<string> {
+  const path = join(log.directory, 'saved');
+  await search(log, '--system', '--save', path);
+  return readFileSync(path, 'utf8');
+}
+
 async function eventsOf(log: MemoryServer): Promise<unknown[]> {
-  return exportedEntries((await client(log, 'export')).out).filter((entry) => fieldOf(entry, 'kind') === 0);
+  return exportedEntries(await exportOf(log)).filter((entry) => fieldOf(entry, 'kind') === 0);
 }
 
 it('imports a directory, and resumes after an invalid record without duplicates', () =>
@@ -82,7 +91,7 @@ it('imports an export with its tenants and given labels', () =>
     await client(source, 'add --event {"n":1} --label given');
     await client(source, 'add --event two\nlines --tenant acme --label own');
     await client(source, 'add --event digest --no-send-events');
-    const text = (await client(source, 'export')).out;
+    const text = await exportOf(source);
     await withMemoryServer(async (log) => {
       expect(
         (await client(log, 'import --format export', Buffer.from(text.replace('lines', 'limes')))).exitCode,
@@ -91,7 +100,7 @@ it('imports an export with its tenants and given labels', () =>
         'of the tenant acme',
       );
       // As plain records, the tenant's payloads and key would be logged in the default tenant.
-      const csv = (await client(source, 'export --format csv')).out;
+      const csv = (await search(source, '--format=csv')).out;
       const reformatted = [
         csv,
         csv.replaceAll(',', ';'),
@@ -113,43 +122,20 @@ it('imports an export with its tenants and given labels', () =>
     });
   }));
 
-it('rejects an invalid range of dates as a usage error', () =>
-  withEmptyLog(async (log) => {
-    for (const days of ['2026-02-30', '2026-12-25..2026-12-01'])
-      expect(await client(log, `find --date day:${days}`)).toMatchObject({ exitCode: 64 });
-  }));
-
-it('does not report a range of dates as complete without a date rule', () =>
-  withMemoryServer(async (log) => {
-    const rules = `rules set time=/t --date day=/t --endpoint ${log.url} -k ${API_KEY}`;
-    await runCommand(addRules, rules.split(' '));
-    await client(log, 'import', Buffer.from('{"t":"2023-07-10T11:42:36Z"}'));
-    const file = join(log.directory, 'export');
-    for (const [rule, exitCode] of Object.entries({ day: 0, time: 2, absent: 2 })) {
-      const date = `--date ${rule}:2023-07-10`;
-      expect(await client(log, `find ${date}`)).toMatchObject({ exitCode });
-      expect(await client(log, `export ${date} --format csv`)).toMatchObject({ exitCode });
-      // A saved proof does not cover the rule.
-      expect(await client(log, `export ${date} -o ${file}`)).toMatchObject({ exitCode: 2 });
-      const verify = `client verify ${file} ${date} --vkey ${log.vkey}`;
-      expect(await runCommand(addClient, verify.split(' '))).toMatchObject({ exitCode: 2 });
-    }
-  }));
-
 it('reports and imports an event whose label names were too long to list', () =>
   withMemoryServer(async (log) => {
     await runCommand(addRules, ['rules', 'set', 'a=/n', 'b=/n', '--endpoint', log.url, '-k', API_KEY]);
     await client(log, `add --label given --event {"n":"${'x'.repeat(150_000)}"}`);
-    for (const command of ['find --label given', 'list', 'tail --label given']) {
-      const { out, err } = await client(log, command);
+    for (const query of [['label:given'], []]) {
+      const { out, err } = await search(log, ...query, '--verbose');
       expect(out).toContain('[(label names missing)');
       expect(out + err).toMatch(/^Not checked: .*label names of 1 large event/m);
     }
-    expect((await client(log, 'tail --json')).out).toContain('"labelsMissing":true');
+    expect((await search(log, '--format=ndjson')).out).toContain('"labelsMissing":true');
     const { out, err, exitCode } = await client(
       log,
       'import --format export',
-      Buffer.from((await client(log, 'export')).out),
+      Buffer.from(await exportOf(log)),
     );
     expect(out).toContain('Added 1 events');
     expect([err, exitCode]).toEqual([expect.stringContaining('without labels'), 2]);

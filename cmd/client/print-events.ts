@@ -34,7 +34,7 @@ function contentOf({ text, event, payload, erasure, eventDigest }: LoggedEvent):
  */
 const CONTROL = /[\p{Control}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
 
-function visible(text: string): string {
+export function visible(text: string): string {
   return text.replace(CONTROL, (one) =>
     one === '\n' ? '\\n' : `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

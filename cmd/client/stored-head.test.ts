@@ -1,13 +1,21 @@
 // Commands compare responses and files with the head that an earlier command has stored.
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runClient, runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { addClient } from './client.ts';
 
 async function run({ url, vkey }: MemoryServer, ...args: string[]): Promise<string> {
-  const ran = await runClient([...args, '-e', url, '--vkey', vkey, '-k', API_KEY]);
+  const ran = await (args[0] === 'search' ? runQed : runClient)([
+    ...args,
+    '-e',
+    url,
+    '--vkey',
+    vkey,
+    '-k',
+    API_KEY,
+  ]);
   expect(ran).toMatchObject({ exitCode: 0 });
   return ran.out;
 }
@@ -17,7 +25,7 @@ async function saveFiles(log: MemoryServer, event: string): Promise<readonly str
   const path = (kind: string): string => join(log.directory, `${event}.${kind}`);
   await run(log, 'add', '--event', event);
   await run(log, 'membership', '--event', event, '--save', path('json'), '--save-tlog-proof', path('tlog'));
-  await run(log, 'export', '-o', path('export'));
+  await run(log, 'search', '--save', path('export'));
   expect(statSync(path('json')).mode & 0o077).toBe(0);
   writeFileSync(path('escaped'), readFileSync(path('json'), 'utf8').replaceAll('—', '\\u2014'));
   return [[path('json')], [path('escaped')], [path('export')], [path('tlog'), '--event', event]];
@@ -47,11 +55,11 @@ it('rejects another key of an origin with a stored head, except on loopback or w
 it('stores the head in a cursor that has delivered nothing', () =>
   withMemoryServer((log) =>
     withMemoryServer(async (attacker) => {
-      const tail = ['tail', '--label', 'a', '--cursor', join(log.directory, 'cursor')];
+      const feed = ['search', 'label:a', '--cursor', join(log.directory, 'cursor')];
       await run(log, 'add', '--event', 'real');
       await run(attacker, 'add', '--event', 'forged', '--label', 'a');
-      await run(log, ...tail);
-      const ran = await runClient([...tail, '-e', attacker.url, '--vkey', log.vkey, '-k', API_KEY]);
+      await run(log, ...feed);
+      const ran = await runQed([...feed, '-e', attacker.url, '--vkey', log.vkey, '-k', API_KEY]);
       expect(ran).toMatchObject({
         exitCode: 1,
         err: expect.stringContaining('consistency-mismatch') as string,

@@ -8,6 +8,6 @@ it.each(SHELLS)('offers subcommands, flags and choices in %s', (shell) => {
   const script = completionScript(shell, commands);
   expect(script).toContain("' key') commands='create list ");
   expect(script).toMatch(/' client add'\) .*flags='[^']*--no-verify/);
-  expect(script).toContain("--format) choices='ndjson csv'");
+  expect(script).toContain("--format) choices='text ndjson csv'");
   expect(script).toMatch(/ _qed qed$/);
 });

@@ -14,7 +14,7 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
       /console +(\S+)/,
       /(#token=\S+)/,
       /api key +(\S+)/,
-      /qed (client find .*)\n/,
+      /qed (search .*)\n/,
       /--trust (\S+)/,
     );
     const { token, vkey } = parseViewerLink(link)!;

@@ -135,7 +135,7 @@ Or sign in as the operator, to see all tenants and the administrative events:
   api key  ${apiKey}
 
 An auditor replays the log and cosigns it. To require its cosignature:
-  qed client find --endpoint ${url} -k ${apiKey} --trust ${trustPath} --tenant ${tenant} --label actor:benjamin --label service:iam
+  qed search --endpoint ${url} -k ${apiKey} --trust ${trustPath} --tenant ${tenant} actor:benjamin service:iam
 
 Press Ctrl-C to stop and delete the log.`;
 }

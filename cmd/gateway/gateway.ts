@@ -187,7 +187,7 @@ const ranges: Command<typeof apiOptions> = {
 
 function describeStatus(now: z.output<typeof statusResponse>): string {
   const lines = [
-    `Range:        ${now.range === null ? 'none yet' : `${now.range}; see qed client find --label ${now.label}`}`,
+    `Range:        ${now.range === null ? 'none yet' : `${now.range}; see qed search label:${now.label}`}`,
     `Next offset:  ${now.next}`,
     `Acknowledged: ${now.acknowledged}`,
     `Waiting:      ${now.waiting} events`,

@@ -1,19 +1,12 @@
 import { join } from 'node:path';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../../testutils/fixtures/test-server.ts';
-import { addClient } from '../client/client.ts';
-import { addKey } from './key.ts';
-import { addRetention } from '../retention/retention.ts';
-import { addToken } from '../token/token.ts';
 
 function commandsOf({ url, vkey, directory }: TestServer) {
   return async (line: string, key = API_KEY, exitCode = 0): Promise<string> => {
-    const result = await runCommand(
-      (main, context) =>
-        [addClient, addKey, addRetention, addToken].reduce((argv, add) => add(argv, context), main),
-      [...line.split(' '), '-e', url, '--vkey', vkey, '-k', key],
-      { configHome: directory },
-    );
+    const result = await runQed([...line.split(' '), '-e', url, '--vkey', vkey, '-k', key], {
+      configHome: directory,
+    });
     expect([line, result.exitCode === exitCode ? exitCode : result]).toEqual([line, exitCode]);
     return result.out.trim();
   };
@@ -32,8 +25,8 @@ it('creates, rotates, lists and revokes keys', () =>
     await qed('key rotate app --tenant globex', API_KEY, 64);
     const key = await qed('key rotate app');
     expect(key.split('~').slice(1)).toEqual(old.split('~').slice(1));
-    await qed('client find --count', old, 2);
-    expect(await qed('client find --count', key)).toBe('0');
+    await qed('search --count', old, 2);
+    expect(await qed('search --count', key)).toBe('0');
     await qed('key revoke backend');
     await qed('key confirm');
     expect(await qed('key list')).toMatch(/app +read +acme +active\nbackend +append +- +revoked/);
@@ -51,22 +44,20 @@ it('reads and exports only the tenant of a bound key or token', () =>
         (await qed(line, credential)).match(/(?:acme|globex)-\d/g);
       const file = join(server.directory, 'export');
       for (const credential of [key, await qed('token create', key)]) {
-        expect(await events('client list', credential)).toEqual(['acme-1', 'acme-2']);
-        expect(await events('client tail -n 1', credential)).toEqual(['acme-2']);
-        expect(await qed('client find --label a --label b --count', credential)).toBe('1');
+        expect(await events('search --order asc', credential)).toEqual(['acme-1', 'acme-2']);
+        expect(await events('search -n 1', credential)).toEqual(['acme-2']);
+        expect(await qed('search label:a label:b --count', credential)).toBe('1');
         expect(await qed('client membership --event acme-1', credential)).toContain('Exists: true');
         await qed('client get', credential);
         await qed('retention show', credential);
-        await qed(`client export -o ${file}`, credential);
+        await qed(`search --save ${file}`, credential);
         expect(await qed(`client verify ${file}`, credential)).toContain('"acme", by the given tenant key');
       }
       await qed(`client verify ${file} --tenant globex`, API_KEY, 1);
-      await qed(`client export --label none -o ${file}`, key);
+      await qed(`search label:none --save ${file}`, key);
       await qed(`client verify ${file}`, key);
       await qed(`client verify ${file}`, API_KEY, 2);
-      expect(await events('client tail --label b', await qed('token create --label b', key))).toEqual([
-        'acme-1',
-      ]);
+      expect(await events('search', await qed('token create --label b', key))).toEqual(['acme-1']);
     },
     { storeEvents: true },
   ));

@@ -2,13 +2,13 @@
 import { readTutorial, runTutorial } from '../../testutils/e2e/harness/tutorial.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 
-const CHECKS = `echo "key=$acme"; qed client find -k "$acme" --count || echo "revoked=$?"`;
+const CHECKS = `echo "key=$acme"; qed search -k "$acme" --count || echo "revoked=$?"`;
 
 it('runs the tenant tutorial as written', async () => {
   await withTempDir(async (cwd) => {
     const { stdout, stderr } = await runTutorial(cwd, `${readTutorial('tenants.md')}\n${CHECKS}`);
     expect(stdout).toMatch(
-      /writer=acme-app\] {2}alice viewed account 42\n1 event, complete.*\n0\n2\nhttp:\S+\/#token=\S+~YWNtZQ~\S+\nRevoked acme-app/,
+      /writer=acme-app\] {2}alice viewed account 42\n0\n2\nhttp:\S+\/#token=\S+~YWNtZQ~\S+\nRevoked acme-app/,
     );
     expect(stdout).toMatch(/^key=qed_[\w-]{43}~YWNtZQ~[0-9a-f]{32}$/m);
     expect(stdout).toContain('revoked=2');

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { addRules } from './rules.ts';
 
@@ -13,16 +13,16 @@ it('logs, applies and verifies rules, with inheritance', () =>
     const reader = `${admin} --vkey ${vkey} --json`;
     const show = async (more = ''): Promise<unknown> =>
       JSON.parse((await rules(`show ${reader}${more}`)).out);
-    const client = (line: string) => runClient(`${line} ${reader}`.split(' '));
+    const qed = (line: string) => runQed(`${line} ${reader}`.split(' '));
     expect(await rules(`set actor=/user/username --date day=/at verb=/verb ${reader}`)).toMatchObject({
       exitCode: 0,
       err: '',
     });
-    await client(`add --event ${RECORD}`);
-    const found = await client('find --label actor:alice --label day:2026-03-02');
+    await qed(`client add --event ${RECORD}`);
+    const found = await qed('search label:actor:alice label:day:2026-03-02');
     expect(JSON.parse(found.out)).toMatchObject({ events: [{ version: 1 }] });
-    await client('add --event unparsed');
-    expect((await client('find --label actor:alice')).out).toContain('(qed:unparsed): 1');
+    await qed('client add --event unparsed');
+    expect(JSON.parse((await qed('search label:qed:unparsed')).out)).toMatchObject({ count: 1 });
 
     expect(await rules(`set --none --tenant acme ${admin}`)).toMatchObject({ exitCode: 0 });
     const defaults = {

@@ -1,7 +1,8 @@
 // Exports a range of the log, or the events of a tenant or label: as a saved proof, or as CSV.
 import { QedError } from '../base/errors.ts';
-import { formatListedEntry, headerOf } from '../protocol/proofs/listed-entry.ts';
-import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
+import { encodeHex } from '../crypto/encoding.ts';
+import { formatPayload } from '../protocol/proofs/listed-entry.ts';
+import { asLogged, type LoggedEvent } from '../verify/logged-event.ts';
 import { formatCsvRow } from '../base/csv.ts';
 import { listPages, type ListOptions } from './list.ts';
 import { isSelective, reportedPages } from './query-stream.ts';
@@ -15,8 +16,8 @@ export interface ExportOptions extends Omit<ListOptions, 'detail' | 'byField'> {
   readonly order?: 'asc' | 'desc' | undefined;
 }
 
-const CSV_HEADER =
-  'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest\r\n';
+export const CSV_COLUMNS =
+  'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest';
 
 export async function* exportEvents(
   session: Session,
@@ -27,9 +28,9 @@ export async function* exportEvents(
     ? reportedPages(session, { ...options, byField: format === 'csv' ? undefined : false })
     : rangePages(session, options);
   if (format === 'ndjson') return yield* proofLines(session, pages);
-  let header = CSV_HEADER;
+  let header = `${CSV_COLUMNS}\r\n`;
   for await (const { events } of pages) {
-    const text = header + events.map(formatRow).join('');
+    const text = header + events.map((one) => formatCsvRow(csvCells(asLogged(one, false)))).join('');
     if (text !== '') yield text;
     header = '';
   }
@@ -43,20 +44,20 @@ async function* rangePages(session: Session, options: ExportOptions) {
     throw new QedError('version-unknown', 'there is nothing to export: the range has no entries');
 }
 
-function formatRow(entry: VerifiedEvent): string {
-  const { version, time, kind, tenant, labels, erasedBy, event, eventBase64, eventDigest } =
-    formatListedEntry(entry);
-  return formatCsvRow([
+export function csvCells(logged: LoggedEvent): readonly (string | number | undefined)[] {
+  const { version, time, kind, writer, tenant, labels, payload, erasure, event, eventDigest } = logged;
+  const content = event && formatPayload(event);
+  return [
     version,
     new Date(time).toJSON(),
     kind,
-    headerOf(entry).writer,
-    tenant?.name,
+    writer,
+    tenant,
     labels && JSON.stringify(labels),
-    entry.status ?? 'not-requested',
-    erasedBy,
-    event,
-    eventBase64,
-    eventDigest,
-  ]);
+    payload,
+    erasure?.version,
+    content?.event,
+    content?.eventBase64,
+    encodeHex(eventDigest),
+  ];
 }

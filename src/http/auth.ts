@@ -250,7 +250,7 @@ export function checkAccess(access: Access, permission: Permission, credential: 
   if (credential.rejection) throw credential.rejection();
   if (hasScopeFor(credential, permission)) {
     throw new QedError('forbidden', 'this request needs a key that is not bound to a tenant', {
-      hint: 'Read the events of one tenant with qed client find, or POST /proofs/label.',
+      hint: 'Read the events of one tenant with qed search, or POST /proofs/label.',
     });
   }
   throw new QedError(

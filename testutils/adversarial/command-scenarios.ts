@@ -28,7 +28,8 @@ export async function qed(context: Context, args: readonly string[]): Promise<st
   const { network, directory, log, profile, trustPath, payloads, evidence } = context;
   const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
   const trust = ['--trust', profile === 'fresh' ? trustPath : log.vkey];
-  const { out, err, exitCode } = await runCommand(add, [...args, ...trust, '--json'], {
+  const json = args.includes('--format') ? [] : ['--json'];
+  const { out, err, exitCode } = await runCommand(add, [...args, ...trust, ...json], {
     network,
     now: network.now,
     configHome: `${directory}.config`,
@@ -38,7 +39,7 @@ export async function qed(context: Context, args: readonly string[]): Promise<st
   for (const name of existsSync(saved) ? readdirSync(saved) : [])
     evidence.push(decodeJson(readFileSync(join(saved, name))));
   if (exitCode === 0) return out;
-  throw new QedError(out.includes('"bug"') ? 'bug' : 'unreachable', out + err);
+  throw new QedError(out.includes('"bug"') || err.includes('(bug)') ? 'bug' : 'unreachable', out + err);
 }
 
 export function qedClient(context: Context, args: readonly string[], group = 'client'): Promise<string> {
@@ -54,6 +55,16 @@ function client(line: string, claim: z.ZodType<object>, truth: Scenario['truth']
     operation: `qed client ${args[0]!}`,
     profiles: ['key'],
     run: async (c) => claim.parse(decodeJson(await qedClient(c, args))),
+    truth,
+  };
+}
+
+function search(line: string, claim: z.ZodType<object>, truth: Scenario['truth']): Scenario {
+  return {
+    operation: 'qed search',
+    variant: line,
+    profiles: ['key'],
+    run: async (c) => claim.parse(decodeJson(await qedClient(c, line.split(' '), 'search'))),
     truth,
   };
 }
@@ -95,11 +106,14 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     ),
     profiles: ['fresh'],
   },
-  client(`find --label ${LABEL}`, z.object({ events, from: z.int(), to: z.int() }), (state) => ({
-    events: labelledOf(state),
-    from: 0,
-    to: state.size - 1,
-  })),
+  search(
+    `label:${LABEL}`,
+    z.object({ events, searched: z.object({ from: z.int(), to: z.int() }) }),
+    (state) => ({
+      events: labelledOf(state),
+      searched: { from: 0, to: state.size - 1 },
+    }),
+  ),
   {
     operation: 'qed rules',
     log: 'tenants',
@@ -128,7 +142,9 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
       ),
     }),
   },
-  client('list', z.object({ events }), (state) => ({ events: eventsOf(state) })),
+  search('theft --count', z.object({ count: z.int() }), (state) => ({
+    count: eventsOf(state, ({ payload }) => payload?.includes('theft') === true).length,
+  })),
   client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
   {
     operation: 'qed client incremental',
@@ -143,18 +159,14 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     truth: () => [true, true],
   },
   {
-    operation: 'qed client tail',
+    operation: 'qed search',
+    variant: 'feed',
     profiles: ['fresh'],
-    run: async (c) => events.parse((await qedClient(c, ['tail'])).split('\n').slice(0, -1).map(decodeJson)),
-    truth: (state) => eventsOf(state),
-  },
-  {
-    operation: 'qed client export',
-    profiles: ['key'],
     async run(c) {
-      const path = `${c.directory}.csv`;
-      await qedClient(c, ['export', '--format=csv', '--output', path]);
-      return exportedEvents(readFileSync(path, 'utf8'));
+      const cursor = `${c.directory}.cursor`;
+      return exportedEvents(
+        await qedClient(c, ['--system', '--format', 'csv', '--cursor', cursor], 'search'),
+      );
     },
     truth: (state) => eventsOf(state),
   },

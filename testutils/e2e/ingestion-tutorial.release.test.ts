@@ -19,7 +19,10 @@ const itWithSample = itUnless(
 itWithSample('runs the ingestion tutorial as written', () =>
   withTempDir(async (cwd) => {
     symlinkSync(SAMPLE, join(cwd, 'cloudtrail.ndjson'));
-    writeFileSync(join(cwd, 'more.ndjson'), '{"eventID":"more-1"}\n{"eventID":"more-2"}\n');
+    writeFileSync(
+      join(cwd, 'more.ndjson'),
+      '{"eventID":"more-1","errorCode":"AccessDenied"}\n{"eventID":"more-2","errorCode":"AccessDenied"}\n',
+    );
     const port = await freePort();
     let received = '';
     const siem = createServer((request, response) => {
@@ -33,7 +36,7 @@ itWithSample('runs the ingestion tutorial as written', () =>
     const commands = readTutorial('import.md').replace(':9999', `:${port}`) + AWAIT_FEED;
     const { stdout } = await runTutorial(cwd, commands).finally(() => siem.close());
 
-    expect(stdout).toMatch(/^105\n6$/m);
+    expect(stdout).toMatch(/^58\n105\n286\n892 +ec2\.amazonaws\.com$.*^6\n1112$/ms);
     expect(
       readFileSync(join(cwd, 'benjamin.csv'), 'utf8').match(/^.*""userName"":""benjamin"".*$/gm),
     ).toHaveLength(105);

@@ -23,7 +23,7 @@ async function ok(running: Promise<RunResult>): Promise<string> {
 }
 
 async function count(label: string, key = ADMIN_KEY): Promise<number> {
-  const out = await ok(log.client(`client find --label ${label} --count --json`, { key }));
+  const out = await ok(log.client(`search label:${label} --count --json`, { key }));
   return (JSON.parse(out) as { count: number }).count;
 }
 
@@ -87,9 +87,9 @@ async function expectOldEventsUsable(): Promise<void> {
   const secret = `secret-${log.generation - 1}`;
   for (const [at, key] of tenantKeys.entries()) {
     expect(await count('a:1', key)).toBe(log.generation - 1);
-    expect(await ok(log.client('client find --label a:1', { key }))).toContain(secret);
+    expect(await ok(log.client('search label:a:1', { key }))).toContain(secret);
     await ok(log.client(`erase --version ${erasable.shift()!} --tenant ${TENANTS[at]!} --reason request`));
-    expect(await ok(log.client('client find --label a:1', { key }))).not.toContain(secret);
+    expect(await ok(log.client('search label:a:1', { key }))).not.toContain(secret);
   }
   await ok(verify('payment-1'));
   await expectDeliveredOnce();

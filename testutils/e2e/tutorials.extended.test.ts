@@ -10,7 +10,7 @@ const itWithCurl = findProgram('curl') === undefined ? it.skip : it;
 itWithCurl('appends through gateways (needs curl)', async () => {
   const stdout = await runOnFreePorts(readTutorial('gateways.md'));
   expect(stdout.match(/"offset":0/g)).toHaveLength(2);
-  expect(stdout).toMatch(/alice pays bob 10\n1 event, complete/);
+  expect(stdout).toMatch(/gateway:1.*alice pays bob 10\n/);
 });
 
 it('continues a log after losing its node and key', async () => {

@@ -119,7 +119,7 @@ it('the examples in the help', async () => {
 it.each([
   ['```sh\nnode1$ qed members\n```', 'unknown command members'],
   ['```sh\nkey=$(qed key create a \\\n  --scopes read)\n```', 'unknown flag --scopes'],
-  ['```sh\nA=b npx qed client export --format xml | head\n```', 'is not one of'],
+  ['```sh\nA=b npx qed search --format xml | head\n```', 'is not one of'],
   ['```sh\nkubectl exec pod -- qed member\n```', 'specify a command'],
   ['Run `qed audit\n--since`.', 'unknown flag --since'],
 ])('detects the mistake in %j', async (page, problem) => {

@@ -71,7 +71,10 @@ export function formatSavedReceipt(
     const header = encodeHeader(decoded);
     return { ...receipt, version, eventDigest, header, headerDigest: hash.digest(header), kind: KIND.client };
   });
-  const leaves = entries.map((entry) => ({ version: entry.version, leaf: leafHash(hash, encodeEntry(entry)) }));
+  const leaves = entries.map((entry) => ({
+    version: entry.version,
+    leaf: leafHash(hash, encodeEntry(entry)),
+  }));
   const versions = entries.slice(start, end).map(({ version }) => version);
   const size = signedSnapshot.snapshot.version + 1;
   const history = narrowInclusions(hash, [{ leaves, proof: receipt.history }], size, versions);

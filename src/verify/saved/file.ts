@@ -134,7 +134,14 @@ export function concludeFile(
   return { content, heads: history?.heads ?? [], quorumTime, ...checked };
 }
 
-function requestedChecks({ eventDigest, version, label, query, tenant, payloadsAsOf }: Expected): CheckName[] {
+function requestedChecks({
+  eventDigest,
+  version,
+  label,
+  query,
+  tenant,
+  payloadsAsOf,
+}: Expected): CheckName[] {
   const names: CheckName[] = [];
   if (eventDigest !== undefined || version !== undefined) names.push('event');
   if (label !== undefined) names.push('label');

@@ -1,25 +1,18 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { httpRequest } from '../../src/base/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/index-node.ts';
-import { RULES_UNCHECKED } from '../../src/verify/queries/label-run.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import {
-  API_KEY,
-  useMemoryServer,
-  withMemoryServer,
-  type MemoryServer,
-} from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from './client.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 
 function commandOf({ url }: MemoryServer) {
   return async (line: string, transport = fetchTransport()) => {
-    const args = ['client', ...line.split(' '), '-e', url, '-k', API_KEY];
-    const { out, err, exitCode } = await runCommand(addClient, args, { network: { transport } });
+    const args = [...line.split(' '), '-e', url, '-k', API_KEY];
+    const { out, err, exitCode } = await runQed(args, { network: { transport } });
     return { events: (out.match(/(?<=event-)\d/g) ?? []).join(''), err, exitCode };
   };
 }
@@ -34,24 +27,29 @@ const withLog = (
     await work(qed, join(server.directory, 'cursor'), server);
   });
 
-it('resumes from the cursor, not from --since or --last', () =>
+it('resumes from the cursor, not from --since or --limit', () =>
   withLog(async (qed, cursor) => {
-    expect(await qed('tail --since 2')).toMatchObject({ events: '23', exitCode: 0 });
-    const lines = ['--since 2 --label mod:1', '-n 0', '--since 2000-01-01'].map(
-      (flags, i) => `tail --cursor ${cursor}${i} ${flags}`,
+    expect(await qed('search --since 2 --order asc')).toMatchObject({ events: '23', exitCode: 0 });
+    const lines = ['--since 2 mod:1', '-n 0', '-n 2', '--since 2000-01-01'].map(
+      (flags, i) => `search --cursor ${cursor}${i} ${flags}`,
     );
     const run = () => Promise.all(lines.map((line) => qed(line)));
-    expect(await run()).toMatchObject([{ events: '3' }, { events: '' }, { events: '0123' }]);
+    expect(await run()).toMatchObject([
+      { events: '3' },
+      { events: '' },
+      { events: '23' },
+      { events: '0123' },
+    ]);
     await qed('add --event event-4 --label mod:1');
     for (const events of ['4', ''])
       expect(await run()).toMatchObject(lines.map(() => ({ events, exitCode: 0 })));
   }));
 
-it('rejects a cursor that is corrupt, or for another log, tenant or labels', () =>
+it('rejects a cursor that is corrupt, or for another log, tenant or query', () =>
   withLog(async (qed, cursor) => {
-    const line = `tail --cursor ${cursor}`;
+    const line = `search --cursor ${cursor}`;
     await qed(line);
-    expect((await qed(`${line} --label all`)).err).toContain('different labels');
+    expect((await qed(`${line} label:all`)).err).toContain('different query');
     expect((await qed(`${line} --tenant acme`)).err).toContain('different tenant');
     expect((await qed(`${line} --no-verify`)).err).toContain('requires verification');
     await withMemoryServer(
@@ -67,7 +65,7 @@ it('rejects a cursor that is corrupt, or for another log, tenant or labels', () 
     expect((await qed(line)).err).toContain('cannot read the cursor');
   }));
 
-it.each(['tail', 'tail --label none'])('%s detects a fork that happened while it was stopped', (command) =>
+it.each(['search', 'search label:none'])('%s detects a fork that happened while it was stopped', (command) =>
   withLog(async (qed, cursor, { vkey }) => {
     await qed(`${command} --cursor ${cursor}`);
     await withMemoryServer(async (server) => {
@@ -80,60 +78,13 @@ it.each(['tail', 'tail --label none'])('%s detects a fork that happened while it
   }),
 );
 
-const withSharedLog = useMemoryServer();
-
-it.each(['list', 'tail', 'export', 'find'])('%s --label says that it covers one tenant', (command) =>
-  withSharedLog(async (server) => {
-    const qed = commandOf(server);
-    await qed('add --event event-4 --label other --tenant acme');
-    expect((await qed(`${command} --label other`)).err).toContain('"other" in the default tenant');
-  }),
-);
-
-it('keeps an earlier export if a later one fails after its first page', () =>
-  withLog(async (qed, path, { url, directory }) => {
-    expect(await qed(`export -o ${path}`)).toMatchObject({ exitCode: 0 });
-    const [earlier, names] = [readFileSync(path, 'utf8'), readdirSync(directory)];
-    const writer = createClient({ endpoints: [url], apiKey: API_KEY, trust: 'none' });
-    await writer.addBulk(Array.from({ length: 2_000 }, (_, i) => `later ${i}`));
-    const direct = fetchTransport();
-    const failing: Transport = async (...request) => {
-      const hasStarted =
-        readdirSync(directory).length > names.length || readFileSync(path, 'utf8') !== earlier;
-      return { ...(await direct(...request)), ...(hasStarted && { status: 400 }) };
-    };
-    expect((await qed(`export -o ${path}`, failing)).exitCode).not.toBe(0);
-    expect([readFileSync(path, 'utf8'), readdirSync(directory)]).toEqual([earlier, names]);
-  }));
-
-it('says that label rules were not checked with a label-bound token', () =>
-  withLog(async (_qed, cursor, { url, vkey }) => {
-    const admin = createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey });
-    const { token } = await admin.createViewerToken({ label: 'mod:1' });
-    for (const flags of [[], ['--json'], ['--cursor', cursor]]) {
-      const args = ['client', 'tail', '--label', 'mod:1', '-e', url, '-k', token, ...flags];
-      const { err, exitCode } = await runCommand(addClient, args, {
-        network: { transport: fetchTransport() },
-      });
-      expect([flags, exitCode, err.split(RULES_UNCHECKED).length - 1]).toEqual([flags, 0, 1]);
-    }
-    const stop = new AbortController();
-    const viewer = createClient({ endpoints: [url], apiKey: token, trust: vkey });
-    const onVerdict = (verdict: unknown) => stop.abort(JSON.stringify(verdict));
-    await viewer.follow({ label: 'mod:1', from: 4, signal: stop.signal, onVerdict }).next();
-    expect(stop.signal.reason).toContain(RULES_UNCHECKED);
-  }));
-
-it('reports events that precede the rule of a label', () =>
-  withLog(async (qed, cursor, { url }) => {
-    const body = JSON.stringify({ rules: [{ name: 'mod', pointer: '/mod', type: 'value' }] });
-    await httpRequest(`${url}/rules`, { body, apiKey: API_KEY });
-    const result = await qed(`tail --cursor ${cursor} --label mod:1`);
-    expect(result).toMatchObject({ events: '13', exitCode: 2 });
-    expect(result.err).toContain('no rule "mod" was in force');
-    await qed('add --event {"mod":1,');
-    const skipped = await qed(`tail --cursor ${cursor}2 --since 5 --label mod:1`);
-    expect(skipped.err).toContain('(qed:unparsed): 1');
+it('moves the cursor past events that do not match, and keeps its time bound', () =>
+  withLog(async (qed, cursor) => {
+    expect(await qed(`search event-1 --cursor ${cursor}`)).toMatchObject({ events: '1', exitCode: 0 });
+    expect(JSON.parse(readFileSync(cursor, 'utf8'))).toMatchObject({ next: 4 });
+    await qed(`search --since 2999-01-01 --cursor ${cursor}2`);
+    await qed('add --event event-4');
+    expect(await qed(`search --cursor ${cursor}2`)).toMatchObject({ events: '', exitCode: 0 });
   }));
 
 const withholding: Transport = async (...request) => {
@@ -147,7 +98,7 @@ const withholding: Transport = async (...request) => {
   return { ...response, bytes: Buffer.from(JSON.stringify(json)) };
 };
 
-it.each(['tail', 'tail --label all'])('%s stops at a withheld payload and resumes there', (command) =>
+it.each(['search', 'search label:all'])('%s stops at a withheld payload and resumes there', (command) =>
   withLog(async (qed, cursor) => {
     const line = `${command} --cursor ${cursor}`;
     expect(await qed(line, withholding)).toMatchObject({ events: '01', exitCode: 2 });
@@ -162,7 +113,7 @@ it('stops at a withheld payload that a rule could not index', () =>
     await httpRequest(`${url}/rules`, { body, apiKey: API_KEY });
     for (const [i, length] of [1, 20, 1].entries())
       await qed(`add --event ${JSON.stringify({ id: `event-${i + 1}`, n: [...Array(length).keys()] })}`);
-    const line = `tail --since 5 --label n:0 --cursor ${cursor}`;
+    const line = `search --since 5 n:0 --cursor ${cursor}`;
     expect(await qed(line, withholding)).toMatchObject({ events: '1', exitCode: 2 });
     expect(await qed(`${line} -f`, withholding)).toMatchObject({ events: '', exitCode: 2 });
     expect(await qed(line)).toMatchObject({ events: '23', exitCode: 0 });
@@ -176,8 +127,8 @@ it('does not hide a withheld match that precedes the last events', () =>
       const event = JSON.stringify({ id: `event-${i + 2}`, n: [...Array(length).keys()] });
       await qed(`add --tenant acme --event ${event}`);
     }
-    const line = 'tail --tenant acme --label n:0 -n 5';
-    expect(await qed(line)).toMatchObject({ events: '23', exitCode: 0 });
+    const line = 'search --tenant acme n:0 -n 5';
+    expect(await qed(line)).toMatchObject({ events: '32', exitCode: 0 });
     expect(await qed(line, withholding)).toMatchObject({ events: '3', exitCode: 2 });
     expect(await qed(`${line} --cursor ${cursor}`, withholding)).toMatchObject({ events: '', exitCode: 2 });
   }));
@@ -185,7 +136,7 @@ it('does not hide a withheld match that precedes the last events', () =>
 it('rejects an export with invalid UTF-8 in place of a replacement character', () =>
   withLog(async (qed, path, { vkey }) => {
     await qed('add --event \ufffd');
-    await qed(`export -o ${path}`);
+    await qed(`search --save ${path}`);
     expect(await qed(`verify ${path} --vkey ${vkey}`)).toMatchObject({ exitCode: 0 });
     writeFileSync(path, readFileSync(path, 'latin1').replace('\xef\xbf\xbd', '\xe9'), 'latin1');
     expect((await qed(`verify ${path} --vkey ${vkey}`)).err).toContain('not UTF-8');
@@ -203,7 +154,7 @@ it('sends headers, stops at a rejection, retries and splits batches', () =>
     }
     writeFileSync(`${cursor}.headers`, 'Authorization: Bearer a:b\n');
     await withReceiver(respond, async (url) => {
-      const line = `tail --cursor ${cursor} --post ${url} --header X-A:1 --header @${cursor}.headers`;
+      const line = `search --cursor ${cursor} --post ${url} --header X-A:1 --header @${cursor}.headers`;
       expect(await qed(`${line} --header invalid`)).toMatchObject({ exitCode: 64 });
       expect(await qed(`${line} -f`)).toMatchObject({ exitCode: 2 });
       expect(await qed(line)).toMatchObject({ exitCode: 0 });

@@ -1,15 +1,15 @@
 // Posts NDJSON batches to a receiver, one at a time.
 import { validateHeaderName, validateHeaderValue } from 'node:http';
-import { QedError, usage } from '../../../src/base/errors.ts';
+import { QedError, usage } from '../../src/base/errors.ts';
 import {
   directTransport,
   httpRequest,
   requireSuccess,
   type HttpTransport,
-} from '../../../src/base/http-client.ts';
-import { backoffMs, isTransientStatus } from '../../../src/base/retry.ts';
-import { sleep } from '../../../src/base/sleep.ts';
-import { type Deliver } from './feed.ts';
+} from '../../src/base/http-client.ts';
+import { backoffMs, isTransientStatus } from '../../src/base/retry.ts';
+import { sleep } from '../../src/base/sleep.ts';
+import { type Deliver } from './batches.ts';
 
 const BACKOFF = { initialMs: 100, maxMs: 30_000 };
 

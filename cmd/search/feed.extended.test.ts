@@ -35,7 +35,7 @@ it(
         await withReceiver(respond, async (receiver) => {
           const flags = ['--cursor', join(directory, 'cursor'), '--post', receiver, '-e', url, '-k', API_KEY];
           const start = (...more: string[]) =>
-            spawn(process.execPath, [...programArgs('qed'), 'client', 'tail', ...flags, ...more], {
+            spawn(process.execPath, [...programArgs('qed'), 'search', ...flags, ...more], {
               env: { ...process.env, XDG_CONFIG_HOME: directory },
               stdio: 'ignore',
               timeout: 60_000,

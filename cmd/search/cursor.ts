@@ -2,45 +2,51 @@
 // detects a log that was replaced, rolled back or forked, and rewinds after a recovery.
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';
-import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
-import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
-import { fieldOf } from '../../../src/base/json.ts';
-import { Mutex } from '../../../src/base/mutex.ts';
-import { type RangeBound } from '../../../src/client/list.ts';
-import { type Clauses } from '../../../src/verify/queries/label-run.ts';
-import { type HeadStore } from '../../../src/client/verified-head.ts';
-import { type TrustRoot } from '../../../src/verify/trust.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
-import { cutOf, liveKey } from '../heads-file.ts';
+import { writeFileAtomic } from '../../src/base/atomic-file.ts';
+import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
+import { fieldOf } from '../../src/base/json.ts';
+import { Mutex } from '../../src/base/mutex.ts';
+import { type HeadStore } from '../../src/client/verified-head.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
+import { cutOf, liveKey } from '../client/heads-file.ts';
 
 const FORMAT = 'qed-cursor/v1';
 
-const schema = z.strictObject({
+const selectionSchema = z.strictObject({
+  query: z.string(),
+  /** Null is the default tenant. Absent for all tenants. */
+  tenant: z.string().nullish(),
+  time: z.string(),
+  system: z.boolean().optional(),
+});
+
+const schema = selectionSchema.extend({
   format: z.literal(FORMAT),
   vkey: z.string(),
-  tenant: z.string().nullable(),
-  labels: z.array(z.array(z.string())).nullable(),
-  next: z.union([z.int().min(0), z.iso.datetime().transform((text) => new Date(text))]),
+  since: z.iso
+    .datetime()
+    .transform((text) => new Date(text))
+    .optional(),
+  next: z.int().min(0),
   head: z.unknown().optional(),
 });
 
-interface Feed {
-  readonly trust: TrustRoot | undefined;
-  readonly tenant: string | undefined;
-  readonly labels: Clauses | undefined;
-}
+type Selection = z.infer<typeof selectionSchema>;
 
 interface Position {
   /** Where delivery resumes. Undefined for a new cursor. */
-  readonly next: RangeBound | undefined;
-  readonly save: (next: RangeBound) => Promise<void>;
+  readonly next: number | undefined;
+  /** The time bound of the first run. It still applies, because events can be backdated. */
+  readonly since: Date | undefined;
+  readonly save: (next: number) => Promise<void>;
 }
 
 export interface Cursor {
   /** The client's store. A new cursor starts from the head that commands share. */
   readonly headStore: (shared: HeadStore | undefined) => HeadStore;
-  /** Rejects a different log, tenant or labels. */
-  readonly bind: (feed: Feed) => Position;
+  /** Rejects a different log or selection. */
+  readonly bind: (trust: TrustRoot | undefined, selection: Selection, since: Date | undefined) => Position;
 }
 
 export function openCursor(path: string): Cursor {
@@ -49,10 +55,6 @@ export function openCursor(path: string): Cursor {
   /** Writes the last saved position with the current head. */
   let write: (() => Promise<void>) | undefined;
   const mutex = new Mutex();
-  const mismatch = (what: string, value: unknown): QedError =>
-    usage(`the cursor ${path} belongs to ${what}: ${JSON.stringify(value)}`, {
-      hint: 'Use the flags that created the cursor, or a new file.',
-    });
   return {
     headStore: (shared) => ({
       load: async () => (head ??= await shared?.load()),
@@ -62,16 +64,14 @@ export function openCursor(path: string): Cursor {
         await write?.();
       },
     }),
-    bind({ trust, tenant = null, labels = null }) {
+    bind(trust, selection, givenSince) {
       if (!trust) throw usage('a cursor requires verification');
       const cut = saved && cutOf(trust, saved.vkey, `the cursor ${path}`);
-      if (saved) {
-        if (saved.tenant !== tenant) throw mismatch('a different tenant', saved.tenant);
-        if (canonical(saved.labels) !== canonical(labels)) throw mismatch('different labels', saved.labels);
-      }
-      const writeAt = async (next: RangeBound): Promise<void> => {
+      if (saved) checkSelection(path, saved, selection);
+      const since = saved ? saved.since : givenSince;
+      const writeAt = async (next: number): Promise<void> => {
         const vkey = formatVkey(liveKey(trust, head));
-        const text = JSON.stringify({ format: FORMAT, vkey, tenant, labels, next, head });
+        const text = JSON.stringify({ format: FORMAT, vkey, ...selection, since, next, head });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
           throw new QedError('store-failed', `cannot write the cursor ${path}: ${reasonOf(cause)}`, {
             cause,
@@ -79,7 +79,8 @@ export function openCursor(path: string): Cursor {
         });
       };
       return {
-        next: cut && typeof saved.next === 'number' ? Math.min(saved.next, cut.size) : saved?.next,
+        since,
+        next: cut ? Math.min(saved.next, cut.size) : saved?.next,
         save(next) {
           write = () => mutex.run(() => writeAt(next));
           return write();
@@ -89,11 +90,14 @@ export function openCursor(path: string): Cursor {
   };
 }
 
-function canonical(clauses: Clauses | null): string | undefined {
-  return clauses
-    ?.map((labels) => JSON.stringify(labels.toSorted()))
-    .toSorted()
-    .join();
+function checkSelection(path: string, saved: Selection, given: Selection): void {
+  for (const name of selectionSchema.keyof().options) {
+    if (saved[name] === given[name]) continue;
+    const value = saved[name] === undefined ? 'not given' : JSON.stringify(saved[name]);
+    throw usage(`the cursor ${path} has a different ${name} setting: ${value}`, {
+      hint: 'Use the query and flags that created the cursor, or a new file.',
+    });
+  }
 }
 
 function readCursor(path: string): z.infer<typeof schema> | undefined {

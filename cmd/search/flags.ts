@@ -1,0 +1,135 @@
+// The flags of `qed search`, and the search that they describe.
+import { type InferredOptionTypes } from 'yargs';
+import { type SearchOptions } from '../../src/client/search/api.ts';
+import { isSize } from '../../src/crypto/encoding.ts';
+import { listOption, usage } from '../cli/flags.ts';
+import { readQuery, readTime } from '../cli/query-flags.ts';
+import { connectionOptions, payloadOptions, readOptions, tenantOptions } from '../client/connect.ts';
+
+const SCOPE = 'Scope:';
+const OUTPUT = 'Output:';
+const FEED = 'Feed:';
+
+export const options = {
+  since: {
+    group: SCOPE,
+    type: 'string',
+    describe: 'Start at a version, an age such as 1h, a UTC day or a timestamp',
+  },
+  until: { group: SCOPE, type: 'string', describe: 'Inclusive end, in the same forms as --since' },
+  time: {
+    group: SCOPE,
+    choices: ['event', 'log'] as const,
+    default: 'event' as const,
+    describe: 'Use the time that an event states (by the rule "date"), or when it was logged',
+  },
+  system: {
+    group: SCOPE,
+    type: 'boolean',
+    describe: 'Include system events',
+    defaultDescription: 'if the query has label:qed:<type>',
+  },
+  tenant: { ...tenantOptions.tenant, group: SCOPE, defaultDescription: 'all readable tenants' },
+  'tenant-key': { ...tenantOptions['tenant-key'], group: SCOPE },
+  'default-tenant': { group: SCOPE, type: 'boolean', describe: 'Search only the default tenant' },
+  order: {
+    group: OUTPUT,
+    choices: ['asc', 'desc'] as const,
+    describe: 'Oldest (asc) or newest (desc) first',
+    defaultDescription: 'desc; asc with --save',
+  },
+  limit: {
+    group: OUTPUT,
+    alias: 'n',
+    type: 'number',
+    describe: 'Stop after this many matches; a feed starts this many matches back',
+  },
+  format: {
+    group: OUTPUT,
+    choices: ['text', 'ndjson', 'csv'] as const,
+    describe: 'Format of the results',
+    defaultDescription: 'text',
+  },
+  count: { group: OUTPUT, type: 'boolean', describe: 'Print only the number of matches' },
+  'count-by': { group: OUTPUT, type: 'string', describe: 'Count the matches by the values of this field' },
+  save: { group: OUTPUT, type: 'string', describe: 'Write the matches with proofs, for qed verify' },
+  follow: { group: FEED, alias: 'f', type: 'boolean', describe: 'Wait for new matches' },
+  cursor: {
+    group: FEED,
+    type: 'string',
+    describe: 'File that records delivery; if it exists, resume from it',
+  },
+  post: { group: FEED, type: 'string', describe: 'Send the matches to this URL in NDJSON batches' },
+  header: {
+    group: FEED,
+    ...listOption,
+    implies: 'post',
+    describe: 'Header for --post: "Name: value", or @FILE with one per line',
+  },
+  ...readOptions,
+  ...payloadOptions,
+  ...connectionOptions,
+} as const;
+
+export type Flags = InferredOptionTypes<typeof options> & { readonly query?: readonly string[] };
+type Name = keyof typeof options;
+
+const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
+
+/** Each flag on the left excludes each on the right. */
+const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
+  [FEED_FLAGS, ['count', 'count-by', 'save', 'until', 'order', 'json']],
+  [['count'], ['count-by', 'save']],
+  [['count-by'], ['save', 'limit']],
+  [['format'], ['count', 'save', 'post', 'json']],
+  [['tenant'], ['default-tenant']],
+];
+
+const givenOf = (flags: Flags, names: readonly Name[]): Name | undefined =>
+  names.find((name) => flags[name] !== undefined && flags[name] !== false);
+
+export const isFeed = (flags: Flags): boolean => givenOf(flags, FEED_FLAGS) !== undefined;
+
+export interface SearchRequest {
+  readonly query: string;
+  /** Ages are resolved, so that a cursor can store them. */
+  readonly scope: SearchOptions & { readonly since: Date | undefined };
+}
+
+export function readRequest(flags: Flags, now: number): SearchRequest {
+  for (const [left, right] of CONFLICTS) {
+    const [one, other] = [givenOf(flags, left), givenOf(flags, right)];
+    if (one && other) throw usage(`--${one} cannot be combined with --${other}`);
+  }
+  if (flags.limit !== undefined && !isSize(flags.limit)) throw usage('--limit: not a non-negative integer');
+  const first = readBound(flags.since, 'since', now);
+  const last = readBound(flags.until, 'until', now);
+  if (
+    (first.version ?? 0) > (last.version ?? Infinity) ||
+    (first.time && last.time && first.time > last.time)
+  )
+    throw usage('--since is after --until');
+  return {
+    query: readQuery((flags.query ?? []).map((word) => word.trim()).join(' ')),
+    scope: {
+      from: first.version,
+      to: last.version,
+      since: first.time,
+      until: last.time,
+      time: flags.time,
+      system: flags.system,
+      ...(flags['default-tenant'] && { tenant: null }),
+    },
+  };
+}
+
+function readBound(
+  text: string | undefined,
+  side: 'since' | 'until',
+  now: number,
+): { version?: number; time?: Date } {
+  if (text === undefined) return {};
+  return /^\d{1,15}$/.test(text)
+    ? { version: Number(text) }
+    : { time: readTime(text, `--${side}`, now, side) };
+}

@@ -1,0 +1,53 @@
+// Formats matches, counts and the verdict of a search.
+import { formatCsvRow } from '../../src/base/csv.ts';
+import { CSV_COLUMNS, csvCells } from '../../src/client/export.ts';
+import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { eventJson, eventLine, visible } from '../client/print-events.ts';
+import { formatVerdict } from '../client/print.ts';
+import { type Deliver } from './batches.ts';
+import { type Flags } from './flags.ts';
+
+type Format = NonNullable<Flags['format']>;
+
+/** Printing adds the LF of the row's CRLF. */
+const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice(0, -1);
+
+export function matchHeader(format: Format): readonly string[] {
+  return format === 'csv' ? [`${CSV_COLUMNS},eventTime\r`] : [];
+}
+
+export function matchLine(match: Match, format: Format): string {
+  if (format === 'ndjson') return JSON.stringify(matchJson(match));
+  if (format === 'csv') return csvLine([...csvCells(match), new Date(match.eventTime).toJSON()]);
+  return eventLine({ ...match, time: match.eventTime });
+}
+
+export function matchJson(match: Match): object {
+  return { ...eventJson(match), eventTime: match.eventTime, verified: match.verified };
+}
+
+export function countLines(values: ValueCounts['values'], format: Format): readonly string[] {
+  if (format === 'ndjson') return values.map(({ count, value }) => JSON.stringify({ count, value }));
+  if (format === 'csv')
+    return ['count,value\r', ...values.map(({ count, value }) => csvLine([count, value]))];
+  const width = String(values[0]?.count).length;
+  return values.map(({ count, value }) => `${String(count).padStart(width)}  ${visible(value)}`);
+}
+
+/** Waits for a slow reader, so that results do not pile up in memory. */
+export function printer(context: ProcessContext): Deliver {
+  return async (lines) => {
+    context.out(lines.join('\n'));
+    await context.flush?.();
+  };
+}
+
+export function printStatus(
+  { verdict, summary, hints }: SearchStatus,
+  flags: Flags,
+  context: ProcessContext,
+): void {
+  context.err(`${formatVerdict(verdict)}: ${summary}`);
+  for (const hint of hints) context.err(`  ${hint}`);
+}

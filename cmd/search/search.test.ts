@@ -1,0 +1,87 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createClient } from '../../src/client/index-node.ts';
+import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
+import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+
+const withLog = useMemoryServer();
+
+function search({ url, vkey }: MemoryServer, args: readonly string[], transport = fetchTransport()) {
+  return runQed(['search', '-e', url, '-k', API_KEY, '--trust', vkey, ...args], { network: { transport } });
+}
+
+beforeAll(() =>
+  withLog(async ({ url, vkey }) => {
+    const client = createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey });
+    await client.addBulk([
+      '{"user":"alice","note":"not found 007"}',
+      '{"user":"alice","note":"found, not 7"}',
+      '{"user":"=bob\\n","note":"error"}',
+    ]);
+    // Version 3 is the tenant secret.
+    await client.add('help', { tenant: 'acme' });
+  }),
+);
+
+it.each([
+  [[], '4210'],
+  [['not', 'found'], '42'],
+  [['"not found"'], '0'],
+  [['007'], '0'],
+  [['help'], '4'],
+  [['-user:alice'], '42'],
+  [['-error', '-n2', '-help'], '10'],
+  [['alice', '--', '-007'], '1'],
+  [['--since', '1', '--until', '2', '--order', 'asc'], '12'],
+  [['--since', '1h', '--limit', '1'], '4'],
+  [['--until', '1h'], ''],
+  [['--tenant', 'acme'], '4'],
+  [['--default-tenant'], '210'],
+  [['--system'], '43210'],
+])('%j lists the versions %s', (args, versions) =>
+  withLog(async (log) => {
+    const { out, exitCode } = await search(log, args);
+    expect([out.replaceAll(/^\S+ +(\d).*\n/gm, '$1'), exitCode]).toEqual([versions, 0]);
+  }),
+);
+
+it.each([
+  ['alice --count', '2\n'],
+  ['--count-by user', '2  alice\n1  =bob\\n\n'],
+  ['--count-by user --format csv', `count,value\r\n2,"alice"\r\n1,"'=bob\n"\r\n`],
+  ['alice --count-by user --format ndjson', '{"count":2,"value":"alice"}\n'],
+])('%s prints only the result, and one verdict line on stderr', (line, out) =>
+  withLog(async (log) => {
+    const err = expect.stringMatching(/^Verify: OK.*\n$/) as string;
+    expect(await search(log, line.split(' '))).toEqual({ out, err, exitCode: 0 });
+  }),
+);
+
+it.each([
+  ['a b)', /^( +)a b\)\n\1 {3}\^\n +\w/m],
+  ['--cuont', /Did you mean --count/],
+  ['--count -f', /--follow cannot be combined with --count/],
+  ['--since 2026-02-30', /--since: /],
+  ['--since 2026-12-25 --until 2026-12-01', /--since is after --until/],
+])('rejects %s before it connects', async (line, message) => {
+  const err = expect.stringMatching(message) as string;
+  expect(await runQed(['search', ...line.split(' ')])).toEqual({ out: '', err, exitCode: 64 });
+});
+
+it('keeps an earlier file if a later search fails', () =>
+  withLog(async (log) => {
+    const path = join(log.directory, 'saved');
+    expect(await search(log, ['alice', '--save', path])).toMatchObject({ out: '', exitCode: 0 });
+    expect(await runQed(['verify', path, '--trust', log.vkey])).toMatchObject({ exitCode: 0 });
+    const earlier = readFileSync(path, 'utf8');
+    const writer = createClient({ endpoints: [log.url], apiKey: API_KEY, trust: 'none' });
+    for (let i = 0; i < 30; i++) await writer.add(String(i).padEnd(200_000));
+    const failing: Transport = async (...request) => {
+      const response = await fetchTransport()(...request);
+      const hasStarted = readdirSync(log.directory).length > 1 || readFileSync(path, 'utf8') !== earlier;
+      return hasStarted ? { ...response, status: 400 } : response;
+    };
+    expect((await search(log, ['--system', '--save', path], failing)).exitCode).not.toBe(0);
+    expect([readFileSync(path, 'utf8'), readdirSync(log.directory)]).toEqual([earlier, ['saved']]);
+  }));

@@ -1,0 +1,121 @@
+// qed search: lists, counts, saves or follows the events that match a query.
+import { type Client } from '../../src/client/client.ts';
+import { type Search, type SearchStatus } from '../../src/client/search/api.ts';
+import { commandAdder, formatJson } from '../cli/command.ts';
+import { usage } from '../cli/flags.ts';
+import { writeOutputParts } from '../cli/output-file.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { openProgressBar } from '../cli/progress-bar.ts';
+import { connect } from '../client/connect.ts';
+import { exitWith, verdictJson } from '../client/print.ts';
+import { Batches } from './batches.ts';
+import { openCursor } from './cursor.ts';
+import { runFeed } from './feed.ts';
+import { isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
+import { countLines, matchHeader, matchJson, matchLine, printer, printStatus } from './output.ts';
+
+/** One JSON document is built in memory. The other formats stream. */
+const JSON_BYTES_MAX = 64 * 2 ** 20;
+
+export const addSearch = commandAdder({
+  command: 'search [query..]',
+  describe: 'Search, count, export or follow events, with proofs',
+  options,
+  positional: (command) =>
+    command.positional('query', {
+      type: 'string',
+      describe: 'Words, "phrases", field:value, field:*part*, field:>=400, label:name, NOT, OR, ( )',
+      defaultDescription: 'all events',
+    }),
+  examples: [
+    [`$0 search '"failed password" -root' --since 1h`, 'a phrase without a word, in the last hour'],
+    [`$0 search 'errorCode:*' --count-by eventName`, 'the most frequent values of a field'],
+    ['$0 search user:alice --format csv', 'for a spreadsheet'],
+    ['$0 search --tenant acme --save acme.ndjson', 'for offline verification'],
+    ['$0 search -f --cursor siem.cursor --post URL', 'deliver every event to a SIEM'],
+  ],
+  async run(flags, context) {
+    context.hideArguments('qed search');
+    const request = readRequest(flags, context.now());
+    const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
+    // A feed stops at an event that it cannot verify, because it would never return to it.
+    const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
+    try {
+      if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
+      else await searchOnce(connection.client, request, flags, context);
+    } finally {
+      await connection.close();
+    }
+  },
+});
+
+async function searchOnce(
+  client: Client,
+  { query, scope }: SearchRequest,
+  flags: Flags,
+  context: ProcessContext,
+): Promise<void> {
+  const bar = await openProgressBar(context, 'events');
+  const print = printer(context);
+  const output = new Batches((lines) => {
+    bar.stop();
+    return print(lines);
+  });
+  let isLong = false;
+  function onProgress({ notice, read, total }: SearchStatus): void {
+    output.flush();
+    if (notice !== undefined && !isLong && !flags.json) context.err(notice);
+    isLong ||= notice !== undefined;
+    if (isLong) bar.update(read, total);
+  }
+  const { limit, order = flags.save === undefined ? 'desc' : 'asc' } = flags;
+  const search = client.search(query, { ...scope, limit, order, onProgress, signal: output.failed });
+  try {
+    if (flags.save !== undefined) await writeOutputParts(flags.save, '--save', search.save());
+    if (flags.json) await output.add(await resultDocument(search, flags));
+    else if (flags.save === undefined)
+      for await (const line of resultLines(search, flags, context)) await output.add(line);
+  } finally {
+    bar.stop();
+    await output.drain();
+  }
+  exitWith(search.status.verdict, flags, context);
+  if (!flags.json) printStatus(search.status, flags, context);
+}
+
+async function* resultLines(search: Search, flags: Flags, context: ProcessContext): AsyncGenerator<string> {
+  const { format = 'text', 'count-by': field } = flags;
+  if (flags.count === true) yield String(await search.count());
+  else if (field === undefined) {
+    yield* matchHeader(format);
+    for await (const match of search) yield matchLine(match, format);
+  } else {
+    const { values, overflow } = await search.countBy(field);
+    yield* countLines(values, format);
+    if (overflow > 0)
+      context.err(`Too many distinct values: ${overflow} occurrences are not listed. Narrow the query.`);
+    else if (values.length === 0) context.err(`No match has the field ${JSON.stringify(field)}.`);
+  }
+}
+
+async function resultDocument(search: Search, flags: Flags): Promise<string> {
+  let result = {};
+  if (flags.count === true) await search.count();
+  else if (flags['count-by'] !== undefined) result = await search.countBy(flags['count-by']);
+  else if (flags.save === undefined) result = { events: await collect(search) };
+  const { verdict, matches: count, unknown, searched, next = null } = search.status;
+  return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, ...result });
+}
+
+async function collect(search: Search): Promise<object[]> {
+  const events: object[] = [];
+  let bytes = 0;
+  for await (const match of search) {
+    const json = matchJson(match);
+    bytes += JSON.stringify(json).length;
+    if (bytes > JSON_BYTES_MAX)
+      throw usage('the result is too large for --json', { hint: 'Use --format ndjson, or --limit.' });
+    events.push(json);
+  }
+  return events;
+}
