@@ -72,6 +72,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         ...{ path: join(path, 'log'), origin: 'demo.example/audit', logger, software },
         ...{ http, management: ANY_PORT, metrics: ANY_PORT, witnesses, console: pages },
         now,
+        monotonic: now,
         access: () => access,
       }),
     );

@@ -1,4 +1,4 @@
-// qed retention set and show: manage the lifetime, minimum age and legal hold of payloads.
+// qed retention: manages the lifetime, minimum age and legal hold of payloads.
 import { type Argv } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
@@ -12,7 +12,8 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
-import { parseResponse, withExitCodes } from '../cli/admin.ts';
+import { apiOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
+import { apiRequest } from '../client/admin-request.ts';
 
 const tenantOption = {
   type: 'string',
@@ -127,6 +128,21 @@ const show: Command<typeof showOptions> = {
   },
 };
 
+const confirmClock: Command<typeof apiOptions> = {
+  command: 'confirm-clock',
+  describe: 'Resume expiry after a clock jump, a long stop or a recovery',
+  options: apiOptions,
+  positional: withExitCodes,
+  examples: [['$0 retention confirm-clock -k "$KEY"', "the node's clock must agree with this machine's"]],
+  async run(flags, context) {
+    context.hideArguments('qed retention confirm-clock');
+    const request = postJson('/retention/confirm-clock', { time: context.now() });
+    const { time } = parseResponse(z.object({ time: z.int() }), await apiRequest(flags, context, request));
+    const text = `Confirmed the time ${new Date(time).toISOString()}. Expiry resumes.`;
+    printUnverified(context, flags.json, { time }, text);
+  },
+};
+
 export function verdictLines({ status, checks }: Verdict): string[] {
   const open = checks.filter((check) => check.status !== 'verified').map(({ message }) => `  ${message}`);
   return ['', `Verify: ${status === 'verified' ? 'OK' : status}`, ...open];
@@ -153,7 +169,9 @@ function formatPolicy({ lifetimeMs, minimumAgeMs, hold }: z.output<typeof policy
 }
 
 export function addRetention(main: Argv, context: ProcessContext): Argv {
-  return main.command('retention', 'Set or show how long payloads are stored', (command) =>
-    addCommand(addCommand(command, set, context), show, context).demandCommand(1),
-  );
+  return main.command('retention', 'Set or show how long payloads are stored', (command) => {
+    addCommand(command, set, context);
+    addCommand(command, show, context);
+    return addCommand(command, confirmClock, context).demandCommand(1);
+  });
 }

@@ -36,7 +36,8 @@ function throttleKey(event: NodeEvent): string | undefined {
   )
     return `${event.kind} ${String(event.error)}`;
   if (event.kind === 'etcd-error') return `${event.kind} ${event.error.message}`;
-  if (event.kind === 'clock-skew' || event.kind === 'catching-up') return event.kind;
+  if (event.kind === 'clock-skew' || event.kind === 'catching-up' || event.kind === 'reopen-due')
+    return event.kind;
   if (event.kind === 'peer-missing-entries') return `${event.kind} ${event.nodeId}`;
   if (event.kind === 'peer-refused') return `${event.kind} ${event.why} ${event.remote}`;
   return undefined;
@@ -146,6 +147,13 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
     case 'clock-skew':
       logger.error({ err: event.error }, 'rejected an event because of clock skew');
       return;
+    case 'clock-jump':
+      if (event.error) logger.error(`${event.error.message}. ${event.error.hint ?? ''}`);
+      else logger.info('the clock is trusted again; expiry resumes');
+      return;
+    case 'reopen-due':
+      logger.warn('the disk has space again; reopening the data directory');
+      return;
     case 'check-failed':
       logger.warn(
         { err: event.error },
@@ -164,7 +172,7 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
         { err: event.error },
         event.error.kind === 'verification'
           ? 'THIS NODE HAS STOPPED SERVING: its data cannot be trusted'
-          : 'the node rejects appends until it is restarted',
+          : 'the node rejects appends',
       );
       return;
   }

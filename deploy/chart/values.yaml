@@ -18,6 +18,14 @@ secrets:
   # Set to true if the log key is encrypted. Its secret then also needs the entry `passphrase`.
   logKeyEncrypted: false
 
+tls:
+  # Optional secret with tls.crt, tls.key and ca.crt, for the API and management ports of the nodes.
+  # The certificate must cover RELEASE, 127.0.0.1 and each RELEASE-node-N.RELEASE-node.
+  secret: ''
+
+# For all pods.
+tolerations: []
+
 # The replication engine: embedded (Raft between the nodes) or etcd (a cluster that you operate).
 engine: embedded
 etcd:
@@ -40,6 +48,8 @@ archive:
 
 nodes:
   count: 3
+  # Spreads the nodes over zones: ScheduleAnyway prefers it, DoNotSchedule requires it.
+  zoneSpread: ScheduleAnyway
   storage: { size: 20Gi, className: null }
   resources:
     requests: { cpu: 500m, memory: 1Gi }

@@ -10,6 +10,7 @@ import { requestSeconds } from '../http/metrics.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { readTile } from '../replay/tile-reader.ts';
 import { HEADERS, parseChunkPath, PAYLOADS, PRIVATE } from './chunks.ts';
+import { CUTOFF } from './cutoff-file.ts';
 import { FORMAT } from './format-file.ts';
 
 export interface MirrorOptions {
@@ -46,8 +47,9 @@ export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptio
   if (eventKeys.length > 0)
     app.get(`/${PRIVATE}/*`, { config: { scope: 'read-private' } }, async (request, reply) => {
       const path = request.url.split('?', 1)[0]!.slice(1);
-      // The folder could be a link to any directory of this machine, so only chunks are served.
-      const { bytes } = (isChunkPath(path) ? await files.get(path) : undefined) ?? missing(path);
+      // The folder could link to any directory of this machine, so only known files are served.
+      const { bytes } =
+        (path === CUTOFF || isChunkPath(path) ? await files.get(path) : undefined) ?? missing(path);
       return reply.header('content-type', OCTETS).header('cache-control', 'no-store').send(bytes);
     });
   return app;

@@ -105,7 +105,7 @@ it.each<[string, Record<string, Fault>]>([
 it('expires payloads of an idle log only after the skew, and with every committed event', async () => {
   const files = memoryFiles();
   let [now, committed] = [0, 0];
-  const one = archiver(files, 3, { now: () => now, committedSize: () => Promise.resolve(committed) });
+  const one = archiver(files, 3, { now: () => now, appliedSize: () => committed });
   for (const [time, size, stored] of [
     [DUE - 1, 4, [2, 3]],
     [DUE, 5, [2, 3]],
@@ -137,6 +137,16 @@ it('reports expired payloads that it keeps because the log is idle', async () =>
   expect((await archiver(files, 3, { now: () => DUE - 1 }).advance())?.deferredExpiry).toBeUndefined();
   expect((await archiver(files, 3).advance())?.deferredExpiry).toContain('may lack a hold');
   expect((await archiver(files, 4).advance())?.deferredExpiry).toBeUndefined();
+});
+
+it('expires a copy only after its source, although the clock and the last entry are past the expiry', async () => {
+  const [source, copy] = [memoryFiles(), memoryFiles()];
+  await archiver(source, 6, { now: () => START }).advance();
+  expect((await archiver(copy, 0, { source }).advance())?.deferredExpiry).toBeDefined();
+  expect(await storedIn(copy)).toEqual([2, 3]);
+  await archiver(source, 6).advance();
+  await archiver(copy, 0, { source }).advance();
+  expect(await storedIn(copy)).toEqual([]);
 });
 
 describe('a forged state deletes nothing', () => {
@@ -171,7 +181,7 @@ describe('a forged state deletes nothing', () => {
 it('expires the payloads of an idle log after the state was lost', async () => {
   const files = memoryFiles();
   let now = START;
-  const one = archiver(files, 3, { now: () => now, committedSize: () => Promise.resolve(4) });
+  const one = archiver(files, 3, { now: () => now, appliedSize: () => 4 });
   await one.advance();
   files.content.delete(SYNC_STATE);
   now = DUE;

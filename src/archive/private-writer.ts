@@ -10,6 +10,7 @@ import { readEntries } from '../replay/tile-source.ts';
 import { type Files, type WritableFiles } from '../storage/archive-files.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { bundleEnd, chunkPath, HEADERS } from './chunks.ts';
+import { readCutoff, writeCutoff } from './cutoff-file.ts';
 import { readDeclaredSizes, readLargest, readNext } from './largest-checkpoint.ts';
 import { LoggedConfig } from './logged-config.ts';
 import { openNewestTree } from './newest-tree.ts';
@@ -29,10 +30,8 @@ export interface PrivateWriterOptions {
   /** Default: `payloads`. */
   readonly scope?: CopyScope | undefined;
   readonly now?: (() => number) | undefined;
-  /** A linearizable read of the log's size. Lets payloads expire while the log is idle. */
-  readonly committedSize?: (() => Promise<number>) | undefined;
-  /** Rejects if a reading of `now` is wrong. Payloads then expire by the time of the last entry. */
-  readonly checkClock?: ((time: number) => Promise<void>) | undefined;
+  /** The size that the source node has applied. Lets payloads expire while the log is idle. */
+  readonly appliedSize?: (() => number) | undefined;
   /** Limits the time for retries and expiry, so that they do not delay new events. */
   readonly isContinuous?: boolean | undefined;
 }
@@ -149,7 +148,7 @@ export function createPrivateWriter(options: PrivateWriterOptions): PrivateWrite
             : undefined,
         expiry:
           !isOver() && dueGroups(known, time).length > 0
-            ? `${files.name} keeps expired payloads until a later event is archived, because it may lack a hold`
+            ? `${files.name} keeps expired payloads because it may lack a hold until a later event is archived, or ${source.name} has not expired them`
             : undefined,
       };
     },
@@ -175,10 +174,13 @@ function dueGroups({ deadlines }: SyncState, time: number): number[] {
   return [...deadlines].filter(([, deadline]) => deadline <= time - SKEW_MS).map(([group]) => group);
 }
 
-/** Expiry is judged at a time up to which the archive has every event, and so every hold. */
+/**
+ * Expiry is judged at a time up to which the archive has every event, and so every hold. It never
+ * passes the source's cutoff: one wrong clock can date the last entry and drive this process.
+ */
 async function expire(
   context: CopyContext,
-  { committedSize, checkClock }: PrivateWriterOptions,
+  options: PrivateWriterOptions,
   mayLackHold: () => Promise<boolean>,
   isOver: () => boolean,
 ): Promise<void> {
@@ -186,10 +188,12 @@ async function expire(
   const [now, { size }] = [context.now(), source.tree];
   if (dueGroups(state, now).length === 0) return;
   const last = (await eventsIn(source, size - 1, size))[0]!;
-  const isClockWrong = await checkClock?.(now).catch(() => true);
-  const isCurrent = !isClockWrong && (await committedSize?.()) === size;
-  const time = isCurrent ? now : Math.min(now, last.time);
-  for (const group of dueGroups(state, time)) {
+  const cutoff = await readCutoff(options.source);
+  const isCurrent = options.appliedSize?.() === size;
+  const time = Math.min(now, cutoff + SKEW_MS, isCurrent ? Infinity : last.time);
+  const groups = cutoff > 0 ? dueGroups(state, time) : [];
+  if (groups.length > 0) await writeCutoff(context.files, time - SKEW_MS);
+  for (const group of groups) {
     if (!(await context.config.scan(source, size, isOver))) break;
     if (await mayLackHold()) break;
     await expireGroup(context, group, time - SKEW_MS);

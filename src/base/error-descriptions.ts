@@ -86,7 +86,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The checkpoint has fewer valid cosignatures than the policy requires. Witnesses may be unavailable.',
   'store-locked': 'Another process has the database open. Stop it, or use another path.',
   'store-full':
-    'The disk or etcd is full. Free space, and restart the node if it was its disk: nothing acknowledged is lost.',
+    'The disk or etcd is full. A node resumes once there is space, and nothing acknowledged is lost.',
   'store-failed': 'The database could not be read or written. Check permissions and the device.',
   'store-stalled':
     'A disk operation has not completed in time. Use another node; this one recovers when its disk does.',
@@ -107,7 +107,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'no-leader':
     'The cluster has no leader, or the leader just changed. Nothing was proposed; retry in a second.',
   'clock-wrong':
-    "The record was not proposed because its timestamp is implausible and later entries would inherit it. Correct the node's clock.",
+    "The record was not proposed because its timestamp is implausible and later entries would inherit it, or expiry is paused after a clock jump. Correct the node's clock.",
   'etcd-refused': 'The etcd cluster rejected a request from the node. The message gives the cause.',
   'etcd-lost':
     'The etcd cluster is missing acknowledged records: its data was lost, wiped or restored from an older backup. The node rejects further appends. See docs/guides/recovery.md.',

@@ -7,7 +7,7 @@ import { type Feature } from './feature.ts';
 import { gatewayRoutes } from './gateway-ranges/routes.ts';
 import { rulesRoute } from './label-rules/routes.ts';
 import { purgeService } from './retention/purge.ts';
-import { retentionRoute } from './retention/routes.ts';
+import { retentionRoutes } from './retention/routes.ts';
 import { tokenRoute } from './viewer-tokens/routes.ts';
 import { tokenResolver } from './viewer-tokens/token.ts';
 
@@ -15,7 +15,7 @@ export const FEATURES: readonly Feature[] = [
   { adminRoutes: keyRoutes },
   { adminRoutes: eraseRoute },
   { adminRoutes: rulesRoute },
-  { service: purgeService, adminRoutes: retentionRoute },
+  { service: purgeService, adminRoutes: retentionRoutes },
   { routes: gatewayRoutes },
   { routes: tokenRoute, tokenResolver },
   { routes: directoryRoutes },

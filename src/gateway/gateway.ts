@@ -25,7 +25,7 @@ import { openLevelStore } from '../storage/level.ts';
 import { storeError } from '../storage/level-errors.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 import { createDelivery, POLL_MS, type Delivery, type DeliveryEvent } from './delivery.ts';
-import { openDiskReserve } from './disk-reserve.ts';
+import { openDiskReserve } from '../storage/disk-reserve.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { createLogClient } from './log-client.ts';
 import { openSpool, type Receipt, type Spool, type SpoolRequest } from './spool.ts';

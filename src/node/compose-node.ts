@@ -10,6 +10,10 @@ import { createCatchUpServer } from './catch-up/catch-up-server.ts';
 import { catchUp } from './catch-up/catch-up.ts';
 import { registerClusterMetrics } from './cluster-metrics.ts';
 import { AHEAD_MS_MAX, createClockSkewGuard, type ClockSkewGuard } from './safety/clock-skew.ts';
+import { createDiskGuard, checkWritableAfter, type DiskGuard } from './safety/disk-guard.ts';
+import { createExpiryCutoff } from './safety/expiry-cutoff.ts';
+import { openGuardedClock } from './safety/guarded-clock.ts';
+import { type DiskReserve } from '../storage/disk-reserve.ts';
 import { createCosigning } from './publish/cosigning.ts';
 import { createReader } from './read/reader.ts';
 import { startLeaderTasks, type LeaderTasks } from './leader-tasks.ts';
@@ -53,6 +57,9 @@ export interface NodeParts {
   /** Rejects appends and new members (directory-state.ts). */
   readonly isReadOnly?: boolean | undefined;
   readonly tracing?: Tracing | undefined;
+  /** The file in which the clock guard saves its state. */
+  readonly clockPath?: string;
+  readonly reserve?: DiskReserve | undefined;
 }
 
 /**
@@ -70,6 +77,13 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const runtime: Runtime = { services: [], tasks: [], leavesAt: Infinity };
   const { services } = runtime;
   const health = createHealth(parts, options, runtime);
+  const clock = await openGuardedClock({
+    ...options,
+    path: parts.clockPath,
+    state,
+    peers: () => log.peers(),
+    isCaughtUp: () => !!runtime.pipeline && !runtime.pipeline.applier.lagError(),
+  });
   const log = await parts.openLog({
     appliedIndex: state.position,
     flush: () => state.flush({ durable: true }),
@@ -94,18 +108,25 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     signed,
     services,
     pipeline,
-    checkClock: async (time = options.now()): Promise<void> => clocks.check(time),
+    clock,
+    now: clock.now,
+    checkClock: async (time = clock.now()): Promise<void> => clocks.check(time),
   };
 
   // All services register in this turn of the event loop, so peers never see only some of them.
   const appends = createAppendNotifier();
   const reader = createReader(context, appends.next);
+  const cutoff = createExpiryCutoff(context);
+  runtime.disk = parts.reserve && createDiskGuard(parts.reserve, context);
+  services.push(clock, cutoff, runtime.disk ?? {});
   const node: Node = {
     identity,
     reader,
     isReadOnly: parts.isReadOnly,
     isCatchingUp: () => pipeline().applier.lagError() !== undefined,
-    checkClock: context.checkClock,
+    clock,
+    expiryCutoff: cutoff.request,
+    diskSpace: parts.reserve?.space,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),
     checkpoints: createCheckpoints(context, reader, parts, runtime),
@@ -113,13 +134,13 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     close: () => closeNode(context, runtime),
   };
   for (const { service } of options.features) if (service) services.push(service(node, context));
-  const clocks = registerClockGuard(context);
+  const clocks = registerSkewGuard(context);
   runtime.clocks = clocks;
-  services.push(withheldPayloadService(context), clusterVersionService(context));
+  services.push(withheldPayloadService(node, context), clusterVersionService(context));
   // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
 
-  runtime.pipeline = await openNodePipeline(context, () => {
+  runtime.pipeline = await openNodePipeline(context, runtime, () => {
     appends.notify();
     for (const task of runtime.tasks) task.notify?.();
     options.onApplied?.();
@@ -135,6 +156,7 @@ interface Runtime {
   readonly tasks: BackgroundTask[];
   leavesAt: number;
   clocks?: ClockSkewGuard;
+  disk?: DiskGuard | undefined;
   forkGuard?: ForkGuard;
   rollbackDetector?: RollbackDetector;
   pipeline?: Pipeline;
@@ -149,7 +171,7 @@ function createHealth(parts: NodeParts, { metrics, onEvent }: NodeOptions, runti
       if (error.code === 'head-rollback') runtime.leavesAt = performance.now() + LEAVE_MS;
     },
     () => runtime.pipeline?.applier.lagError(),
-    () => runtime.readiness?.error(),
+    () => runtime.disk?.error() ?? runtime.readiness?.error(),
   );
   if (parts.isReadOnly) health.reportWriteFailure(readOnlyError('append'));
   parts.state.onMalformed((error) => {
@@ -225,7 +247,7 @@ function createCheckpoints(
   };
 }
 
-function registerClockGuard(context: NodeContext): ClockSkewGuard {
+function registerSkewGuard(context: NodeContext): ClockSkewGuard {
   const { state, log, now, onEvent } = context;
   const lastTime = (): number | undefined => state.balloon.snapshot?.time;
   const onWrong = (error: unknown): void => onEvent({ kind: 'clock-skew', error });
@@ -261,7 +283,7 @@ function catchUpService({ state, signed, health, pipeline }: NodeContext): Servi
   };
 }
 
-function openNodePipeline(context: NodeContext, onApplied: () => void): Promise<Pipeline> {
+function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: () => void): Promise<Pipeline> {
   const { identity, state, log, hash, health, signed, metrics, onEvent } = context;
   const archived = context.archived?.(identity.signer.verifier);
 
@@ -292,8 +314,12 @@ function openNodePipeline(context: NodeContext, onApplied: () => void): Promise<
     now: context.now,
     limits: context.limits,
     onPrepared: signed.prepare,
-    async admit() {
+    async admit(requests) {
       health.checkWritable();
+      await disk?.refresh();
+      const full = disk?.error();
+      // System events may use the reserve. Each is alone in its record.
+      if (full && requests[0]?.kind === undefined) throw full;
       await context.checkClock();
     },
     onRecord({ events, seconds }) {
@@ -303,7 +329,10 @@ function openNodePipeline(context: NodeContext, onApplied: () => void): Promise<
     fetchUpTo,
     onApplied,
     onFailure: health.reportWriteFailure,
-    onFetchFailed: (error) => onEvent({ kind: 'catch-up-failed', error }),
+    onFetchFailed(error) {
+      onEvent({ kind: 'catch-up-failed', error });
+      void checkWritableAfter(error, context);
+    },
   });
 }
 

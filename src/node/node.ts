@@ -32,6 +32,7 @@ import { type ArchivedEntries } from '../replay/log-source.ts';
 import { type Receipt } from '../protocol/proofs/receipt.ts';
 import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
 import { type ChainProof } from '../protocol/proofs/chain-proof.ts';
+import { type DiskSpace } from '../storage/disk-reserve.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
 
 /** Events that a node reports to its operator. */
@@ -71,6 +72,10 @@ export type NodeEvent =
   /** The last entry has a time in the future. New entries get the same time until then. */
   | { readonly kind: 'future-timestamp'; readonly time: number }
   | { readonly kind: 'clock-skew'; readonly error: unknown }
+  /** Expiry is paused for this reason. Undefined when it resumes. */
+  | { readonly kind: 'clock-jump'; readonly error: QedError | undefined }
+  /** A write failed on a full disk, which has space again. Repeated until the node is closed. */
+  | { readonly kind: 'reopen-due' }
   /** The file of --trace can no longer be written. */
   | { readonly kind: 'trace-failed'; readonly error: QedError }
   | { readonly kind: 'failed'; readonly error: QedError };
@@ -84,6 +89,8 @@ export interface NodeOptions {
   readonly compareMs?: number | undefined;
   /** Milliseconds since 1970. */
   readonly now: () => number;
+  /** Default: `performance.now`. A simulated `now` belongs here too, or it appears to jump. */
+  readonly monotonic?: (() => number) | undefined;
   readonly metrics: Metrics;
   readonly onEvent?: (event: NodeEvent) => void;
   /** The preferred source of entries during catch-up. */
@@ -100,13 +107,28 @@ export interface Node {
   readonly isReadOnly?: boolean | undefined;
   /** True after a start or a long lag, until the node has applied all acknowledged records. */
   readonly isCatchingUp?: () => boolean;
-  readonly checkClock: NodeContext['checkClock'];
+  readonly clock: NodeClock;
+  /** The time up to which expired payloads without a hold may be deleted, or 0 if none may. */
+  readonly expiryCutoff: (signal?: AbortSignal) => Promise<number>;
+  readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
   readonly reader: Reader;
   readonly cluster: Cluster;
   readonly checkpoints: Checkpoints;
   readonly health: Pick<HealthWatch, 'status' | 'checkWritable' | 'reportCorruption' | 'reportWriteFailure'>;
   readonly close: () => Promise<void>;
+}
+
+/** The wall clock, protected against jumps (clock-guard.ts). */
+export interface NodeClock {
+  /** The time for new events. */
+  readonly now: () => number;
+  /** Undefined while expiry is paused. */
+  readonly expiryTime: () => number | undefined;
+  /** A jump that needs an administrator. It does not affect readiness. */
+  readonly error: () => QedError | undefined;
+  /** Accepts the wall clock, if it agrees with the administrator's `time`. */
+  readonly confirm: (time: number) => Promise<void>;
 }
 
 /** `writer` is the name of the credential, and empty by default. */
@@ -252,6 +274,7 @@ export interface NodeContext extends NodeOptions {
   readonly signed: SnapshotSigner;
   readonly tracing?: Tracing | undefined;
   readonly onEvent: (event: NodeEvent) => void;
+  readonly clock: NodeClock;
   /** Rejects if a reading of the local clock is implausible, or ahead of the cluster. */
   readonly checkClock: (time?: number) => Promise<void>;
   /** Throws `busy` while the node is starting. */

@@ -1054,6 +1054,7 @@ describe('API documentation', () => {
       'POST /proofs/membership',
       'POST /proofs/membership/bulk',
       'POST /retention',
+      'POST /retention/confirm-clock',
       'POST /rules',
       'POST /suggestions/labels',
       'POST /suggestions/tenants',

@@ -55,7 +55,7 @@ const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: st
     allowed: ADMINS,
     get: '/keys /members /alerts /trace',
     post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules
-      /join /leave /transfer-leadership /drills/delay /drills/cut`,
+      /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut`,
   },
 ];
 

@@ -1,7 +1,7 @@
 // Runs a whole server on a real disk that is small or read-only. Errors are clear, no acknowledged
 // event is lost, and the server works again once the cause is gone.
 import { randomBytes } from 'node:crypto';
-import { rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
@@ -10,17 +10,27 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { whyNoTmpfs, withTmpfs, type Tmpfs } from '../../testutils/fixtures/tmpfs.ts';
 import { createClient, type Client } from '../client/client.ts';
 import { encodeHex } from '../crypto/encoding.ts';
-import { startServer, type Server } from './server.ts';
-import { serverOptions } from '../../testutils/fixtures/servers.ts';
+import { startServer, type Server, type ServerOptions } from './server.ts';
+import {
+  add,
+  codeOf,
+  isReady,
+  joining,
+  serverOptions,
+  withTestCluster,
+} from '../../testutils/fixtures/servers.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { eraseEvents } from '../features/erasure/service.ts';
 
 const MIB = 1024 * 1024;
 const BULK = 2_000;
+const RESERVE = { reserveBytes: 4 * MIB };
 
 const running = new Set<Server>();
 
 /** Stops all running servers before the disk is unmounted. */
 function withDisk(work: (disk: Tmpfs) => Promise<void>): Promise<void> {
-  return withTmpfs('10m', async (disk) => {
+  return withTmpfs('16m', async (disk) => {
     try {
       await work(disk);
     } finally {
@@ -29,8 +39,8 @@ function withDisk(work: (disk: Tmpfs) => Promise<void>): Promise<void> {
   });
 }
 
-async function start(path: string): Promise<Server> {
-  const server = await startServer(serverOptions(path));
+async function start(path: string, more: Partial<ServerOptions> = {}): Promise<Server> {
+  const server = await startServer(serverOptions(path, more));
   running.add(server);
   return server;
 }
@@ -97,6 +107,13 @@ async function readResponse(pending: Promise<Response>) {
   };
 }
 
+/** Takes all free space at once, as another program might. Returns the file. */
+function exhaust({ path }: Tmpfs): string {
+  const file = join(path, 'filler');
+  expect(() => writeFileSync(file, new Uint8Array(16 * MIB), { flag: 'a' })).toThrow('ENOSPC');
+  return file;
+}
+
 const reason = whyNoTmpfs();
 (reason === undefined ? describe : describe.skip)(
   `on a disk of its own${reason ? ` (skipped: ${reason})` : ''}`,
@@ -105,12 +122,12 @@ const reason = whyNoTmpfs();
       withDisk(async (disk) => {
         const path = join(disk.path, 'data');
         const ballast = join(disk.path, 'ballast');
-        writeFileSync(ballast, new Uint8Array(6 * MIB));
+        writeFileSync(ballast, new Uint8Array(8 * MIB));
         const acknowledged = new Map<Bulk, number>();
 
-        const server = await start(path);
+        const server = await start(path, RESERVE);
         const { code, last } = await fill(server, acknowledged);
-        expect(['store-full', 'outcome-unknown']).toContain(code);
+        expect(code).toBe('store-full');
         expect(acknowledged.size).toBeGreaterThan(3);
         const body = JSON.stringify({ event: 'one more' });
         const headers = { 'content-type': 'application/json' };
@@ -127,7 +144,7 @@ const reason = whyNoTmpfs();
 
         // Without space, the server either refuses to start with a clear error or serves what it
         // has. Neither damages anything.
-        expect(statfsSync(disk.path).bavail * statfsSync(disk.path).bsize).toBeLessThan(MIB);
+        exhaust(disk);
         expect(['accepted', 'store-full']).toContain(await codeOfPromise(start(path).then(stop)));
 
         rmSync(ballast);
@@ -141,6 +158,45 @@ const reason = whyNoTmpfs();
         await checkAcknowledged(again, acknowledged);
         expect(again.node.reader.version).toBe(acknowledged.size * BULK);
       }));
+
+    it('erases on a disk that another program has filled, and reopens after a failed write', () =>
+      withDisk(async (disk) => {
+        const path = join(disk.path, 'data');
+        const server = await start(path, RESERVE);
+        const { node } = server;
+        const reserved = () => statSync(join(path, 'reserve'), { throwIfNoEntry: false })?.size;
+        await until('the reserve is written', () => reserved() === RESERVE.reserveBytes);
+        const erase = () => codeOfPromise(eraseEvents(server.node, { ranges: [[0, 0]], reason: 'r' }));
+        await clientOf(server).addBulk(['erased', 'kept']);
+        exhaust(disk);
+        await until('an erasure succeeds', async () => (await erase()) === 'accepted');
+        await until('a write fails', async () => {
+          exhaust(disk);
+          return (await erase()) !== 'accepted';
+        });
+        rmSync(exhaust(disk));
+        await until('it has reopened', () => server.node !== node && isReady(server));
+        const client = clientOf(server);
+        await client.add('after');
+        expect([(await client.event(0)).payload, (await client.event(1)).payload]).toEqual([
+          'erased',
+          'present',
+        ]);
+      }));
+
+    it('rejects appends on every node while no majority has space', () =>
+      withDisk((disk) =>
+        withTestCluster(async (cluster) => {
+          const ballast = join(disk.path, 'ballast');
+          writeFileSync(ballast, new Uint8Array(13 * MIB));
+          const a = await cluster.start('a');
+          const b = await cluster.start('b', { ...joining(a), ...RESERVE, path: join(disk.path, 'b') });
+          await until('a knows of the full disk', () => codeOf(a) === 'store-full');
+          rmSync(ballast);
+          await until('both are ready', () => isReady(a) && isReady(b));
+          expect((await add(b, 'after')).status).toBe(201);
+        }),
+      ));
 
     it('reports a read-only disk and resumes once it is writable', () =>
       withDisk(async (disk) => {

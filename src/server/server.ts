@@ -20,9 +20,10 @@ import {
   type ListenConfig,
 } from '../http/listen.ts';
 import { registerHostMetrics } from './host-metrics.ts';
+import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
-import { type Node } from '../node/node.ts';
+import { type Node, type NodeEvent } from '../node/node.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
 import {
   openPublishing,
@@ -76,6 +77,7 @@ export interface ServerOptions extends Omit<
 }
 
 export interface Server {
+  /** Replaced when the server recovers from a write to a full disk. */
   readonly node: Node;
   readonly addresses: Addresses;
   /** Uses a renewed certificate for new connections. */
@@ -95,6 +97,54 @@ const anyPort: ListenConfig = {
 };
 
 export async function startServer(options: ServerOptions): Promise<Server> {
+  let { tls } = options;
+  let running: Reopenable<Server> | undefined = undefined;
+  const closeFiles = () => Promise.all([options.archive?.files.close(), options.bootstrapFrom?.close()]);
+  function onEvent(event: NodeEvent): void {
+    options.onEvent?.(event);
+    if (event.kind === 'reopen-due') running?.reopen();
+  }
+  const first = await openServer({ ...options, onEvent }).catch(async (error: unknown) => {
+    await closeFiles();
+    throw error;
+  });
+  const { addresses } = first;
+  running = reopenable(
+    first,
+    (signal) => openServer({ ...onSamePorts(options, addresses), onEvent, tls, signal, isRebuilt: false }),
+    (error) => options.logger.error({ err: error }, 'cannot reopen the data directory; retrying'),
+  );
+  const { current, close } = running;
+  return {
+    get node() {
+      return current().node;
+    },
+    addresses,
+    renewTls(renewed) {
+      tls = renewed;
+      current().renewTls(renewed);
+    },
+    close: (graceMs) => close(graceMs).finally(closeFiles),
+  };
+}
+
+function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOptions {
+  function pin<Config extends ListenConfig>(config: Config, used: string | null): Config {
+    const port = Number(used?.split(':').at(-1));
+    return { ...config, address: { ...config.address, port }, allowPortFallback: false };
+  }
+  return {
+    ...options,
+    http: pin(options.http, addresses.httpAddr),
+    management: pin(options.management, addresses.mgmtAddr),
+    metrics: pin(options.metrics, addresses.metricsAddr),
+    raft: pin(options.raft ?? anyPort, addresses.raftAddr),
+    gossip: options.gossip && pin(options.gossip, addresses.gossipAddr),
+  };
+}
+
+async function openServer(options: ServerOptions): Promise<Server> {
+  let certificate = options.tls?.cert;
   const { access, logger, software, tls } = options;
   const metrics = createMetrics();
   let publishing: Publishing | undefined;
@@ -124,7 +174,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     await releaseAll(ports);
     throw error;
   });
-  const accessLog = options.logsAccess ? startAccessLog(node, options.now, logger) : undefined;
+  const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
   const apps: App[] = [];
   const closeApps = () => Promise.all(apps.map((app) => app.close()));
   let addresses: Addresses = {
@@ -165,17 +215,16 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     await archive?.close();
     await publishing?.close();
     await node.close();
-    await options.bootstrapFrom?.close();
   }
 
   try {
     registerProcessMetrics(metrics.registry);
-    registerHostMetrics(metrics.registry, options);
-    const { now } = options;
+    registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
+    const { now } = node.clock;
     if (options.archive)
       archive = createNodeArchive({ ...options.archive, node, logger, now, registry: metrics.registry });
     const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
-    publishing = await openPublishing({ ...options, mirrors, node, metrics });
+    publishing = await openPublishing({ ...options, now, mirrors, node, metrics });
     // After the rollback check has begun, so that the node does not sign while it waits.
     await archive?.checkOwner();
     const { outbox } = publishing;
@@ -221,6 +270,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     node,
     addresses,
     renewTls(renewed) {
+      certificate = renewed.cert;
       for (const { server } of apps) if (server instanceof HttpsServer) server.setSecureContext(renewed);
     },
     async close(graceMs = GRACE_MS) {

@@ -83,6 +83,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   // An import advances the trees before it stores the position.
   let position = Math.max(balloon.appliedIndex, storedPosition(store));
   let last: readonly Step[] = [];
+  let expiryCutoff = 0;
   let prepared: Prepared | undefined;
   let reportMalformed = (_error: QedError): void => undefined;
 
@@ -195,6 +196,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       checkState(item);
       return noop;
     }
+    if ('cutoff' in item) return { ...noop, commit: () => void (expiryCutoff = item.cutoff) };
     const id = recordId(hash, item.front);
     if (records.isNew(id, item.since)) return planNew(index, item, id);
     // A duplicate's payloads may have been erased since the original was applied.
@@ -415,6 +417,9 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     finishImport,
     get isImporting() {
       return isImporting;
+    },
+    get expiryCutoff() {
+      return expiryCutoff;
     },
     get divergence() {
       return divergence;

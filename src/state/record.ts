@@ -6,6 +6,7 @@
 //   front       5 ‖ u64 since ‖ nonce[16] ‖ u64 time in ms ‖ u16 number of requests
 //               ‖ requests (request-codec.ts)
 //   comparison  4 ‖ u64 number of records that were applied ‖ state digest[32]
+//   cutoff      6 ‖ u64 time up to which expired payloads may be deleted
 //   version     7 ‖ u64 new cluster version
 //
 // Retries are deduplicated by idempotency key (idempotency.ts) and by record id
@@ -61,10 +62,15 @@ export interface VersionChange {
   readonly clusterVersion: number;
 }
 
-export type LogItem = DecodedRecord | Comparison | VersionChange;
+export interface ExpiryCutoff {
+  readonly cutoff: number;
+}
+
+export type LogItem = DecodedRecord | Comparison | ExpiryCutoff | VersionChange;
 
 const RECORD = 5;
 const COMPARISON = 4;
+const CUTOFF = 6;
 const VERSION_CHANGE = 7;
 export const NONCE_BYTES = 16;
 const COMPARISON_BYTES = 1 + U64_BYTES + DIGEST_BYTES;
@@ -134,12 +140,17 @@ export function encodeComparison({ number, stateDigest }: Comparison): Uint8Arra
   return concat(Uint8Array.of(COMPARISON), encodeU64(number), stateDigest);
 }
 
+export function encodeCutoff(cutoff: number): Uint8Array {
+  return concat(Uint8Array.of(CUTOFF), encodeU64(cutoff));
+}
+
 export function encodeVersionChange({ clusterVersion }: VersionChange): Uint8Array {
   return concat(Uint8Array.of(VERSION_CHANGE), encodeU64(clusterVersion));
 }
 
 export function decodeLogItem(bytes: Uint8Array): LogItem {
   if (bytes[0] === COMPARISON) return decodeComparison(bytes);
+  if (bytes[0] === CUTOFF) return decodeCutoff(bytes);
   return bytes[0] === VERSION_CHANGE ? decodeVersionChange(bytes) : decodeRecord(bytes);
 }
 
@@ -147,6 +158,12 @@ function decodeVersionChange(bytes: Uint8Array): VersionChange {
   const clusterVersion = readU64(bytes, 1);
   check(clusterVersion !== undefined && bytes.length === 1 + U64_BYTES, 'invalid cluster version');
   return { clusterVersion };
+}
+
+function decodeCutoff(bytes: Uint8Array): ExpiryCutoff {
+  const cutoff = readU64(bytes, 1);
+  check(cutoff !== undefined && bytes.length === 1 + U64_BYTES, 'invalid expiry cutoff');
+  return { cutoff };
 }
 
 function decodeComparison(bytes: Uint8Array): Comparison {

@@ -166,6 +166,8 @@ export interface StateMachine {
   ) => Promise<void>;
   /** True during an import, while the tables do not match the trees. */
   readonly isImporting: boolean;
+  /** The last expiry cutoff that was applied since the start, or 0. */
+  readonly expiryCutoff: number;
   /** Set if this node has diverged from the cluster and must stop serving. */
   readonly divergence: QedError | undefined;
   /** The batches whose last version is at least `from` and less than `to`. */

@@ -25,7 +25,7 @@ const mappings: readonly ErrorMapping[] = [
     pattern: /^(ENOSPC|EDQUOT) |: (No space left on device|Disk quota exceeded)$/,
     code: 'store-full',
     message: (path) => `no space is left on the disk for the database at ${path}`,
-    hint: 'Free space on that disk, then restart the process.',
+    hint: 'Free space on that disk. A running node then resumes; restart any other process.',
   },
   {
     // LevelDB looks only for files that its own lists name, so a missing one means corruption. The

@@ -96,7 +96,7 @@ export async function startQed(processes: Processes, path: string, flags: string
     stop: (signal: 'SIGTERM' | 'SIGKILL') => server.kill(signal),
     restart: async () => void (server = await start()),
     /** Excludes the replicated log, which is a write-ahead log of bounded size. */
-    diskBytes: () => bytesUnder(path),
+    diskBytes: () => bytesUnder(path) - statSync(join(path, 'reserve')).size,
   };
 }
 

@@ -27,7 +27,16 @@ const everything = [
   'engine=etcd,etcd.endpoints={http://etcd:2379},etcd.allowHttp=true',
   'etcd.authSecret=auth,archive.existingClaim=archive,nodes.serviceAccountName=qed',
   'secrets.logKeyEncrypted=true',
+  'tls.secret=api-tls,tolerations[0].operator=Exists,nodes.zoneSpread=DoNotSchedule',
 ];
+
+itWith('helm', HELM)('the chart configures TLS, tolerations and zone spreading', () => {
+  const chart = renderChart(...everything);
+  const count = (text: string) => chart.split(text).length - 1;
+  expect(count('http://qed-node')).toBe(0);
+  expect(['--tls-key=', '--tls-ca=', 'items: [{ key: ca.crt'].map(count)).toEqual([1, 3, 3]);
+  expect(['operator: Exists', 'whenUnsatisfiable: DoNotSchedule'].map(count)).toEqual([5, 1]);
+});
 
 itWith('helm', HELM)('the chart passes lint, includes alert rules, and enforces required values', () => {
   const flags = ['--set', 'origin=example.org/audit,trust=v,monitoring.operator=true'];

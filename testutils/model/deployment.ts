@@ -98,6 +98,8 @@ export class Deployment {
     const { identity, cluster } = this.server('a').node;
     this.trust ||= identity.signer.vkey;
     await writeFile(this.path('trust.txt'), this.trust);
+    // A recovered node has no saved time.
+    await post(`${this.url('a')}/retention/confirm-clock`, { time: Date.now() });
     await this.start('b', 'c');
     await until(
       'all nodes vote',
@@ -113,6 +115,7 @@ export class Deployment {
       const server = await this.#cluster.start(`${name}${this.#generation}`, {
         ...newKey(this.#cluster, this.#generation),
         archive: { files: openDirectory(this.archive), everyMs: 50 },
+        monotonic: Date.now,
         ...(etcd ? { engine: 'etcd', etcd } : peers.length > 0 && joining(...peers)),
       });
       this.#servers.set(name, server);

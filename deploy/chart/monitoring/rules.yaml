@@ -71,6 +71,27 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} is wrong'
           runbook: docs/guides/operations.md#qedclockwrong
+      - alert: QedClockUnconfirmed
+        expr: qed_clock_unconfirmed == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has paused expiry after a clock jump'
+          runbook: docs/guides/operations.md#qedclockunconfirmed
+      - alert: QedCertificateExpiring
+        expr: qed_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A TLS certificate of {{ $labels.instance }} expires within 14 days'
+          runbook: docs/guides/operations.md#qedcertificateexpiring
+      - alert: QedMixedVersions
+        expr: count by (log) (count by (log, version) (qed_build_info)) > 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The nodes run {{ $value }} different versions'
+          runbook: docs/guides/operations.md#qedmixedversions
       - alert: QedMalformedRecords
         expr: increase(qed_malformed_records_total[1h]) > 0
         labels: { severity: critical }

@@ -14,6 +14,10 @@ app.kubernetes.io/component: {{ .component }}
 {{- join "," $all -}}
 {{- end }}
 
+{{- define "qed.scheme" -}}
+{{ if .Values.tls.secret }}https{{ else }}http{{ end }}://
+{{- end }}
+
 {{- define "qed.podMeta" -}}
 labels: {{- include "qed.labels" . | nindent 2 }}
 {{- if .root.Values.monitoring.annotations }}
@@ -29,6 +33,9 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 {{- with .root.Values.imagePullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .root.Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 securityContext:
   runAsNonRoot: true

@@ -1,6 +1,6 @@
 {{- /* The store, and the agents that watch the log. They get its trust file, never its key. */}}
 {{- $gossip := include "qed.nodes" (dict "root" . "port" 8400) }}
-{{- $nodes := include "qed.nodes" (dict "root" . "port" 8800 "prefix" "http://") }}
+{{- $nodes := include "qed.nodes" (dict "root" . "port" 8800 "prefix" (include "qed.scheme" .)) }}
 {{- $store := printf "http://%s-store:8888" .Release.Name }}
 {{- $trust := required "trust: give the trust file or log_key.pem.pub" .Values.trust }}
 {{- /* Agents read the file only at startup. A new name restarts them. */}}
@@ -41,6 +41,9 @@ spec:
             - --join={{ $gossip }}
             {{- toYaml $agent.args | nindent 12 }}
             - --alertsUrls={{ $store }}
+            {{- if $.Values.tls.secret }}
+            - --tls-ca=/tls/ca.crt
+            {{- end }}
           env:
             - name: QED_STORE_KEY
               valueFrom: { secretKeyRef: { name: {{ $.Values.secrets.apiKeys }}, key: QED_STORE_KEY } }
@@ -53,8 +56,19 @@ spec:
           # Findings do not affect readiness; agents report them in alerts and metrics.
           {{- include "qed.probes" . | nindent 10 }}
           resources: {{- toYaml (index $.Values.agents $role).resources | nindent 12 }}
-          volumeMounts: [{ name: data, mountPath: /data }, { name: trust, mountPath: /trust, readOnly: true }]
-      volumes: [{ name: trust, configMap: { name: {{ $trustMap }} } }]
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: trust, mountPath: /trust, readOnly: true }
+            {{- if $.Values.tls.secret }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+      volumes:
+        - { name: trust, configMap: { name: {{ $trustMap }} } }
+        {{- with $.Values.tls.secret }}
+        # Only the CA, never the key of the nodes.
+        - name: tls
+          secret: { secretName: {{ . }}, items: [{ key: ca.crt, path: ca.crt }] }
+        {{- end }}
   {{- $storage := $.Values.agents.storage }}
   {{- if eq $role "auditor" }}
   {{- $storage = merge (dict) $.Values.agents.auditor.storage $.Values.nodes.storage }}

@@ -30,6 +30,12 @@ spec:
       {{- with .Values.nodes.serviceAccountName }}
       serviceAccountName: {{ . }}
       {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: {{ .Values.nodes.zoneSpread }}
+          labelSelector:
+            matchLabels: {{- include "qed.labels" $who | nindent 14 }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -57,6 +63,10 @@ spec:
             - --join-addr={{ include "qed.nodes" (dict "root" . "port" 8700) }}
             - --gossip-join-addr={{ include "qed.nodes" (dict "root" . "port" 8400) }}
             - --mirror-url=http://{{ .Release.Name }}-store:8888
+            {{- if .Values.tls.secret }}
+            - --tls-cert=/tls/tls.crt
+            - --tls-key=/tls/tls.key
+            {{- end }}
             {{- if .Values.found }}
             - --bootstrap-node={{ $name }}-0
             {{- end }}
@@ -91,6 +101,10 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: QED_API_KEY
               valueFrom: { secretKeyRef: { name: {{ .Values.secrets.apiKeys }}, key: QED_API_KEY } }
+            {{- if .Values.tls.secret }}
+            # A variable, so that commands under kubectl exec use it too.
+            - { name: QED_TLS_CA, value: /tls/ca.crt }
+            {{- end }}
             {{- if .Values.secrets.logKeyEncrypted }}
             - { name: QED_KEY_PASSPHRASE_FILE, value: /keys/passphrase }
             {{- end }}
@@ -114,7 +128,14 @@ spec:
             {{- if .Values.etcd.tlsSecret }}
             - { name: etcd-tls, mountPath: /etcd-tls, readOnly: true }
             {{- end }}
+            {{- if .Values.tls.secret }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
       volumes:
+        {{- with .Values.tls.secret }}
+        - name: tls
+          secret: { secretName: {{ . }}, defaultMode: 0440 }
+        {{- end }}
         {{- with .Values.archive.existingClaim }}
         - name: archive
           persistentVolumeClaim: { claimName: {{ . }} }

@@ -1,20 +1,18 @@
 // Deletes erased and expired payloads in the background: first from the segments, then from the
 // replicated log. Resumes after a crash.
-import { withTimeout } from '../../base/clock.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
 import { type Node, type NodeContext, type Service } from '../../node/node.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { createPurgeLease } from '../../node/catch-up/purge-lease.ts';
-import { confirmCurrent } from '../../node/safety/confirm-current.ts';
+import { checkWritableAfter } from '../../node/safety/disk-guard.ts';
 
 const POLL_MS = 250;
 const RETRY_MS = 10_000;
-const LINEARIZE_MS = 5_000;
-/** How long a node deletes before it confirms again that it has missed no hold. */
+/** How long a node deletes before it needs a new cutoff, and so learns of new holds. */
 const EXPIRE_MS = 1_000;
 
 export function purgeService(node: Node, context: NodeContext): Service {
-  const { state, pipeline, now, health, checkClock, metrics, onEvent } = context;
+  const { state, pipeline, now, metrics, onEvent } = context;
   const { payloads } = state;
   const lease = createPurgeLease(() => performance.now());
 
@@ -28,15 +26,12 @@ export function purgeService(node: Node, context: NodeContext): Service {
     payloads.markPurged(purgeGeneration);
   }
 
-  /** Resolves with false if expiry is due, but the state of the node does not allow it. */
+  /** Resolves with false if expiry is due, but there is no cutoff. */
   async function expire(signal: AbortSignal): Promise<boolean> {
-    const before = now() - SKEW_MS;
-    if (!payloads.isExpiryDue(before)) return true;
-    if (!health.status().isStateUsable) return false;
-    await checkClock(before + SKEW_MS);
-    // A lagging node may not have applied a hold yet.
-    await withTimeout(LINEARIZE_MS, signal, (stop) => confirmCurrent(node, stop));
-    await payloads.expire(before, AbortSignal.timeout(EXPIRE_MS));
+    if (!payloads.isExpiryDue(now() - SKEW_MS)) return true;
+    const cutoff = await node.expiryCutoff(signal);
+    if (cutoff === 0) return false;
+    await payloads.expire(cutoff, AbortSignal.timeout(EXPIRE_MS));
     return true;
   }
 
@@ -48,6 +43,7 @@ export function purgeService(node: Node, context: NodeContext): Service {
     } catch (error) {
       metrics.purgeFailing.set(1);
       if (!signal.aborted) onEvent({ kind: 'purge-failed', error });
+      await checkWritableAfter(error, context);
       await sleep(RETRY_MS, signal);
     }
   }

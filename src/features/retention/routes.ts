@@ -1,4 +1,4 @@
-// The route that logs a retention policy. Readers verify policies through their chain.
+// The routes that log a retention policy and resume expiry. Readers verify policies by their chain.
 import { z } from 'zod';
 import { checkTenantAccess } from '../../http/auth.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
@@ -29,7 +29,27 @@ export const retentionResponse = systemEventResponse
   })
   .meta({ id: 'RetentionSet' });
 
-export function retentionRoute(app: App, node: Node): void {
+const clockBody = z.strictObject({ time: z.int().min(0).describe('milliseconds since 1970') });
+
+export function retentionRoutes(app: App, node: Node): void {
+  app.post(
+    '/retention/confirm-clock',
+    {
+      config: { scope: 'admin' },
+      schema: {
+        tags: ['node'],
+        summary: 'Confirm the clock after a jump, which resumes expiry',
+        description: "Send your own time, which must be within five minutes of the node's.",
+        body: clockBody,
+        response: { 200: clockBody, ...errorResponses },
+      },
+    },
+    async (request, reply) => {
+      await node.clock.confirm(jsonBody(clockBody, request).time);
+      request.log.warn({ credential: request.credential.name }, 'an administrator confirmed the clock');
+      return sendJson(reply, JSON.stringify({ time: node.clock.now() }));
+    },
+  );
   app.post(
     '/retention',
     {

@@ -7,6 +7,7 @@ import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
+import { decodeLogItem } from '../../state/record.ts';
 import { eraseEvents } from '../erasure/service.ts';
 import { retentionResponse } from './routes.ts';
 import { setRetention } from './service.ts';
@@ -36,39 +37,36 @@ it('expires only events logged under the policy, and only after the permitted sk
     expect(await client.membership('under the policy')).toMatchObject({ exists: true, version: 2 });
   }));
 
-it('applies a hold that was committed while the node lagged, before it deletes', async () => {
-  let catchUp: (() => Promise<unknown>) | undefined;
-  async function linearize(): Promise<void> {
-    const pending = catchUp;
-    catchUp = undefined;
-    await pending?.();
-  }
-  await withApi({ now, linearize }, async (api) => {
+it('deletes nothing until a cutoff commits, and obeys a hold that is ordered before it', () =>
+  withApi({ now }, async (api) => {
     await setRetention(api.node, { lifetimeMs: 1_000 });
     await clientOf(api, { now }).add('held');
-    catchUp = () => setRetention(api.node, { hold: true });
+    const { submit } = api.log;
+    const delayed: Uint8Array[] = [];
+    const delay = (record: Uint8Array) =>
+      'cutoff' in decodeLogItem(record) ? delayed.push(record) > 0 : submit(record);
+    Object.assign(api.log, { submit: delay });
     time += DAY_MS;
-    await until('the hold is applied', () => api.node.reader.version === 2);
-    await sleep(SETTLE_MS);
+    await until('a cutoff is proposed', () => delayed.length > 0);
+    await setRetention(api.node, { hold: true });
+    Object.assign(api.log, { submit });
+    submit(delayed[0]!);
+    await until('expiry has run', () => !api.state.payloads.isExpiryDue(time));
     expect(api.state.payloads.has(1)).toBe(true);
     await setRetention(api.node, { hold: false });
     await until('the payload is deleted', () => !api.state.payloads.has(1));
-  });
-});
+  }));
 
-it('reports a failing deletion as a metric', async () => {
-  let hasQuorum = true;
-  const linearize = () => (hasQuorum ? Promise.resolve() : Promise.reject(new Error('no quorum')));
-  await withApi({ now, linearize }, async (api) => {
+it('reports a failing deletion as a metric', () =>
+  withApi({ now }, async (api) => {
     const failing = () => api.metrics.registry.getSingleMetricAsString('qed_purge_failing');
     await setRetention(api.node, { lifetimeMs: 1_000 });
     await clientOf(api, { now }).add('expires');
     expect(await failing()).toMatch(/ 0$/);
-    hasQuorum = false;
+    Object.assign(api.log, { submit: () => false });
     time += DAY_MS;
     await until('the failure is reported', async () => (await failing()).endsWith(' 1'));
-  });
-});
+  }));
 
 it('reports expired payloads that an unhealthy node keeps as a metric', () =>
   withApi({ now }, async (api) => {

@@ -21,7 +21,7 @@ it('expires no archived payload while the clock of the leader is ahead of the cl
       [...files.content.values()].some((bytes) => Buffer.from(bytes).includes(text));
     expect((await add(follower, 'unexpired')).status).toBe(201);
     await until('it is archived', () => has('unexpired'));
-    leaderAhead = 30 * 36e5;
+    leaderAhead = 20 * 36e5;
     stateReads = 0;
     // Each attempt to expire payloads reads the state.
     await until('expiry was attempted', () => stateReads > 3 || !has('unexpired'));

@@ -8,7 +8,6 @@ import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Node } from '../node.ts';
-import { confirmCurrent } from '../safety/confirm-current.ts';
 import { createArchiver, type Archiver } from '../../archive/archiver.ts';
 import { type WritableFiles } from '../../storage/archive-files.ts';
 import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
@@ -45,7 +44,6 @@ export interface NodeArchive {
   readonly close: () => Promise<void>;
 }
 
-const LINEARIZE_MS = 10_000;
 const OWNER_CHECK_MS = 5_000;
 
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
@@ -92,11 +90,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       isContinuous: true,
       isLeader: true,
       checkpointAt: async (version) => (await node.reader.covering(version)).signedSnapshot.checkpoint,
-      checkClock: node.checkClock,
-      async committedSize() {
-        await confirmCurrent(node, AbortSignal.timeout(LINEARIZE_MS));
-        return (node.reader.version ?? -1) + 1;
-      },
+      appliedSize: () => (node.reader.version ?? -1) + 1,
     });
   }
 
@@ -138,7 +132,6 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     async close() {
       isStopping = true;
       await syncLoop?.close();
-      await files.close();
     },
   };
 }

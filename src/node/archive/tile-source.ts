@@ -1,14 +1,18 @@
 // Exposes a node's files to an in-process archiver.
-import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { parseTilePath } from '../../trees/history/tlog-tiles.ts';
 import { type Node } from '../node.ts';
 import { type Files } from '../../storage/archive-files.ts';
+import { CUTOFF } from '../../archive/cutoff-file.ts';
 import { FORMAT, FORMAT_CONTENT } from '../../archive/format-file.ts';
 import { readPrivateFile } from './private-files.ts';
 
 /** `published` returns the last published checkpoint, or undefined while the log is empty. */
-export function openTileSource({ identity, reader }: Node, published: () => string | undefined): Files {
+export function openTileSource(
+  { identity, reader, expiryCutoff }: Node,
+  published: () => string | undefined,
+): Files {
   function read(path: string): Uint8Array | undefined {
     if (path === 'checkpoint') {
       const note = published();
@@ -22,6 +26,7 @@ export function openTileSource({ identity, reader }: Node, published: () => stri
   return {
     name: `the node ${identity.nodeId}`,
     async get(path) {
+      if (path === CUTOFF) return { bytes: encodeU64(await expiryCutoff()), tag: '' };
       // Yield to request handlers between database reads.
       await new Promise((resolve) => setImmediate(resolve));
       try {

@@ -44,7 +44,7 @@ describe.each([
     for (const [i, request] of requests.entries()) await append(peer, request, timeOf(i + 1));
     await state.importBatches(...(await exportBatches(peer)));
     const { signal } = new AbortController();
-    const context = { state, hash, now, checkClock: () => Promise.resolve() };
+    const context = { state, hash, now, expiryCutoff: () => Promise.resolve(now()) };
     await fetchWithheld(context, (from, to) => peer.payloads.page(from, to, 1024), signal);
     expect([state.payloads.has(1), await state.payloads.withheld(0, 10)]).toEqual([owed === 1, []]);
   });

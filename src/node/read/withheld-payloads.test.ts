@@ -18,9 +18,9 @@ it('accepts only matching payloads and names from peers, and retries until they 
     const later = Date.now() + 2 * lifetimeMs;
     expect(await state.payloads.expire(later)).toBe(2);
     state.payloads.markWithheld([2, 3]);
-    const retry = (rows: readonly StoredPayload[], time = Date.now(), checkClock = () => Promise.resolve()) =>
+    const retry = (rows: readonly StoredPayload[], time = Date.now(), cutoff = time) =>
       fetchWithheld(
-        { state, hash, now: () => time, checkClock },
+        { state, hash, now: () => time, expiryCutoff: () => Promise.resolve(cutoff) },
         (_from, next) => Promise.resolve({ rows, next }),
         new AbortController().signal,
       );
@@ -38,7 +38,7 @@ it('accepts only matching payloads and names from peers, and retries until they 
     await setRetention(node, { hold: true });
     expect(await retry([], later)).toBe(1);
     await setRetention(node, { hold: false });
-    await expect(retry([], later, () => Promise.reject(new Error('ahead')))).rejects.toThrow('ahead');
+    expect(await retry([], later, 0)).toBe(1);
     expect(await state.payloads.withheld(0, 10)).toEqual([3]);
     expect(await retry([], later)).toBe(0);
     expect(await state.payloads.withheld(0, 10)).toEqual([]);

@@ -4,7 +4,7 @@ import { repeat, sleep } from '../../base/sleep.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { effectivePolicy, heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
-import { type NodeContext, type Reader, type Service } from '../node.ts';
+import { type Node, type NodeContext, type Reader, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { payloadMatches } from './payload-matches.ts';
 
@@ -13,14 +13,14 @@ const BACKOFF_MS_MAX = 3_600_000;
 /** The versions that one request may span. Peers also return the payloads that are not missing. */
 const SPAN = 256;
 
-export function withheldPayloadService(context: NodeContext): Service {
+export function withheldPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
   const { log, health, metrics, onEvent } = context;
   const fetchPage = createPeerPayloads(log, () => performance.now());
 
   async function retry(signal: AbortSignal): Promise<void> {
     if (!health.status().isStateUsable) return;
     try {
-      const missing = await fetchWithheld(context, fetchPage, signal);
+      const missing = await fetchWithheld({ ...context, expiryCutoff }, fetchPage, signal);
       metrics.withheldPayloads.set(missing);
       // A millisecond for each keeps the retries cheap after a large, permanent loss.
       await sleep(Math.min(missing, BACKOFF_MS_MAX), signal);
@@ -34,7 +34,12 @@ export function withheldPayloadService(context: NodeContext): Service {
 
 /** Tries each withheld payload once, and returns how many are still missing. */
 export async function fetchWithheld(
-  { state, hash, now, checkClock }: Pick<NodeContext, 'state' | 'hash' | 'now' | 'checkClock'>,
+  {
+    state,
+    hash,
+    now,
+    expiryCutoff,
+  }: Pick<NodeContext, 'state' | 'hash' | 'now'> & Pick<Node, 'expiryCutoff'>,
   fetchPage: PeerPayloads,
   signal: AbortSignal,
 ): Promise<number> {
@@ -43,10 +48,10 @@ export async function fetchWithheld(
   for (let from = 0; !signal.aborted;) {
     const marked = await payloads.withheld(from, SPAN);
     if (marked.length === 0) break;
-    const time = now() - SKEW_MS;
-    const versions = marked.filter((version) => isOwed(state, version, time));
+    const owedAt = (time: number) => marked.filter((version) => isOwed(state, version, time));
+    const isExpiryDue = owedAt(now() - SKEW_MS).length < marked.length;
     // A cleared payload is never fetched again.
-    if (versions.length < marked.length) await checkClock(time + SKEW_MS);
+    const versions = isExpiryDue ? owedAt(await expiryCutoff(signal)) : marked;
     payloads.clearWithheld(marked.filter((version) => !versions.includes(version)));
     from = marked.at(-1)! + 1;
     if (versions.length === 0) continue;

@@ -12,6 +12,7 @@ import { isNewLog } from '../../consensus/embedded/cluster.ts';
 import { type EtcdConfig, type Registration } from '../../consensus/etcd/etcd-engine.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { nodeDisk } from '../../storage/disk.ts';
+import { diskSpace, openDiskReserve, type DiskSpace } from '../../storage/disk-reserve.ts';
 import { VERIFIED_ROWS } from '../../state/state-machine.ts';
 import { openStateMachine, storedPosition } from '../../state/open-state-machine.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
@@ -87,6 +88,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly memory?: number | undefined;
   /** See `Identity.keepsEvents`. Default: as at the last start or on the joined node, else true. */
   readonly storeEvents?: boolean | undefined;
+  /** Limits the disk reserve. */
+  readonly reserveBytes?: number | undefined;
   /** The trace file. Default: tracing is disabled. */
   readonly tracePath?: string | undefined;
   /** Interval between rollback handshakes with each peer. */
@@ -115,6 +118,8 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     checkState(options);
     checkEngine(path, engine);
     const isReadOnly = stateOf(path) === 'read-only';
+    const space = () => leastSpace(path, options.raftPath);
+    const reserve = await openDiskReserve(path, space, options.reserveBytes);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = rejoined?.cluster ?? (await discoverCluster(raftPath, options));
     const identity = openIdentity({
@@ -195,6 +200,8 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       hash: nativeHash,
       storageBytes,
       handshakes,
+      reserve,
+      clockPath: join(path, 'clock.json'),
       isReadOnly,
     };
     const node = await composeNode(parts, options);
@@ -323,6 +330,13 @@ async function makeDataDirectory(path: string): Promise<void> {
       cause,
     });
   }
+}
+
+/** The WAL may be on a disk of its own. */
+function leastSpace(path: string, raftPath: string | undefined): DiskSpace {
+  const data = diskSpace(path);
+  const wal = raftPath !== undefined && existsSync(raftPath) ? diskSpace(raftPath) : data;
+  return wal.free < data.free ? wal : data;
 }
 
 /** The total size of the files in a directory. Files that disappear meanwhile are ignored. */

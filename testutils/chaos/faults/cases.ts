@@ -15,10 +15,11 @@ import {
 import { seconds } from '../../../cmd/cluster/print-status.ts';
 import { sendAdminCommand, until, fetchStatus } from '../../../cmd/cluster/local/node-status.ts';
 import { QedError } from '../../../src/base/errors.ts';
+import { jumpClock } from './clock.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { detachArchive, killGateway, loseQuorum, replace } from './feature-cases.ts';
 import { replaceWhileDown } from './replace-node.ts';
-import { request } from './requests.ts';
+import { request, tryRequest } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
 import { type Random } from '../../fixtures/random.ts';
 
@@ -34,6 +35,7 @@ export const CASES = {
   partition,
   slow,
   disk: fillDisk,
+  clock: jumpClock,
   damage,
   quorum: loseQuorum,
   gateway: killGateway,
@@ -102,7 +104,7 @@ async function slow({ cluster, network, random, leader, round }: Round): Promise
   return `delayed all between ${leader.nodeId}, the leader, and ${to.nodeId} by ${delayMs} ms for ${seconds(slowMs)}`;
 }
 
-/** In alternate rounds, the affected node is the leader. */
+/** Fills the disk, then also the released reserve. In alternate rounds, the node is the leader. */
 async function fillDisk({ cluster, disk, load, round, leader }: Round): Promise<string> {
   if (disk.missing !== undefined) return `skipped: ${disk.missing}`;
   const node = cluster.nodes.at(-1)!;
@@ -121,14 +123,19 @@ async function fillDisk({ cluster, disk, load, round, leader }: Round): Promise<
     },
   );
   const noticedMs = performance.now() - begin;
+  const read = () => tryRequest(cluster, `${urlOf(node)}/snapshots/latest`, { timeoutMs: 5_000 });
+  await load.erase([...load.payloads.keys()].at(-1)!, [node]);
+  await until({ what: `${node.nodeId} serves reads on a full disk`, limitMs: FULL_MS }, read);
+  await until({ what: `a write of ${node.nodeId} fails`, limitMs: FULL_MS, everyMs: 200 }, async () => {
+    await disk.fill();
+    return (await read()) === undefined ? true : undefined;
+  });
   const { size } = load.acknowledged;
   await until({ what: 'appends continue without the node whose disk is full', limitMs: FULL_MS }, () =>
     Promise.resolve(load.acknowledged.size > size ? true : undefined),
   );
   disk.free();
-  await stopNode(cluster, node);
-  await startNode(cluster, node);
-  return `filled the disk of ${node.nodeId}, ${leads ? 'the leader' : 'a follower'}; noticed after ${seconds(noticedMs)} (${reason}); freed it and started the node again`;
+  return `filled the disk of ${node.nodeId}, ${leads ? 'the leader' : 'a follower'}; noticed after ${seconds(noticedMs)} (${reason}); filled the reserve too, then freed both`;
 }
 
 /**

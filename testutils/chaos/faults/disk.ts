@@ -2,7 +2,7 @@
 // root.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, statfsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export interface FullDisk {
@@ -35,11 +35,9 @@ export function openFullDisk(path: string): FullDisk {
     async fill() {
       const { bavail, bsize } = statfsSync(path);
       await tryWrite(filler, bavail * bsize);
-      // Consume any space freed in the meantime.
-      await tryWrite(`${filler}2`, MEBIBYTES * 1024 * 1024);
     },
     free() {
-      for (const file of [filler, `${filler}2`]) rmSync(file, { force: true });
+      rmSync(filler, { force: true });
     },
     close() {
       mount('umount', '-l', path);
@@ -50,7 +48,7 @@ export function openFullDisk(path: string): FullDisk {
 /** Asynchronous, to avoid blocking the workload in this process. */
 async function tryWrite(path: string, bytes: number): Promise<void> {
   try {
-    await writeFile(path, Buffer.alloc(bytes));
+    await appendFile(path, Buffer.alloc(bytes));
   } catch {
     // ENOSPC is expected.
   }

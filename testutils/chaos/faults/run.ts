@@ -1,7 +1,7 @@
 // `npm run chaos faults -- --faults 30 --seed 1 [--etcd]`: injects faults into three nodes, a
 // gateway and an archive under load. Checks liveness after each fault, and safety at the end. The
 // properties are listed in docs/guides/cluster.md. The seed determines the faults, but not their
-// timing.
+// timing. `--only clock,disk` selects faults by their names in cases.ts.
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { verifyLoad } from '../../../cmd/cluster/local/verify-load.ts';
-import { createCluster, dataPath, type Program } from '../../../cmd/cluster/local/layout.ts';
+import { createCluster, dataPath, urlOf, type Program } from '../../../cmd/cluster/local/layout.ts';
 import { startAll, stopAll } from '../../../cmd/cluster/local/start-stop.ts';
 import { stopNode } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
@@ -25,11 +25,12 @@ import {
   setArchiveAvailable,
   withAllFeatures,
 } from './deployment.ts';
+import { LIFETIME_MS } from './clock.ts';
 import { openFullDisk } from './disk.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { APPEND_LIMIT_MS, RECOVERY, waitForArchive, waitForCatchUp } from './liveness.ts';
 import { openNetwork } from './network.ts';
-import { clientOf } from './requests.ts';
+import { clientOf, request } from './requests.ts';
 import { type FaultContext } from './context.ts';
 import { Workload } from './workload.ts';
 
@@ -89,6 +90,7 @@ async function run(directory: string): Promise<string[]> {
     for (let count = 0; count < PRELOADED_EVENTS; count += PRELOAD_BATCH)
       await client.addBulk(Array.from({ length: PRELOAD_BATCH }, () => randomBytes(8).toString('hex')));
     await waitForArchive(cluster, PRELOADED_EVENTS - 1, PRELOAD_LIMIT_MS);
+    await request(cluster, `${urlOf(cluster.nodes[0]!)}/retention`, { body: { lifetimeMs: LIFETIME_MS } });
     const load = new Workload(cluster, gateway, { rate, staleReads: values['stale-reads'] });
     cleanups.push(() => load.stop());
     const context = { cluster, gateway, network, disk, load, random: seededRandom(seed), report };

@@ -77,8 +77,7 @@ export class Workload {
   }
 
   /** Retries on one node after the other until the erasure is acknowledged. */
-  async erase(version: number): Promise<void> {
-    const { nodes } = this.#cluster;
+  async erase(version: number, nodes = this.#cluster.nodes): Promise<void> {
     let attempt = version;
     await until({ what: `version ${version} is erased`, ...RECOVERY }, () => {
       const url = `${urlOf(nodes[attempt++ % nodes.length]!)}/erasures`;

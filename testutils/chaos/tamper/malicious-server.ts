@@ -215,7 +215,8 @@ function nodeOf(served: ServedState): Node {
     failure: undefined,
   } as const;
   return {
-    checkClock: none,
+    clock: { now: Date.now, expiryTime: () => undefined, error: () => undefined, confirm: none },
+    expiryCutoff: () => Promise.resolve(0),
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',

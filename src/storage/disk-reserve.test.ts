@@ -2,9 +2,9 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { nativeDigest, nativeHash } from '../crypto/hash-node.ts';
-import { memoryDisk, openMemoryStore } from '../storage/memory.ts';
+import { memoryDisk, openMemoryStore } from './memory.ts';
 import { openDiskReserve } from './disk-reserve.ts';
-import { openSpool } from './spool.ts';
+import { openSpool } from '../gateway/spool.ts';
 
 const MB = 1024 * 1024;
 

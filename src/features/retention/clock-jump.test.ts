@@ -1,0 +1,83 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { addRetention } from '../../../cmd/retention/retention.ts';
+import { memoryFiles, type MemoryFiles } from '../../../testutils/fakes/memory-files.ts';
+import { runCommand } from '../../../testutils/fixtures/run-client.ts';
+import { add, isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { createArchiver } from '../../archive/archiver.ts';
+import { nativeHash as hash } from '../../crypto/hash-node.ts';
+import { openTileSource } from '../../node/archive/tile-source.ts';
+import { type Server } from '../../server/server.ts';
+import { setRetention } from './service.ts';
+
+const YEAR_MS = 365 * 86_400_000;
+const isIn = ({ content }: MemoryFiles) =>
+  [...content.values()].some((bytes) => Buffer.from(bytes).includes('payment'));
+const isOn = async ({ node }: Server) => (await node.reader.payloads([1]))[0] !== undefined;
+
+it('deletes nothing from any node or archive after a start a year ahead, until one confirmation', () =>
+  withTestCluster(async ({ start, stop }) => {
+    let ahead = 0;
+    const now = () => Date.now() + ahead;
+    const [files, copy] = [memoryFiles(), memoryFiles()];
+    const options = { now, archive: { files, everyMs: 50 } };
+    const first = await start('a', options);
+    await until('a is ready', () => isReady(first));
+    await setRetention(first.node, { lifetimeMs: YEAR_MS / 2 });
+    await add(first, 'payment');
+    await stop(first);
+
+    ahead = YEAR_MS;
+    const a = await start('a', options);
+    await until('a is ready', () => isReady(a));
+    expect((await add(a, 'dated a year ahead')).status).toBe(201);
+    const b = await start('b', { ...options, ...joining(a) });
+    await until('b has the log', () => isReady(b) && b.node.reader.version === 2);
+    const source = openTileSource(a.node, () => a.node.reader.latest().signedSnapshot.checkpoint);
+    const sync = createArchiver({ source, files: copy, log: a.node.identity.signer.verifier, hash, now });
+    await sync.advance();
+    const copies = async () => [await isOn(a), await isOn(b), isIn(files), isIn(copy)];
+    for (const { node } of [a, b])
+      expect([await node.expiryCutoff(), node.clock.error()?.code]).toEqual([0, 'clock-wrong']);
+    expect(await copies()).toEqual([true, true, true, true]);
+
+    await b.node.clock.confirm(now());
+    await until('every copy expires', async () => {
+      await sync.advance();
+      return !(await copies()).includes(true);
+    });
+  }));
+
+it('dates events correctly during a jump, and confirms only a clock that the caller shares', () =>
+  withTestCluster(async ({ start, stop, path }) => {
+    let ahead = 0;
+    const options = { now: () => Date.now() + ahead };
+    let server = await start('a', options);
+    const confirm = async () =>
+      (
+        await runCommand(addRetention, [
+          'retention',
+          'confirm-clock',
+          '-e',
+          server.addresses.httpAddr!,
+          '-k',
+          OPERATOR_KEY,
+        ])
+      ).exitCode;
+    expect(await confirm()).toBe(0);
+    ahead = YEAR_MS;
+    for (const version of [0, 1]) {
+      expect((await add(server, 'during')).status).toBe(201);
+      expect(server.node.reader.entry(version).time).toBeLessThan(Date.now() + 60_000);
+      expect(await confirm()).not.toBe(0);
+      await stop(server);
+      // Like a recovery from an archive.
+      if (version === 1) await rm(join(path, 'a', 'clock.json'));
+      server = await start('a', options);
+      await until('it is ready', () => isReady(server));
+      expect(await server.node.expiryCutoff()).toBe(0);
+    }
+    ahead = 0;
+    await until('expiry resumes', async () => (await server.node.expiryCutoff()) > 0);
+  }));

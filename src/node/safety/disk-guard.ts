@@ -1,0 +1,94 @@
+// Rejects client appends while free space is below the reserve, which is left to erasure, expiry
+// and elections. A follower cannot refuse to replicate, so the other nodes reject appends too once
+// no majority has space. If a write fails nevertheless, reports when the node can be reopened.
+import { QedError } from '../../base/errors.ts';
+import { repeat } from '../../base/sleep.ts';
+import { type Peer } from '../../consensus/peers/peer.ts';
+import { type DiskReserve } from '../../storage/disk-reserve.ts';
+import { type NodeContext, type Service } from '../node.ts';
+
+export interface DiskGuard extends Service {
+  /** Why client appends are rejected. */
+  readonly error: () => QedError | undefined;
+  /** Measures the free space now, and releases the reserve file if the next write needs it. */
+  readonly refresh: () => Promise<void>;
+}
+
+const DISK_PATH = 'disk-full';
+const TICK_MS = 250;
+const PEER_POLL_MS = 1_000;
+
+export function createDiskGuard(
+  reserve: DiskReserve,
+  { log, health, identity, onEvent }: Pick<NodeContext, 'log' | 'health' | 'identity' | 'onEvent'>,
+): DiskGuard {
+  // The margin prevents flapping, and keeps appends from using a released reserve file.
+  const resumeBytes = reserve.bytes / 2;
+  let isFull = reserve.available() < resumeBytes;
+  let fullPeers: readonly string[] = [];
+  let isReported = false;
+
+  function error(): QedError | undefined {
+    if (isFull) return belowReserve([identity.nodeId]);
+    if (fullPeers.length === 0) return undefined;
+    const voters = log.members().filter(({ isVoter }) => isVoter);
+    const full = voters.filter(({ nodeId }) => fullPeers.includes(nodeId));
+    return full.length * 2 >= voters.length ? belowReserve(fullPeers) : undefined;
+  }
+
+  async function refresh(): Promise<void> {
+    isFull = reserve.available() < (isFull ? resumeBytes : 0);
+    if (isFull) await reserve.adjust();
+  }
+
+  async function tick(): Promise<void> {
+    const status = health.status();
+    if (!status.isStateUsable && isDiskFull(status.error)) {
+      if (await reserve.release()) onEvent({ kind: 'reopen-due' });
+      return;
+    }
+    await refresh();
+    await reserve.adjust();
+    const full = error();
+    if (isReported !== (full !== undefined)) onEvent({ kind: 'stall', error: full });
+    isReported = full !== undefined;
+  }
+
+  async function pollPeers(signal: AbortSignal): Promise<void> {
+    const limits = { bytesMax: 1, timeoutMs: PEER_POLL_MS, signal, isFrequent: true };
+    async function nameIfFull({ nodeId, fetch }: Peer): Promise<string[]> {
+      const response = await fetch(DISK_PATH, limits).catch(() => undefined);
+      return response?.[0] === 1 ? [nodeId] : [];
+    }
+    fullPeers = (await Promise.all(log.peers().map(nameIfFull))).flat();
+  }
+
+  return {
+    error,
+    refresh,
+    handle: (path) => (path === DISK_PATH ? Uint8Array.of(isFull ? 1 : 0) : undefined),
+    start() {
+      // If the disk cannot be measured, the next append reports why.
+      const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(PEER_POLL_MS, pollPeers)];
+      return { close: async () => void (await Promise.all(loops.map((stop) => stop()))) };
+    },
+  };
+}
+
+/** Background work that found the disk full can be retried only if the database is still writable. */
+export async function checkWritableAfter(
+  error: unknown,
+  { state, health }: Pick<NodeContext, 'state' | 'health'>,
+): Promise<void> {
+  if (isDiskFull(error)) await state.flush({ durable: true }).catch(() => health.reportWriteFailure(error));
+}
+
+function isDiskFull(error: unknown): error is QedError {
+  return error instanceof QedError && (error.code === 'store-full' || isDiskFull(error.cause));
+}
+
+function belowReserve(nodeIds: readonly string[]): QedError {
+  return new QedError('store-full', `cannot append: the disk of ${nodeIds.join(', ')} is nearly full`, {
+    hint: 'Enlarge the disk, delete other files, or run qed erase. Appends resume automatically.',
+  });
+}

@@ -1,0 +1,132 @@
+// Runs the clock guard of a node, and saves its state in the data directory. A paused node asks its
+// peers for their trusted time, so a long stop of one node needs no administrator, and one
+// confirmation reaches the whole cluster.
+import { readFile } from 'node:fs/promises';
+import { z } from 'zod';
+import { writeFileAtomic } from '../../base/atomic-file.ts';
+import { QedError } from '../../base/errors.ts';
+import { gauge } from '../../base/metrics.ts';
+import { repeat } from '../../base/sleep.ts';
+import { type Peer } from '../../consensus/peers/peer.ts';
+import { decodeJson, encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { type NodeClock, type NodeOptions, type Service } from '../node.ts';
+import { ClockGuard, type GuardedTime, type SavedTime } from './clock-guard.ts';
+import { formatTime } from './clock-skew.ts';
+
+export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'onEvent'> {
+  /** The file for the saved time. */
+  readonly path: string | undefined;
+  readonly state: Pick<StateMachine, 'entries' | 'view'>;
+  readonly peers: () => readonly Peer[];
+  readonly isCaughtUp: () => boolean;
+}
+
+const TRUSTED_TIME_PATH = 'trusted-time';
+const TICK_MS = 1_000;
+const SAVE_MS = 3_600_000;
+const savedTime = z.object({ trusted: z.number(), timestamp: z.number(), isMonotonic: z.boolean() });
+
+export async function openGuardedClock(options: GuardedClockOptions): Promise<NodeClock & Service> {
+  const { path, state, now, monotonic = () => performance.now() } = options;
+  const guard = new ClockGuard();
+  const read = () => ({ wall: now(), monotonic: monotonic() });
+  const observe = (): GuardedTime => guard.observe(read());
+  let saved = path === undefined ? undefined : await readSavedTime(path);
+  let hasReference = saved !== undefined;
+  let isReported = false;
+  if (saved) guard.resume(read(), saved);
+
+  /** A restored or new node has no saved time. Later entries may be dated by the wrong clock. */
+  function findReference(): boolean {
+    if (!hasReference && state.entries.size > 0) {
+      const time = state.entries.time(0);
+      guard.resume(read(), { trusted: time, timestamp: time, isMonotonic: false });
+      hasReference = true;
+    }
+    return (hasReference ||= options.isCaughtUp());
+  }
+
+  function error(): QedError | undefined {
+    const time = observe();
+    const matters = time.isMonotonic || (time.isExpiryPaused && state.view.policies.size > 0);
+    return matters ? jumpError(now(), time) : undefined;
+  }
+
+  async function save(): Promise<void> {
+    const time = observe();
+    if (path !== undefined && hasReference) await writeFileAtomic(path, JSON.stringify(time));
+    saved = time;
+  }
+
+  async function askPeer({ fetch }: Peer, signal: AbortSignal): Promise<void> {
+    const time = readU64(await fetch(TRUSTED_TIME_PATH, { bytesMax: U64_BYTES, timeoutMs: TICK_MS, signal }));
+    if (time !== undefined) guard.confirm(read(), time);
+  }
+
+  async function tick(signal: AbortSignal): Promise<void> {
+    if (!findReference()) return;
+    if (observe().isExpiryPaused)
+      await Promise.allSettled(options.peers().map((peer) => askPeer(peer, signal)));
+    const jump = error();
+    if (isReported !== (jump !== undefined)) options.onEvent?.({ kind: 'clock-jump', error: jump });
+    isReported = jump !== undefined;
+    const { trusted, isMonotonic } = observe();
+    if (isMonotonic !== saved?.isMonotonic || Math.abs(trusted - saved.trusted) >= SAVE_MS) await save();
+  }
+
+  gauge(
+    options.metrics.registry,
+    'qed_clock_unconfirmed',
+    '1 while expiry is paused because the clock has jumped.',
+    () => (error() ? 1 : 0),
+  );
+
+  return {
+    now: () => observe().timestamp,
+    expiryTime() {
+      if (!findReference()) return undefined;
+      const { isExpiryPaused, timestamp } = observe();
+      return isExpiryPaused ? undefined : timestamp;
+    },
+    error,
+    async confirm(time) {
+      const reading = read();
+      if (Math.abs(reading.wall - time) > SKEW_MS) throw disagreement(reading.wall, time);
+      guard.confirm(reading, time);
+      hasReference = true;
+      await save();
+    },
+    handle: (name) =>
+      name === TRUSTED_TIME_PATH ? encodeU64(hasReference ? observe().trusted : 0) : undefined,
+    start() {
+      // If the time cannot be saved, the older one stays, which can only pause expiry.
+      const stop = repeat(TICK_MS, (signal) => tick(signal).catch(() => undefined));
+      return { close: () => stop().then(() => save().catch(() => undefined)) };
+    },
+  };
+}
+
+function readSavedTime(path: string): Promise<SavedTime | undefined> {
+  return readFile(path)
+    .then((bytes) => savedTime.parse(decodeJson(bytes)))
+    .catch(() => undefined);
+}
+
+function jumpError(wall: number, { trusted, isMonotonic }: GuardedTime): QedError {
+  const effect = `expiry is paused${isMonotonic ? ', and events are dated by the monotonic clock' : ''}`;
+  return new QedError(
+    'clock-wrong',
+    `${effect}: the clock shows ${formatTime(wall)}, but the last trusted time is ${formatTime(trusted)}`,
+    { hint: 'Correct the clock. If it is correct, run: qed retention confirm-clock' },
+  );
+}
+
+function disagreement(wall: number, time: number): QedError {
+  return new QedError(
+    'bad-request',
+    `cannot confirm the clock: the node has ${formatTime(wall)}, but the caller has ${formatTime(time)}`,
+    { hint: 'Correct the clock that is wrong.' },
+  );
+}
