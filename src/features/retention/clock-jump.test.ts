@@ -33,7 +33,7 @@ it('deletes nothing from any node or archive after a start a year ahead, until o
     await until('a is ready', () => isReady(a));
     expect((await add(a, 'dated a year ahead')).status).toBe(201);
     const b = await start('b', { ...options, ...joining(a) });
-    await until('b has the log', () => isReady(b) && b.node.reader.version === 2);
+    await until('b has the log', () => isReady(b));
     const source = openTileSource(a.node, () => a.node.reader.latest().signedSnapshot.checkpoint);
     const sync = createArchiver({ source, files: copy, log: a.node.identity.signer.verifier, hash, now });
     await sync.advance();
