@@ -12,7 +12,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
-import { apiOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
+import { adminUrls, apiOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
 import { apiRequest } from '../client/admin-request.ts';
 
 const tenantOption = {
@@ -137,7 +137,8 @@ const confirmClock: Command<typeof apiOptions> = {
   async run(flags, context) {
     context.hideArguments('qed retention confirm-clock');
     const request = postJson('/retention/confirm-clock', { time: context.now() });
-    const { time } = parseResponse(z.object({ time: z.int() }), await apiRequest(flags, context, request));
+    const target = { ...flags, endpoint: adminUrls(flags, 'endpoint') };
+    const { time } = parseResponse(z.object({ time: z.int() }), await apiRequest(target, context, request));
     const text = `Confirmed the time ${new Date(time).toISOString()}. Expiry resumes.`;
     printUnverified(context, flags.json, { time }, text);
   },

@@ -224,7 +224,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
     if (options.archive)
       archive = createNodeArchive({ ...options.archive, node, logger, now, registry: metrics.registry });
     const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
-    publishing = await openPublishing({ ...options, now, mirrors, node, metrics });
+    publishing = await openPublishing({ ...options, mirrors, node, metrics });
     // After the rollback check has begun, so that the node does not sign while it waits.
     await archive?.checkOwner();
     const { outbox } = publishing;

@@ -70,12 +70,12 @@ export function createDiskGuard(
     start() {
       // If the disk cannot be measured, the next append reports why.
       const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(PEER_POLL_MS, pollPeers)];
-      return { close: async () => void (await Promise.all(loops.map((stop) => stop()))) };
+      return { close: () => Promise.all(loops.map((stop) => stop())).then(() => undefined) };
     },
   };
 }
 
-/** Background work that found the disk full can be retried only if the database is still writable. */
+/** Work that found the disk full can be retried only if the database is still writable. */
 export async function checkWritableAfter(
   error: unknown,
   { state, health }: Pick<NodeContext, 'state' | 'health'>,
