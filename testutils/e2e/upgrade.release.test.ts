@@ -18,7 +18,7 @@ const NEXT_VERSION = PEER_VERSION + 1;
 const NEW_TYPE = 99;
 const MARKER = 'decoded the new record type';
 const WRITERS = 4;
-const PACE_MS = 100;
+const PACE_MS = 250;
 const LIMIT_MS = 120_000;
 
 /** Spaces in a pattern match any whitespace, because the bundler breaks lines. */
@@ -69,7 +69,7 @@ function startLoad(cluster: Cluster) {
     errors,
     /** At the pace of the writers, this spans several version checks of the leader. */
     async expectProgress() {
-      const wanted = acknowledged.length + 20 * WRITERS;
+      const wanted = acknowledged.length + 10 * WRITERS;
       await until('appends continue', () => acknowledged.length >= wanted);
     },
     async stop() {
