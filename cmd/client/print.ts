@@ -28,6 +28,23 @@ export function formatVerdict(verdict: ScopedVerdict): string {
   ].join('\n');
 }
 
+export const verboseOption = {
+  verbose: { type: 'boolean', default: false, describe: 'Also print digests and every check' },
+} as const;
+
+/** One line on standard error, after the checks that did not pass. */
+export function reportVerdict(
+  verdict: ScopedVerdict,
+  summary: string,
+  { verbose }: { readonly verbose: boolean },
+  context: ProcessContext,
+): void {
+  const checks = verdict.checks.filter(({ status }) => status !== 'verified');
+  for (const { text } of describeVerdict(verbose ? verdict : { ...verdict, checks, notChecked: [] }))
+    context.err(text);
+  context.err(`Verify: ${STATUS_WORDS[verdict.status]}: ${summary}`);
+}
+
 export function printVerdict(verdict: ClientVerdict, context: ProcessContext): void {
   context.out(`${formatVerdict(verdict)}\n`);
 }

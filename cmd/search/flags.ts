@@ -5,6 +5,7 @@ import { isSize } from '../../src/crypto/encoding.ts';
 import { listOption, usage } from '../cli/flags.ts';
 import { readQuery, readTime } from '../cli/query-flags.ts';
 import { connectionOptions, payloadOptions, readOptions, tenantOptions } from '../client/connect.ts';
+import { verboseOption } from '../client/print.ts';
 
 const SCOPE = 'Scope:';
 const OUTPUT = 'Output:';
@@ -66,6 +67,7 @@ export const options = {
     implies: 'post',
     describe: 'Header for --post: "Name: value", or @FILE with one per line',
   },
+  ...verboseOption,
   ...readOptions,
   ...payloadOptions,
   ...connectionOptions,

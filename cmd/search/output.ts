@@ -4,7 +4,7 @@ import { CSV_COLUMNS, csvCells } from '../../src/client/export.ts';
 import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventJson, eventLine, visible } from '../client/print-events.ts';
-import { formatVerdict } from '../client/print.ts';
+import { reportVerdict } from '../client/print.ts';
 import { type Deliver } from './batches.ts';
 import { type Flags } from './flags.ts';
 
@@ -48,6 +48,6 @@ export function printStatus(
   flags: Flags,
   context: ProcessContext,
 ): void {
-  context.err(`${formatVerdict(verdict)}: ${summary}`);
+  reportVerdict(verdict, summary, flags, context);
   for (const hint of hints) context.err(`  ${hint}`);
 }
