@@ -85,20 +85,6 @@ export function readSeconds(seconds: number, flag: string, min = 0, max = 86_400
   throw usage(`${flag}: not a number of seconds from ${min} to ${max}`);
 }
 
-export const UNIT_MS = new Map([
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['m', 60_000],
-  ['s', 1_000],
-]);
-
-/** Parses a positive duration such as 15m into milliseconds. */
-export function parseDuration(text: string): number | undefined {
-  const [, number, unit = ''] = /^([1-9]\d{0,5})(.)$/.exec(text) ?? [];
-  const unitMs = UNIT_MS.get(unit);
-  return unitMs === undefined ? undefined : Number(number) * unitMs;
-}
-
 export function readCa(path: string | undefined): string | undefined {
   return path === undefined ? undefined : readText(path, '--tls-ca');
 }

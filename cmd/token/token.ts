@@ -2,7 +2,8 @@
 import { type Argv } from 'yargs';
 import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
 import { addCommand, formatJson, type Command } from '../cli/command.ts';
-import { parseDuration, readUrls, usage } from '../cli/flags.ts';
+import { parseDuration } from '../../src/base/duration.ts';
+import { readUrls, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { checkGivenTrust, connect, connectionOptions, tenantOptions } from '../client/connect.ts';
 

@@ -10,6 +10,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['trees'],
   ['protocol'],
   ['verify'],
+  ['search'],
   ['storage'],
   ['state'],
   ['replay'],
@@ -32,7 +33,7 @@ const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 
 /** Pure code receives time, randomness and I/O as arguments. */
 const PURE =
-  /^src\/(trees\/|protocol\/|verify\/|ingest\/(?!http\/)|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
+  /^src\/(trees\/|protocol\/|verify\/|search\/|ingest\/(?!http\/)|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
 const SIDE_EFFECT =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|fetch\(|getRandomValues)/;
 

@@ -95,21 +95,30 @@ export function labelsOfValue({ name, type }: LabelRule, text: string): readonly
 }
 
 const DATE =
-  /^(\d{4})-(\d\d)-(\d\d)[Tt]([01]\d|2[0-3]):([0-5]\d):(?:[0-5]\d|60)(?:\.\d+)?(?:[Zz]|([+-])([01]\d|2[0-3]):([0-5]\d))$/;
+  /^(\d{4})-(\d\d)-(\d\d)[Tt]([01]\d|2[0-3]):([0-5]\d):([0-5]\d|60)(?:\.(\d+))?(?:[Zz]|([+-])([01]\d|2[0-3]):([0-5]\d))$/;
 
 /** The UTC day of an RFC 3339 timestamp, as YYYY-MM-DD. */
 function utcDay(text: string): string | undefined {
+  const time = parseTimestamp(text);
+  if (time === undefined) return undefined;
+  return (text.endsWith('Z') ? text : new Date(time).toISOString()).slice(0, 10);
+}
+
+/** An RFC 3339 timestamp of the UTC years 0 to 9999, in Unix milliseconds. */
+export function parseTimestamp(text: string): number | undefined {
   const match = DATE.exec(text);
   if (!match) return undefined;
-  const [, year, month, day, hour, minute, sign, offsetHour, offsetMinute] = match;
+  const [, year, month, day, hour, minute, second, fraction = '', sign, offsetHour = 0, offsetMinute = 0] =
+    match;
   // Date.UTC would map the years 0 to 99 to the 20th century.
   const date = new Date(0);
   date.setUTCFullYear(Number(year), Number(month) - 1, Number(day));
   if (date.getUTCMonth() !== Number(month) - 1) return undefined;
-  if (sign === undefined) return text.slice(0, 10);
   const offset = (sign === '-' ? -1 : 1) * (Number(offsetHour) * 60 + Number(offsetMinute));
-  date.setUTCHours(Number(hour), Number(minute) - offset);
-  return /^\d{4}-\d\d-\d\d/.exec(date.toISOString())?.[0];
+  // A leap second stays in its minute, and so in its day.
+  const ms = Math.min(59_999, Number(second) * 1_000 + Number(fraction.slice(0, 3).padEnd(3, '0')));
+  const time = date.setUTCHours(Number(hour), Number(minute) - offset, 0, ms);
+  return date.getUTCFullYear() >= 0 && date.getUTCFullYear() <= 9_999 ? time : undefined;
 }
 
 function labelOf(name: string, digestOf: DigestOf): DerivedLabel {

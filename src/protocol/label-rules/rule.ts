@@ -22,3 +22,11 @@ export function isPointer(pointer: unknown): pointer is string {
   if (typeof pointer !== 'string' || !isUnicode(pointer)) return false;
   return encodeUtf8(pointer).length <= POINTER_BYTES_MAX && !/^[^/]|~(?![01])/.test(pointer);
 }
+
+/** The unescaped reference tokens. */
+export function pointerTokens(pointer: string): readonly string[] {
+  return pointer
+    .split('/')
+    .slice(1)
+    .map((token) => token.replaceAll('~1', '/').replaceAll('~0', '~'));
+}

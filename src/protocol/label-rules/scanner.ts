@@ -4,6 +4,7 @@
 // Sets of pointers are bit masks. Each scan function returns the offset after its token, or
 // INVALID.
 import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { pointerTokens } from './rule.ts';
 
 export const DEPTH_MAX = 64;
 export const INVALID = -1;
@@ -36,7 +37,7 @@ export interface CompiledPointers {
 export type OnValue = (pointers: number, text: string) => void;
 
 export function compilePointers(pointers: readonly string[]): CompiledPointers {
-  const paths = pointers.map((pointer) => pointer.split('/').slice(1));
+  const paths = pointers.map(pointerTokens);
   const depths = Array.from(
     { length: Math.max(0, ...paths.map(({ length }) => length)) + 1 },
     (_, depth) => depth,
@@ -53,7 +54,7 @@ export function compilePointers(pointers: readonly string[]): CompiledPointers {
 }
 
 function stepOf(token: string, bit: number): Step {
-  const name = encodeUtf8(token.replaceAll('~1', '/').replaceAll('~0', '~'));
+  const name = encodeUtf8(token);
   if (token === '*') return { bit, name, index: ANY_INDEX };
   return { bit, name, index: /^(?:0|[1-9]\d*)$/.test(token) ? Number(token) : NO_INDEX };
 }

@@ -1,0 +1,181 @@
+// Defines the labels, fields and time of an event. Its payload is parsed on demand, at most once.
+import { equalBytes } from '../crypto/encoding.ts';
+import { KIND, kindOfChainName } from '../protocol/entry-kinds.ts';
+import { type LabelLink } from '../protocol/header.ts';
+import {
+  labelsOfValue,
+  parseTimestamp,
+  unindexedLabel,
+  UNPARSED_LABEL,
+} from '../protocol/label-rules/derive.ts';
+import { pointerTokens, type LabelRule } from '../protocol/label-rules/rule.ts';
+import { labelsOf, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
+import { decodePayload, parseDocument, selectPointer, valuesAtPath, type JsonDocument } from './document.ts';
+import { fits, type Pattern } from './pattern.ts';
+
+/** Date rules of this name define event time. */
+export const DATE_RULE = 'date';
+/** The members that ingestion adds to a record that it could not keep whole. */
+const PARTIAL = /qed:(?:truncated|invalid)/;
+/** Includes the characters that JSON can write with a two-character escape. */
+const ESCAPABLE = /["\\/\p{Cc}]/u;
+
+/** Undefined is unknown. */
+export type Truth = boolean | undefined;
+type Rules = readonly LabelRule[];
+export type EventData = Pick<VerifiedEvent, 'kind' | 'time' | 'payload' | 'labels' | 'decodedHeader'>;
+
+export interface EventContext {
+  /** The tenant's effective rules at the event's version. */
+  readonly rules: Rules;
+  /** Those at the snapshot. */
+  readonly current: Rules;
+  /** The tenant's digest of a label, preferably cached. Undefined if the tenant is unknown. */
+  readonly digestOf: ((label: string) => Uint8Array) | undefined;
+  readonly isRulesUnknown?: boolean;
+}
+
+const SYSTEM_CONTEXT: EventContext = { rules: [], current: [], digestOf: undefined };
+const isDateRule = ({ name, type }: LabelRule) => name === DATE_RULE && type === 'date';
+const tokensOf = new WeakMap<LabelRule, readonly string[]>();
+
+export function hasDateRule(rules: Rules): boolean {
+  return rules.some(isDateRule);
+}
+
+/** True if `rules` has rules of this name, including all the current ones. */
+export function rulesCover(name: string, rules: Rules, current: Rules): boolean {
+  const wasInForce = ({ pointer, type }: LabelRule) =>
+    rules.some((rule) => rule.name === name && rule.pointer === pointer && rule.type === type);
+  return (
+    rules.some((rule) => rule.name === name) &&
+    current.every((rule) => rule.name !== name || wasInForce(rule))
+  );
+}
+
+export function isPathOnly(field: string): boolean {
+  return field.startsWith('.');
+}
+
+export class SearchedEvent {
+  readonly data: EventData;
+  readonly #context: EventContext;
+  #decoded: string | undefined;
+  #parsed: JsonDocument | undefined;
+
+  constructor(data: EventData, context: EventContext) {
+    this.data = data;
+    this.#context = data.kind === KIND.client ? context : SYSTEM_CONTEXT;
+  }
+
+  carries(label: string): Truth {
+    const { kind, labels, decodedHeader: header } = this.data;
+    if (kind !== KIND.client) return kindOfChainName(label) === kind;
+    const digest = this.#context.digestOf?.(label);
+    if (!header || !digest) return labels?.includes(label);
+    const isSame = ({ labelDigest }: LabelLink) => equalBytes(labelDigest, digest);
+    return header.given.some(isSame) || header.derived.some(isSame);
+  }
+
+  /** True if every value of the field is a label. */
+  isCovered(name: string): boolean {
+    return (
+      rulesCover(name, this.#context.rules, this.#context.current) &&
+      this.carries(unindexedLabel(name)) === false &&
+      this.carries(UNPARSED_LABEL) === false
+    );
+  }
+
+  /** False if the payload is absent or partial. */
+  isWhole(): boolean {
+    if (!this.data.payload) return false;
+    return (
+      !PARTIAL.test(this.#source()) ||
+      !this.#nodes().some(({ key }) => key === 'qed:truncated' || key === 'qed:invalid')
+    );
+  }
+
+  hasLabelNames(): boolean {
+    return labelsOf(this.data) !== undefined;
+  }
+
+  hasText(pattern: Pattern): boolean {
+    if (!this.data.payload) return false;
+    const isInSource = fits(pattern, this.#source());
+    if (!isInSource && pattern.literals.every((literal) => this.#isNeverEscaped(literal))) return false;
+    const nodes = this.#nodes();
+    return nodes.length === 0
+      ? isInSource
+      : nodes.some(({ text }) => text !== undefined && fits(pattern, text));
+  }
+
+  hasPayloadValue(field: string, value: string): boolean {
+    const isAbsent = !this.#source().includes(value) && this.#isNeverEscaped(value);
+    // A date rule yields the UTC day, which the payload need not contain.
+    if (isAbsent && this.#rulesNamed(field).every(({ type }) => type === 'value')) return false;
+    return this.#payloadValues(field).includes(value);
+  }
+
+  /** The distinct known values of a field. */
+  values(field: string): readonly string[] {
+    const values = this.#payloadValues(field);
+    const prefix = `${field}:`;
+    if (!isPathOnly(field))
+      for (const label of this.data.labels ?? [])
+        if (label.startsWith(prefix)) values.push(label.slice(prefix.length));
+    return values.length > 1 ? [...new Set(values)] : values;
+  }
+
+  /** True if event time can differ from log time. */
+  isDated(): boolean {
+    const { rules, current, isRulesUnknown = false } = this.#context;
+    return isRulesUnknown || hasDateRule(rules) || hasDateRule(current);
+  }
+
+  /** Event time, which is never after log time. */
+  time(): number {
+    const positions = this.#rulesNamed(DATE_RULE)
+      .filter(isDateRule)
+      .flatMap((rule) => this.#select(rule));
+    for (const position of positions.sort((a, b) => a - b)) {
+      const time = parseTimestamp(this.#nodes()[position]!.text!);
+      if (time !== undefined) return Math.min(time, this.data.time);
+    }
+    return this.data.time;
+  }
+
+  #payloadValues(field: string): string[] {
+    const nodes = this.#nodes();
+    if (isPathOnly(field)) return valuesAtPath(nodes, field.slice(1));
+    const values = this.#context.rules.some(({ name }) => name === field) ? [] : valuesAtPath(nodes, field);
+    for (const rule of this.#rulesNamed(field))
+      for (const position of this.#select(rule))
+        for (const label of labelsOfValue(rule, nodes[position]!.text!) ?? [])
+          values.push(label.slice(field.length + 1));
+    return values;
+  }
+
+  #rulesNamed(field: string): Rules {
+    const { rules, current } = this.#context;
+    return (rules === current ? rules : [...rules, ...current]).filter(({ name }) => name === field);
+  }
+
+  #select(rule: LabelRule): number[] {
+    let tokens = tokensOf.get(rule);
+    if (!tokens) tokensOf.set(rule, (tokens = pointerTokens(rule.pointer)));
+    return selectPointer(this.#nodes(), tokens);
+  }
+
+  /** If so, no scalar contains the text unless the source does, and most events need no parsing. */
+  #isNeverEscaped(text: string): boolean {
+    return text === '' || !this.#source().includes(ESCAPABLE.test(text) ? '\\' : '\\u');
+  }
+
+  #source(): string {
+    return (this.#decoded ??= this.data.payload ? decodePayload(this.data.payload) : '');
+  }
+
+  #nodes(): JsonDocument {
+    return (this.#parsed ??= parseDocument(this.#source()));
+  }
+}

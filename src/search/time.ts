@@ -1,0 +1,48 @@
+// The time range of a search.
+import { parseDuration } from '../base/duration.ts';
+import { usage } from '../base/errors.ts';
+import { parseTimestamp } from '../protocol/label-rules/derive.ts';
+import { DATE_RULE } from './event.ts';
+
+const DAY_MS = 86_400_000;
+const LABELLED_DAYS_MAX = 100 * 366;
+
+export interface TimeRange {
+  /** Inclusive, in Unix milliseconds. */
+  readonly bounds: { readonly since?: number | undefined; readonly until?: number | undefined };
+  readonly time: 'event' | 'log';
+}
+
+/** Accepts an age such as `1h`, an RFC 3339 timestamp, or a UTC day, all of which is in range. */
+export function parseTime(value: string | Date, side: 'since' | 'until', now: number): number {
+  const time = typeof value === 'string' ? timeOfText(value, side, now) : value.getTime();
+  if (time !== undefined && !Number.isNaN(time)) return time;
+  throw usage(`${side}: not a time: ${String(value)}`, {
+    hint: 'Use an age (15m, 1h, 7d), a UTC day (2026-03-01) or a timestamp (2026-03-01T12:00:00Z).',
+  });
+}
+
+function timeOfText(text: string, side: 'since' | 'until', now: number): number | undefined {
+  const age = parseDuration(text);
+  if (age !== undefined) return Math.max(0, now - age);
+  return parseTimestamp(text) ?? parseTimestamp(`${text}T${side === 'since' ? '00:00:00' : '23:59:59.999'}Z`);
+}
+
+/**
+ * The labels of the range's whole months and remaining days. A covered event that is dated in the
+ * range carries one of them. Undefined for log time, and if the range is open or too long.
+ */
+export function dateLabels({ bounds: { since, until }, time }: TimeRange): readonly string[] | undefined {
+  if (time === 'log' || since === undefined || until === undefined) return undefined;
+  if (until - since > LABELLED_DAYS_MAX * DAY_MS) return undefined;
+  const labels: string[] = [];
+  for (let start = Math.floor(since / DAY_MS) * DAY_MS; start <= until;) {
+    const date = new Date(start);
+    const day = date.toISOString().slice(0, 10);
+    const nextMonth = date.setUTCMonth(date.getUTCMonth() + 1, 1);
+    const isWholeMonth = day.endsWith('-01') && nextMonth - DAY_MS <= until;
+    labels.push(`${DATE_RULE}:${isWholeMonth ? day.slice(0, 7) : day}`);
+    start = isWholeMonth ? nextMonth : start + DAY_MS;
+  }
+  return labels;
+}
