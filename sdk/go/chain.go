@@ -92,6 +92,7 @@ func unless[T comparable](value, unset T) any {
 
 func (q chainQuery) request() request {
 	body := q.scope()
+	body["encoding"] = "compact"
 	body["tenant"], body["limit"], body["payloads"] = unless(q.tenant.name, ""), q.limit, q.payloads
 	if len(q.chains) > 1 {
 		body["chains"] = q.chains
@@ -150,7 +151,7 @@ type chainProof struct {
 func (r *reader) chain(object map[string]any) chainProof {
 	proof := chainProof{
 		heads:    listOf(r, object["heads"], chainsMax, r.bound),
-		events:   listOf(r, object["events"], entriesMax, r.logEntry),
+		events:   r.pageEvents(object["events"]),
 		read:     r.number(object["read"]),
 		erasures: r.erasures(object["erasures"]),
 		history:  listOf(r, object["history"], (entriesMax+chainsMax+4)*64, r.digest),

@@ -66,18 +66,17 @@ type Config struct {
 
 // Client is safe for concurrent use.
 type Client struct {
-	caller       *caller
-	head         *head
-	trust        *trust
-	cosigned     cosignedCache
-	clock        clock
-	tenant       Tenant
-	secret       atomic.Pointer[Digest]
-	writer       string
-	digestsOnly  bool
-	isLabelBound bool
-	maxAge       time.Duration
-	timeout      time.Duration
+	caller      *caller
+	head        *head
+	trust       *trust
+	cosigned    cosignedCache
+	clock       clock
+	tenant      Tenant
+	secret      atomic.Pointer[Digest]
+	writer      string
+	digestsOnly bool
+	maxAge      time.Duration
+	timeout     time.Duration
 
 	allowIncomplete bool
 }
@@ -98,14 +97,13 @@ func New(config Config) (*Client, error) {
 		return nil, fail("bad-request", "no endpoints configured")
 	}
 	client := &Client{
-		trust:        trust,
-		clock:        clock{config.Now, config.PayloadsAsOf},
-		tenant:       Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key)},
-		writer:       config.Writer,
-		digestsOnly:  config.DigestsOnly,
-		isLabelBound: isLabelBound(config.APIKey),
-		maxAge:       config.MaxAge,
-		timeout:      config.Timeout,
+		trust:       trust,
+		clock:       clock{config.Now, config.PayloadsAsOf},
+		tenant:      Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key)},
+		writer:      config.Writer,
+		digestsOnly: config.DigestsOnly,
+		maxAge:      config.MaxAge,
+		timeout:     config.Timeout,
 
 		allowIncomplete: config.AllowIncomplete,
 	}

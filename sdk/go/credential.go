@@ -55,11 +55,6 @@ func splitCredential(text string) (secret string, tenant Tenant, ok bool) {
 	return parts[1], Tenant{string(name), key}, ok && err == nil && isTenantName(string(name))
 }
 
-// isLabelBound reports whether the secret is a viewer token that can read only one label.
-func isLabelBound(secret string) bool {
-	return tokenClaims(secret).Label != ""
-}
-
 type viewerClaims struct{ Sub, Tenant, TenantID, Label string }
 
 // tokenClaims returns the unverified claims of a viewer token. They are empty for other secrets.

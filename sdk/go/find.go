@@ -1,9 +1,7 @@
 package qed
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 )
 
@@ -15,8 +13,6 @@ type FindOptions struct {
 	Before int64
 	// Since and Until are inclusive bounds on the log's time, in whole milliseconds.
 	Since, Until time.Time
-	// Dates bound the events' own dates. The result is incomplete unless each names a date rule.
-	Dates []DateRange
 	// Ascending returns the oldest event first. The default is the newest first.
 	Ascending bool
 	// Limit is the maximum number of events. 0 means no limit.
@@ -27,7 +23,7 @@ type FindOptions struct {
 	DigestsOnly bool
 	// Tenant overrides the tenant of the client.
 	Tenant Tenant
-	// KeepProof sets Found.Proof. It excludes DigestsOnly and Dates.
+	// KeepProof sets Found.Proof. It excludes DigestsOnly.
 	KeepProof bool
 }
 
@@ -51,7 +47,8 @@ func (o FindOptions) interval() (interval, error) {
 	return i, nil
 }
 
-// Found is the verified result of a query. It is complete for the versions From to To.
+// Found is the verified result of a query. It has all events that carry the labels in the versions
+// From to To, and says nothing about the payloads of other events.
 type Found struct {
 	Events   []LoggedEvent
 	From, To int64
@@ -61,8 +58,6 @@ type Found struct {
 	// Count is the number of matches in the requested interval, regardless of Limit. It is -1 for a
 	// truncated query of several labels.
 	Count int64
-	// Coverage is set by a Client for labels that rules derive.
-	Coverage Coverage
 	// Incomplete is why the result is only partly verified, or nil. See Config.AllowIncomplete.
 	Incomplete error
 	// Payloads counts Events by status.
@@ -83,11 +78,11 @@ func (f *Found) LabelsMissing() (count int) {
 }
 
 // Find returns the events with a label, or for qed:<type> the system events of that type, and
-// verifies that none is omitted.
+// verifies that none is omitted. It covers labels only: an event that was logged before a rule, or that
+// the rule could not index, lacks the derived label. To search payloads, use `qed search`.
 //
 // With the code payload-withheld, it returns both a result and an error: the events are proven, but
-// some have the status PayloadWithheld. So it does with field-incomplete: a rule derives the label,
-// and events without the label may match too (see Coverage).
+// some have the status PayloadWithheld.
 func (c *Client) Find(ctx context.Context, label string, options FindOptions) (*Found, error) {
 	return c.Query(ctx, [][]string{{label}}, options)
 }
@@ -95,15 +90,8 @@ func (c *Client) Find(ctx context.Context, label string, options FindOptions) (*
 // Query is like Find for events with a label of every clause: {{"a", "b"}, {"c"}} means
 // (a OR b) AND c. Without clauses it selects all client events of the tenant.
 func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOptions) (*Found, error) {
-	if options.KeepProof && (options.DigestsOnly || len(options.Dates) > 0) {
-		return nil, fail("bad-request", "a saved proof requires payloads, and cannot cover date rules")
-	}
-	for _, dates := range options.Dates {
-		labels, err := dates.labels()
-		if err != nil {
-			return nil, err
-		}
-		clauses = append(slices.Clip(clauses), labels)
+	if options.KeepProof && options.DigestsOnly {
+		return nil, fail("bad-request", "a saved proof requires payloads")
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -112,15 +100,11 @@ func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOpti
 	if found == nil {
 		return nil, withheld
 	}
-	var err error
-	if found.Coverage, err = c.coverage(ctx, clauses, options, found); err != nil {
-		return nil, err
-	}
-	found.Incomplete = cmp.Or(withheld, found.Coverage.incomplete())
+	found.Incomplete = withheld
 	return found, requireComplete(found.Incomplete, c.allowIncomplete)
 }
 
-// queryLabels ignores rules, and does not default to the tenant of the client.
+// queryLabels does not default to the tenant of the client.
 func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options FindOptions) (*Found, error) {
 	run, err := newQueryRun(clauses, options, func(tenant Tenant) (keyedTenant, error) {
 		return c.resolveTenant(ctx, tenant)
@@ -191,7 +175,7 @@ func (c *Client) list(ctx context.Context, from, to int64, fresh bool) ([]Logged
 	var pinned *SignedSnapshot
 	for from <= to {
 		limit := min(to-from+1, entriesMax)
-		query := get("/events?from=" + decimal(from) + "&limit=" + decimal(limit) + "&detail=payloads")
+		query := get("/events?from=" + decimal(from) + "&limit=" + decimal(limit) + "&detail=payloads&encoding=compact")
 		query.fresh = fresh
 		if pinned != nil {
 			query.path += "&at=" + decimal(pinned.Snapshot.Version)

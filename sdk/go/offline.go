@@ -245,11 +245,8 @@ func (v Verifier) Find(proof []byte, label string, options FindOptions) (*Found,
 }
 
 // Query runs Client.Query on the pages of a saved proof. The clauses and options must be those with
-// which the proof was saved. The proof covers labels only, not the rules that derive them.
+// which the proof was saved.
 func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (*Found, error) {
-	if len(options.Dates) > 0 {
-		return nil, fail("bad-request", "a saved proof cannot verify date rules: query the log")
-	}
 	run, err := newQueryRun(clauses, options, func(tenant Tenant) (keyedTenant, error) { return tenant.or(v.Tenant).withKey() })
 	if err != nil {
 		return nil, err

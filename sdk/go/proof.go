@@ -267,7 +267,7 @@ func (r *reader) memberships(object map[string]any) entriesProof {
 
 func (r *reader) list(object map[string]any) entriesProof {
 	return entriesProof{
-		entries:  listOf(r, object["entries"], entriesMax, r.logEntry),
+		entries:  r.pageEvents(object["entries"]),
 		erasures: r.erasures(object["erasures"]),
 		history:  listOf(r, object["history"], listHistoryMax, r.digest),
 	}

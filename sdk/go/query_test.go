@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -236,7 +237,15 @@ func TestPayloadAccounting(t *testing.T) {
 	must(t, err)
 	equal(t, offline.Events, found.Events)
 
-	config.HTTPClient = rewrite("/proofs/label", func(body []byte) []byte { return bytes.Replace(body, []byte(`,"erasedBy":3`), nil, 1) })
+	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
+		if request.URL.Path == "/proofs/label" {
+			body, err := io.ReadAll(request.Body)
+			must(t, err)
+			body = bytes.Replace(body, []byte(`"payloads":true`), []byte(`"payloads":false`), 1)
+			request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		}
+		return http.DefaultTransport.RoundTrip(request)
+	})
 	found, err = connect(t, config).Find(ctx, "accounting", FindOptions{})
 	wantCode(t, err, "payload-withheld")
 	equal(t, found.Events[2].Payload, PayloadWithheld)
@@ -280,4 +289,9 @@ func TestErasureBetweenPages(t *testing.T) {
 		_, err = Verifier{VKey: config.VKey, Tenant: config.Tenant}.Query(proof, nil, FindOptions{})
 		wantCode(t, err, c.code)
 	}
+}
+
+func TestUnknownSystemLabel(t *testing.T) {
+	_, err := Verifier{}.Find(nil, "qed:erasures", FindOptions{})
+	wantCode(t, err, "option-malformed")
 }

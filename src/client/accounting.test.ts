@@ -1,4 +1,5 @@
 // Receipts, compound queries, tenants and payload accounting against an in-memory node.
+import { editPages } from '../../testutils/reference/compact.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
@@ -29,7 +30,7 @@ afterEach(() => api.close());
 
 type Edit = (text: string) => string;
 const trust = () => ({ log: api.node.identity.signer.verifier });
-const edited = (bytes: Uint8Array, edit?: Edit) => (edit ? encodeUtf8(edit(decodeUtf8(bytes)!)) : bytes);
+const edited = (bytes: Uint8Array, edit?: Edit) => (edit ? encodeUtf8(editPages(decodeUtf8(bytes)!, edit)) : bytes);
 
 function clientOf(
   options: Partial<ClientOptions> = {},
@@ -326,8 +327,9 @@ describe('payloads', () => {
     );
     const text = (await collect(clientOf({}, { response: replace('') }).export())).join('');
     const verify = (file: string) => codeOfPromise(verifyFile(file, { now: START }, trust(), NATIVE));
+    const adding = (member: string) => editPages(text, (page) => page.replace('{"version":1,', `$&${member},`));
     expect(await verify(text)).toBe('payload-withheld');
-    expect(await verify(text.replace('{"version":1,', '$&"payload":"erased",'))).toBe('proof-malformed');
-    expect(await verify(text.replace('{"version":1,', '$&"erasedBy":3,'))).toBe('erasure-mismatch');
+    expect(await verify(adding('"payload":"erased"'))).toBe('proof-malformed');
+    expect(await verify(adding('"erasedBy":3'))).toBe('erasure-mismatch');
   });
 });

@@ -132,7 +132,7 @@ export interface ClientOptions {
   readonly payloadsAsOf?: Date | undefined;
   /** Sends concurrent `add` calls in one HTTP request. Default: true. */
   readonly coalesce?: boolean | undefined;
-  /** Schedules a coalesced request. Default: `setImmediate` on Node, else a microtask. */
+  /** Runs a task after pending I/O. Default: `setImmediate` on Node, else a microtask. */
   readonly defer?: ((task: () => void) => void) | undefined;
   /** Hash and signature implementations. Default: OpenSSL on Node, else JavaScript. */
   readonly primitives?: Primitives | undefined;

@@ -1,4 +1,5 @@
 // Reads of one tenant against an in-memory node.
+import { editPages } from '../../testutils/reference/compact.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { keyOfSeed, NATIVE } from '../../testutils/fixtures/signed-log.ts';
@@ -121,9 +122,9 @@ it('verifies the export of a query only if it is whole', async () => {
     verify(some, { tenant, label: [] }),
     verify(all, { tenant: { ...tenant, key: new Uint8Array(16) } }),
     verify(all.slice(0, -1), { tenant }),
-    verify([all.join('').replace(/\{[^{]*"event 7".*?\}\},/, '')], { tenant }),
-    verify([all.join('').replace(/\{[^{]*"event 7".*?\}\},/, '$&$&')], { tenant }),
-    verify([all.join('').replace('event 7', 'event 8')], { tenant }),
+    verify([editPages(all.join(''), (text) => text.replace(/\{[^{]*"event 7".*?\}\},/, ''))], { tenant }),
+    verify([editPages(all.join(''), (text) => text.replace(/\{[^{]*"event 7".*?\}\},/, '$&$&'))], { tenant }),
+    verify([editPages(all.join(''), (text) => text.replace('event 7', 'event 8'))], { tenant }),
   ];
   await Promise.all(rejected.map((one) => expect(one).rejects.toMatchObject({ kind: 'verification' })));
 });

@@ -1,5 +1,6 @@
 // The custom serializer must match `JSON.stringify` for every proof shape.
 import fc from 'fast-check';
+import { compact } from '../../testutils/reference/compact.ts';
 import { formatMembership, formatSignedSnapshot, type MembershipProof } from '../protocol/proofs/proof.ts';
 import { formatChain } from '../protocol/proofs/chain-proof.ts';
 import { formatMemberships } from '../protocol/proofs/multiproof.ts';
@@ -70,7 +71,7 @@ it('writes a pruned tree as JSON.stringify does', () => {
   );
 });
 
-it('writes a page of a chain as JSON.stringify does, also from its cache', () => {
+it('writes a page of a chain as JSON.stringify does, in both encodings', () => {
   const text = fc.oneof(fc.string(), fc.string({ unit: 'binary-ascii' }), fc.string({ unit: 'binary' }));
   const maybe = <Value>(value: fc.Arbitrary<Value>) => fc.option(value, { nil: undefined });
   const event = fc.record({
@@ -102,9 +103,9 @@ it('writes a page of a chain as JSON.stringify does, also from its cache', () =>
   fc.assert(
     fc.property(chain, signedSnapshot, (proof, signed) => {
       const json = JSON.stringify(formatSignedSnapshot(signed));
-      const expected = JSON.stringify(formatChain({ proof, signedSnapshot: signed }));
-      const responses = [chainJson(proof, { json }), chainJson(proof, { json })];
-      expect(responses.map(textOf)).toEqual([expected, expected]);
+      const expected = formatChain({ proof, signedSnapshot: signed });
+      expect(textOf(chainJson(proof, { json }))).toBe(JSON.stringify(expected));
+      expect(textOf(chainJson(proof, { json }, 'compact'))).toBe(JSON.stringify(compact(expected)));
     }),
     { numRuns: 30 },
   );

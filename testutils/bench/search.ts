@@ -13,7 +13,7 @@ import { sendAll } from './load.ts';
 import { cpuSecondsOf, describeMachine, elapsed, megabytes, peakBytesOf, perSecond, report } from './machine.ts';
 import { compareReads } from './paired-logs.ts';
 import { clientOf } from './sdk.ts';
-import { BULK_CONNECTIONS, BULK_EVENTS, fillTo, PAGE_EVENTS, startQed, type Qed } from './servers.ts';
+import { BULK_CONNECTIONS, BULK_EVENTS, fillTo, PAGE_EVENTS, qedPost, startQed, type Qed } from './servers.ts';
 import { nextEvents, textOf } from './workload.ts';
 
 const BASELINE_EVENTS = 50_000;
@@ -33,7 +33,7 @@ await withProcesses(async (processes, directory) => {
   mkdirSync(path, { recursive: true });
   const qed = await startQed(processes, join(path, 'log'));
   if (!existsSync(ndjson)) await fill(qed, ndjson);
-  const search = () => qed.run(['search', `actor.email:${EMAIL}`, '--count', '--endpoint', qed.url, '--trust', qed.vkey]);
+  const search = () => qed.run(['search', `actor.email:${EMAIL}`, '--count', '--endpoint', qed.url, '--trust', qed.vkey, '--heads', join(directory, 'heads')]);
 
   const before = cpuSecondsOf(qed.pid()) ?? NaN;
   const scan = await measure(search(), events);
@@ -70,7 +70,7 @@ await withProcesses(async (processes, directory) => {
 async function fill(qed: Qed, ndjson: string): Promise<void> {
   const partial = `${ndjson}.partial`;
   assert(!existsSync(partial), `an earlier run was interrupted: delete the directory of ${partial}`);
-  SETRULES
+  await sendAll(qed, 1, [qedPost('/rules', JSON.stringify({ rules: [RULE] }))].values());
   function* requests(): Generator<Buffer> {
     for (let left = events; left > 0; left -= BULK_EVENTS) {
       const batch = nextEvents(Math.min(left, BULK_EVENTS));

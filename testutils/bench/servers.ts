@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { readableText } from '../reference/compact.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { waitForResponse, type Processes, type StartOptions } from '../e2e/harness/processes.ts';
@@ -75,12 +76,14 @@ export async function startQed(processes: Processes, path: string, flags: string
     return child;
   }
 
+  // An older build may lack the compact encoding.
+  const encoding = build === undefined ? ',"encoding":"compact"' : '';
   let server = await start();
   const store: Store = {
     ...httpTarget(port),
     single: (event) => qedPost('/events', appendJsonOf(event)),
     bulk: (events) => qedPost('/events/bulk', `{"events":[${events.map(appendJsonOf).join()}]}`),
-    page: (tenant) => qedPost('/proofs/label', `{"label":"tenant:${tenant}","limit":${PAGE_EVENTS}}`),
+    page: (tenant) => qedPost('/proofs/label', `{"label":"tenant:${tenant}","limit":${PAGE_EVENTS}${encoding}}`),
     // An empty log has no snapshot.
     size: async () =>
       (((await get('/snapshots/latest')) as { snapshot?: { version: number } }).snapshot?.version ?? -1) + 1,
@@ -176,5 +179,5 @@ export async function fillTo(store: Store, size: number): Promise<void> {
 /** A page without its payloads would make reads look faster. */
 export async function assertFullPage(store: Store): Promise<void> {
   const page = await withConnections(store, 1, ([connection]) => connection!.send(store.page('org_1')));
-  assert.equal(page.toString().split('billing-api').length - 1, PAGE_EVENTS, 'payloads in a page');
+  assert.equal(readableText(page.toString()).split('billing-api').length - 1, PAGE_EVENTS, 'payloads in a page');
 }

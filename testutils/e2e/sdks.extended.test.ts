@@ -15,7 +15,6 @@ import { openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
 import { killSdkCommands, runSdkCommand, sdks, type Sdk } from './harness/sdks.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { administrators, clientOf } from '../fixtures/api-client.ts';
-import { fieldQueries } from '../fixtures/field-queries.ts';
 import { createBoundKey } from '../fixtures/bound-key.ts';
 
 /** With a cold build cache, Go first compiles its standard library: minutes on a busy machine. */
@@ -60,7 +59,6 @@ describe('the Go and Python SDKs', () => {
       QED_POLICY: policy,
       QED_SAVE: folder,
       QED_TENANTS: await tenantsLog(),
-      QED_FIELDS: await fieldsLog(),
       QED_RECOVERED: await recoveredLog(openLog),
       QED_BOUND: await boundLog(),
       QED_DIGEST_ONLY: await serve(await openLog({ storeEvents: false })),
@@ -145,14 +143,6 @@ describe('the Go and Python SDKs', () => {
     for await (const event of secret) expect(event).toBeUndefined();
     writeFileSync(join(folder, 'no-secret.json'), await secret.save());
     return `${served} admin`;
-  }
-
-  async function fieldsLog(): Promise<string> {
-    // Every batch has its own time, so that a time range can select it.
-    let time = 0;
-    const now = (): number => (time = Math.max(time + 1, Date.now()));
-    const api = await openLog({ now, api: { access: administrators('admin') } });
-    return `${await serve(api)} ${JSON.stringify(await fieldQueries(api))}`;
   }
 
   async function boundLog(): Promise<string> {

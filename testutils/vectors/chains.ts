@@ -1,4 +1,5 @@
 // Vectors for chain queries. Forged pages have valid signatures and inclusion proofs.
+import { compact } from '../reference/compact.ts';
 import { type ChainJson } from '../../src/protocol/proofs/chain-proof.ts';
 import { type ChainRequest } from '../../src/protocol/proofs/chain-query.ts';
 import { START, type ReferenceEvent, type ReferenceLog } from '../reference/log.ts';
@@ -17,7 +18,7 @@ function make(
   return {
     ...caseOf(why, code),
     query: { ...request, tenant: tenantJson(request.tenant), now: NOW },
-    responses,
+    responses: responses.map(compact),
     result,
   };
 }
@@ -54,6 +55,7 @@ export function makeChainVectors() {
   const nothing = { first: null, last: null, events: [] };
   const chains = [
     honest('a label', A, [8, 6, 4, 3, 1]),
+    { ...honest('the readable encoding', A, [8, 6, 4, 3, 1]), responses: [whole] },
     honest('a derived label', { label: 'user:é' }, [4]),
     honest('an absent label', { label: 'none' }, []),
     honest('a label of a tenant', { ...A, tenant: 'acme' }, [9, 5]),

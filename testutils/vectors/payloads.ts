@@ -1,4 +1,5 @@
 // Vectors for list responses: headers, names, and the status of each payload.
+import { compact, compactEvent } from '../reference/compact.ts';
 import { type ListQuery } from '../../src/protocol/proofs/list-proof.ts';
 import { type PayloadStatus } from '../../src/protocol/proofs/payloads.ts';
 import { base64, H, hex, START, tenantKey, type ReferenceLog } from '../reference/log.ts';
@@ -14,7 +15,7 @@ function make(
   return {
     ...caseOf(why, code),
     query: { limit: 1, detail: 'payloads' as const, now: NOW, ...query },
-    response,
+    response: compact(response),
     statuses,
   };
 }
@@ -32,6 +33,42 @@ function withoutNames(why: string, code: Outcome, length: number) {
   log.append([{ payload: 'x'.repeat(length), derived }]);
   const entries = [{ ...log.event(from), labels: undefined }];
   return make(why, code, { from }, { ...log.list(from, 1), entries });
+}
+
+function encodings(log: ReferenceLog) {
+  const event = (change: object = {}) => compactEvent({ ...log.event(5), ...change });
+  const text = (why: string, entries: string) => make(why, 'proof-malformed', { from: 5 }, { ...log.list(5, 1), entries });
+  const bytes = (why: string, digits: string) => text(why, base64(digits));
+  const overwritten = (at: number, digits: string) => event().slice(0, 2 * at) + digits + event().slice(2 * at + digits.length);
+  const all = log.list(0, 11);
+  return [
+    { ...make('the readable encoding', null, { from: 0, limit: 11 }, all), response: all },
+    text('whitespace in base64', `${base64(event())}\r\n\r\n`),
+    bytes('a truncated event', event().slice(0, -2)),
+    bytes('a trailing byte', `${event()}00`),
+    bytes('a version of 2^53', overwritten(0, '0020000000000000')),
+    bytes('a time of 2^53', overwritten(72, '0020000000000000')),
+    bytes('an unknown flag', overwritten(145, '2f')),
+    bytes('a length beyond the page', overwritten(146, 'ffffffff')),
+    bytes('an erased event with a payload', event({ erasedBy: 10 })),
+    bytes('a tenant without a payload', event({ event: undefined, labels: undefined })),
+    bytes('257 labels', event({ labels: new Array<string>(257).fill('') })),
+    bytes('a name that is not UTF-8', event({ labels: ['label'] }).replace(hex('label'), 'eda0806162')),
+    bytes('an empty tenant name', event({ tenant: { name: '', key: tenantKey('acme') } })),
+  ];
+}
+
+/** A verifier that hashes each name once per page must still check it for every event. */
+function repeatedNames() {
+  const log = sampleLog();
+  log.append(['a', 'b'].map((label) => ({ payload: '', labels: [label], tenant: 'acme' })));
+  const second = (why: string, code: Outcome, change: object) =>
+    make(why, code, { from: 12, limit: 2 }, { ...log.list(12, 2), entries: [log.event(12), { ...log.event(13), ...change }] });
+  return [
+    second('empty payloads', null, {}),
+    second('the label of the previous event', 'header-mismatch', { labels: ['a'] }),
+    second('the previous tenant with another key', 'header-mismatch', { tenant: { name: 'acme', key: tenantKey('other') } }),
+  ];
 }
 
 export function makePayloadVectors() {
@@ -113,6 +150,8 @@ export function makePayloadVectors() {
     withErasures('erasures under another checkpoint', 'snapshot-mismatch', {
       signedSnapshot: { ...log.signedSnapshot(), checkpoint: early.signedSnapshot.checkpoint },
     }),
+    ...encodings(log),
+    ...repeatedNames(),
   ];
   return {
     about: 'list responses; `statuses` has null for a payload that is not requested',

@@ -13,20 +13,18 @@ seen so far, and matches the request. `VerificationError` means that verificatio
 
 from .client import Client
 from .errors import IncompleteError, QedError, VerificationError
-from .fields import date_labels
 from .headers import Kind, Tenant
 from .payloads import Erasure, LoggedEvent
 from .privacy import pseudonym, salted
 from .proofs import SignedSnapshot, Snapshot
 from .receipts import Added, Event
-from .results import Coverage, Found, Incremental, Membership
+from .results import Found, Incremental, Membership
 from .saved import Verifier
 from .viewer import ViewerToken
 
 __all__ = [
     "Added",
     "Client",
-    "Coverage",
     "Erasure",
     "Event",
     "Found",
@@ -42,7 +40,6 @@ __all__ = [
     "VerificationError",
     "Verifier",
     "ViewerToken",
-    "date_labels",
     "pseudonym",
     "salted",
 ]

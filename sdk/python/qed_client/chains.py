@@ -21,6 +21,7 @@ from .proofs import (
     read_nullable,
     read_number,
     read_object,
+    read_page_events,
     read_tree,
 )
 from .trees import read_pruned
@@ -146,7 +147,7 @@ class Cursor:
         """Returns the matching events. Unless pinned, the caller must have verified `state`."""
         heads = read_list(page["heads"], SELECTORS_MAX, lambda one: read_nullable(one, read_event))
         bounds = read_nullable(page["bounds"], _read_bounds) or []
-        events = read_list(page["events"], PAGE_MAX, read_event)
+        events = read_page_events(page["events"])
         history = read_list(page["history"], 64 * (PAGE_MAX + SELECTORS_MAX + 4), read_digest)
         read = read_number(page["read"])
         self._check_index(page["index"], heads, state)

@@ -12,7 +12,7 @@ from datetime import datetime
 from ssl import SSLContext
 
 from .chains import Interval, Order
-from .credentials import expects_unbound, is_label_bound, read_credential
+from .credentials import expects_unbound, read_credential
 from .errors import (
     IncompleteError,
     QedError,
@@ -22,7 +22,6 @@ from .errors import (
     require,
     require_complete,
 )
-from .fields import find_by_field
 from .head import Tracker
 from .headers import Tenant, bytes_of, lookup_digest
 from .payloads import Detail, LoggedEvent, check_list
@@ -106,7 +105,6 @@ class Client:
         if not endpoints:
             raise QedError("bad-request", "no endpoints configured")
         api_key, tenant = read_credential(api_key, tenant)
-        self._is_label_bound = is_label_bound(api_key)
         self._console_url = endpoints[0]
         unbound = expects_unbound(api_key, tenant)
         self._pool = NodePool(endpoints, api_key, ssl_context, unbound, stale)
@@ -316,7 +314,8 @@ class Client:
         `qed:<type>` a system chain. `first` and `last` bound the version, `since` and `until` the
         time; all are inclusive. `limit=0` only counts.
 
-        Raises `field-incomplete` if a rule derives a label, and events without it may match too.
+        It covers labels only: an event that was logged before a rule, or that the rule could not
+        index, lacks the derived label. To search payloads, use `qed search`.
         """
         check_switches(payloads=payloads, keep_proof=keep_proof)
         if keep_proof and not payloads and limit != 0:
@@ -325,11 +324,7 @@ class Client:
         interval = Interval(first, last, to_ms(since), to_ms(until))
         resolved = self._resolve(tenant, deadline) if has_tenant(clauses) else None
         query = Query(clauses, resolved, interval, order, limit, payloads)
-        found = find_by_field(
-            query,
-            lambda one: self._session.search(one, deadline, keep_proof and one is query),
-            self._is_label_bound,
-        )
+        found = self._session.search(query, deadline, keep_proof)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def events(self, first: int, last: int, *, detail: Detail = "payloads") -> Found:
@@ -340,7 +335,7 @@ class Client:
         events: list[LoggedEvent] = []
         while (start := first + len(events)) <= last:
             limit = min(last - start + 1, PAGE_MAX)
-            request = get(f"/events?from={start}&limit={limit}&detail={detail}")
+            request = get(f"/events?from={start}&limit={limit}&detail={detail}&encoding=compact")
             page, accepted = self._session.fetch(request, LIST, deadline)
             state = accepted.signed.snapshot
             if not events:

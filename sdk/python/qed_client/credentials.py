@@ -56,11 +56,6 @@ def expects_unbound(secret: str | None, tenant: str | Tenant | None) -> bool:
     return not isinstance(tenant, Tenant) and bool(_ISSUED.match(secret or ""))
 
 
-def is_label_bound(secret: str | None) -> bool:
-    """Whether the secret is a viewer token that can read only one label."""
-    return bool(token_claims(secret).get("label"))
-
-
 def token_claims(secret: str | None) -> dict[str, object]:
     """The unverified claims of a viewer token. Empty for other secrets."""
     try:

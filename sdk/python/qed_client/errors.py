@@ -51,7 +51,6 @@ INCOMPLETE_CODES = frozenset(
         "tenant-key-missing",
         "tenant-unproven",
         "payload-withheld",
-        "field-incomplete",
         "erasure-time",
         "receipt-keyless",
         "cosignatures-missing",

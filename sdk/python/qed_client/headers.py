@@ -138,12 +138,16 @@ class Header:
 class Reader:
     """Reads binary fields. Invalid input raises `code`."""
 
-    def __init__(self, data: bytes, code: str) -> None:
-        self._data, self._code, self._at = data, code, 0
+    def __init__(self, data: bytes, code: str, subject: str = "header") -> None:
+        self._data, self._code, self._subject, self._at = data, code, subject, 0
+
+    @property
+    def remaining(self) -> int:
+        return len(self._data) - self._at
 
     def expect(self, valid: bool, cause: str) -> None:
         if not valid:
-            raise VerificationError(self._code, f"malformed header: {cause}")
+            raise VerificationError(self._code, f"malformed {self._subject}: {cause}")
 
     def take(self, count: int) -> bytes:
         self._at += count
@@ -152,6 +156,9 @@ class Reader:
 
     def byte(self) -> int:
         return self.take(1)[0]
+
+    def sized(self) -> bytes:
+        return self.take(int.from_bytes(self.take(4), "big"))
 
     def u64(self) -> int:
         number = int.from_bytes(self.take(8), "big")

@@ -22,16 +22,15 @@ from .headers import (
     tenant_id,
 )
 from .proofs import (
-    PAGE_MAX,
     ListedEvent,
     SignedSnapshot,
     Snapshot,
     read_canonical,
     read_digest,
     read_erasures,
-    read_event,
     read_list,
     read_number,
+    read_page_events,
     read_text,
 )
 from .times import SKEW_MS, TIME_MAX, to_datetime
@@ -213,7 +212,7 @@ def check_list(
     page: dict[str, Any], first: int, limit: int, detail: Detail, state: Snapshot, context: Context
 ) -> list[LoggedEvent]:
     """Verifies consecutive events. The caller must check for withheld payloads."""
-    events = read_list(page["entries"], PAGE_MAX, read_event)
+    events = read_page_events(page["entries"])
     history = read_list(page["history"], 128, read_digest)
     is_page = len(events) <= limit and (len(events) > 0 or first > state.version)
     in_order = all(one.entry.version == version for version, one in enumerate(events, first))

@@ -12,12 +12,13 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from .errors import QedError, VerificationError
-from .headers import Tenant, is_text
+from .headers import DERIVED_MAX, GIVEN_MAX, Reader, Tenant, is_text
 from .notes import NUMBER_LIMIT, decode_base64, decode_decimal
 from .trees import EMPTY, Empty, Leaf, Node, Tree, TreeItem, digest_of, u64
 
 Item = TypeVar("Item")
 _HEX = re.compile("[0-9a-f]*")
+_HEADER, _PAYLOAD, _LABELS, _TENANT, _ERASED = 1, 2, 4, 8, 16
 PAGE_MAX = 1_000
 FIELDS = "hyperDigest", "time", "indexDigest", "headerDigest", "kind"
 ENTRY = "version", "eventDigest", *FIELDS
@@ -299,11 +300,55 @@ def read_event(value: object) -> ListedEvent:
 
 def _read_tenant(value: object) -> Tenant:
     tenant = read_object(value, "name", "key")
-    name, key = read_text(tenant["name"]), read_digest(tenant["key"], 16)
+    return _tenant_of(read_text(tenant["name"]), read_digest(tenant["key"], 16))
+
+
+def _tenant_of(name: str, key: bytes) -> Tenant:
     try:
         return Tenant(name, key)
     except QedError as error:
         raise malformed(error.message) from None
+
+
+def read_page_events(value: object) -> list[ListedEvent]:
+    """Reads the events of a list or chain, in the readable or the compact encoding."""
+    if not isinstance(value, str):
+        return read_list(value, PAGE_MAX, read_event)
+    reader = Reader(read_base64(value), "proof-malformed", "events")
+    events: list[ListedEvent] = []
+    while reader.remaining:
+        reader.expect(len(events) < PAGE_MAX, "too many events")
+        events.append(_decode_event(reader))
+    return events
+
+
+def _decode_event(reader: Reader) -> ListedEvent:
+    take = reader.take
+    entry = Entry(reader.u64(), take(32), take(32), reader.u64(), take(32), take(32), reader.byte())
+    flags = reader.byte()
+    allowed = _HEADER | (_PAYLOAD | _LABELS | _TENANT if flags & _PAYLOAD else _ERASED)
+    reader.expect(not flags & ~allowed, "invalid flags")
+    return ListedEvent(
+        entry,
+        reader.sized() if flags & _HEADER else None,
+        reader.sized() if flags & _PAYLOAD else None,
+        _decode_labels(reader) if flags & _LABELS else None,
+        _tenant_of(_decode_name(reader), take(16)) if flags & _TENANT else None,
+        reader.u64() if flags & _ERASED else None,
+    )
+
+
+def _decode_labels(reader: Reader) -> list[str]:
+    count = int.from_bytes(reader.take(2), "big")
+    reader.expect(count <= GIVEN_MAX + DERIVED_MAX, "too many labels")
+    return [_decode_name(reader) for _ in range(count)]
+
+
+def _decode_name(reader: Reader) -> str:
+    try:
+        return reader.sized().decode()
+    except UnicodeDecodeError:
+        raise malformed("a name is not UTF-8") from None
 
 
 def read_erasures(value: object) -> Erasures:

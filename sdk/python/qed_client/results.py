@@ -53,22 +53,11 @@ class Incremental:
 
 
 @dataclass(frozen=True, slots=True)
-class Coverage:
-    """How far a query's labels cover the payloads in the requested interval."""
-
-    fields: tuple[str, ...] = ()
-    """The label prefixes that name a rule. Other labels match only where a writer gave them."""
-    unparsed: int = 0
-    """Events that were not searched because they are not stored as JSON."""
-    unindexed: int = 0
-    """Further events that may match, but whose field a rule could not index."""
-    gaps: tuple[str, ...] = ()
-    """The reasons for `field-incomplete`."""
-
-
-@dataclass(frozen=True, slots=True)
 class Found:
-    """The events that match a query in one snapshot, without gaps, up to the limit."""
+    """The events that match a query in one snapshot, without gaps, up to the limit.
+
+    A result of `find` covers labels only: it says nothing about the payloads of other events.
+    """
 
     events: list[LoggedEvent]
     count: int | None
@@ -76,7 +65,6 @@ class Found:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: str | None = field(default=None, repr=False)
     """With `keep_proof`, a saved proof."""
-    coverage: Coverage = Coverage()
 
     @property
     def payloads(self) -> Counter[PayloadStatus]:
@@ -94,6 +82,4 @@ class Found:
         if withheld := self.payloads["withheld"]:
             message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
             return IncompleteError("payload-withheld", message)
-        if self.coverage.gaps:
-            return IncompleteError("field-incomplete", "; ".join(self.coverage.gaps))
         return None

@@ -205,7 +205,7 @@ class Verifier:
         order: Order = "desc",
         limit: int | None = None,
     ) -> Found:
-        """Runs `Client.find` again on the saved pages, without checking label rules."""
+        """Runs `Client.find` again on the saved pages."""
         clauses, interval = clauses_of(labels), Interval(first, last, to_ms(since), to_ms(until))
         query = Query(
             clauses, self._tenant if has_tenant(clauses) else None, interval, order, limit

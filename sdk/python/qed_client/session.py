@@ -192,7 +192,7 @@ class Session:
         pages: list[dict[str, Any]] = []
 
         def source(fields: dict[str, Any]) -> tuple[dict[str, Any], SignedSnapshot, Context]:
-            request = post("/proofs/label", fields)
+            request = post("/proofs/label", {**fields, "encoding": "compact"})
             if pinned:
                 page, signed = read_response(self.pool.call(request, deadline), CHAIN)
             else:

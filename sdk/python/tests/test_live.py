@@ -74,11 +74,15 @@ def intercept(client: Client, prefix: str, body: str) -> Client:
 
 
 def editing(client: Client, prefix: str, edit: Callable[[Any], object]) -> Client:
-    """Passes the JSON of each response with this path prefix to `edit`."""
+    """Passes the JSON of each response with this path prefix to `edit`. Pages are readable."""
     for node in client._pool.nodes:
 
         def respond(*request: Any, send: Send = node.send) -> Response:
-            status, headers, body = send(*request)
+            readable = (
+                part.replace(b'"compact"', b'"readable"') if isinstance(part, bytes) else part
+                for part in request
+            )
+            status, headers, body = send(*readable)
             response = json.loads(body)
             if request[1].startswith(prefix):
                 edit(response)

@@ -6,6 +6,8 @@ import { formatListedEntry } from '../../../src/protocol/proofs/listed-entry.ts'
 import { type VerifiedEvent } from '../../../src/protocol/proofs/payloads.ts';
 import { verifyReceipt } from '../../fixtures/verify-receipt.ts';
 import { NATIVE } from '../../fixtures/signed-log.ts';
+import { type Random } from '../../fixtures/random.ts';
+import { compact, readable } from '../../reference/compact.ts';
 import { sampleLog } from '../../vectors/cases.ts';
 import { readVectorFile } from '../../vectors/files.ts';
 import { receiptQuery, tenantOf, TRUST } from '../../vectors/queries.ts';
@@ -13,6 +15,29 @@ import { assertSound, input, type Target } from './target.ts';
 import { joinLines, parseLines, savedText, verifySaved } from '../../fixtures/saved-proof.ts';
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
+
+/** Mutates readable events, encodes mutated events, or mutates the encoded bytes. */
+function pageInput(random: Random, valid: unknown, others: readonly unknown[]): unknown {
+  if (random.chance(0.3)) {
+    return JSON.parse(JSON.stringify(compact(valid)), (name, value: unknown) => {
+      if ((name !== 'entries' && name !== 'events') || typeof value !== 'string') return value;
+      const bytes = Buffer.from(value, 'base64');
+      const at = random.below(bytes.length + 1);
+      const parts = [bytes.subarray(0, at), random.bytes(random.pick([0, 1, 1, 1, 4])), bytes.subarray(at + 1)];
+      return Buffer.concat(parts).toString('base64');
+    });
+  }
+  const mutated = input(random, readable(valid), others);
+  try {
+    return random.chance(0.5) ? compact(JSON.parse(JSON.stringify(structuredClone(mutated), withoutHugeArrays))) : mutated;
+  } catch {
+    // A hostile value has no JSON.
+    return mutated;
+  }
+}
+
+const withoutHugeArrays = (_name: string, value: unknown): unknown =>
+  Array.isArray(value) && value.length > 1_000 ? [] : value;
 
 export function eventTargets(): Target[] {
   const log = sampleLog();
@@ -46,7 +71,7 @@ export function eventTargets(): Target[] {
       const response = log.chain({ ...query, tenant: query.tenant?.name });
       const verify = (json: unknown) =>
         verifyChain(json, { ...query, tenant: tenantOf(query.tenant) }, TRUST, NATIVE);
-      const [page, honest] = [verify(input(random, response, pages)), verify(response)];
+      const [page, honest] = [verify(pageInput(random, response, pages)), verify(response)];
       assertSound(
         isSame([page.heads, page.bounds, page.count], [honest.heads, honest.bounds, honest.count]),
         'a count',
@@ -57,7 +82,7 @@ export function eventTargets(): Target[] {
     target('verifyList', (random) => {
       const { query, response } = random.pick(lists);
       const verify = (json: unknown) => verifyList(json, query, TRUST, NATIVE).entries;
-      checkEvents(verify(input(random, response, pages)), verify(response));
+      checkEvents(verify(pageInput(random, response, pages)), verify(response));
     }),
     target('verifyReceipt', (random) => {
       const { query, response } = random.pick(receipts);
@@ -89,7 +114,7 @@ function savedLabelTarget(others: readonly unknown[]): Target {
     weight: 4,
     kinds: ['verification', 'caller'],
     run(random) {
-      const found = verifySaved(joinLines(input(random, saved, others)), { label: 'b' }, TRUST, NATIVE);
+      const found = verifySaved(joinLines(pageInput(random, saved, others)), { label: 'b' }, TRUST, NATIVE);
       if (found.kind !== 'label') throw new Error('accepted a proof of another kind');
       const expected = [8, 3, 2].filter((version) => found.from <= version && version <= found.to);
       assertSound(
