@@ -88,7 +88,7 @@ export class ByteReader {
   }
 
   u32(): number {
-    return this.u16() * 0x10000 + this.u16();
+    return readU32(this.#bytes, this.#advance(4));
   }
 
   u64(): number {
@@ -157,10 +157,11 @@ export class ByteReader {
 
 /** Preallocated, because capturing a stack trace costs more than decoding a message. */
 const MALFORMED = new Error('malformed input');
+const malformedInput = (): Error => MALFORMED;
 
 /** Decodes all of `bytes`. Returns undefined if the reader fails or bytes are left over. */
 export function tryDecode<Value>(bytes: Uint8Array, read: (reader: ByteReader) => Value): Value | undefined {
-  const reader = new ByteReader(bytes, () => MALFORMED);
+  const reader = new ByteReader(bytes, malformedInput);
   try {
     const value = read(reader);
     reader.end();
@@ -227,7 +228,8 @@ export class ByteWriter {
 
   ascii(text: string): this {
     const at = this.#reserve(text.length);
-    for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i);
+    const bytes = this.#bytes;
+    for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
     return this;
   }
 

@@ -1,5 +1,5 @@
 // Receipts, compound queries, tenants and payload accounting against an in-memory node.
-import { editPages } from '../../testutils/reference/compact.ts';
+import { editPages, readableText } from '../../testutils/reference/compact.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
@@ -30,7 +30,8 @@ afterEach(() => api.close());
 
 type Edit = (text: string) => string;
 const trust = () => ({ log: api.node.identity.signer.verifier });
-const edited = (bytes: Uint8Array, edit?: Edit) => (edit ? encodeUtf8(editPages(decodeUtf8(bytes)!, edit)) : bytes);
+const edited = (bytes: Uint8Array, edit?: Edit) =>
+  edit ? encodeUtf8(editPages(decodeUtf8(bytes)!, edit)) : bytes;
 
 function clientOf(
   options: Partial<ClientOptions> = {},
@@ -186,7 +187,7 @@ it('does not verify a list, query or export from which label names were removed'
   expect(await codeOfPromise(collect(client.find('a')))).toBe('header-missing');
   const text = (await collect(clientOf().export())).join('');
   expect(verifySaved(text, {}, trust())).toMatchObject({ eventCount: 1 });
-  expect(await codeOfPromise(verifyFile(strip(text), {}, trust(), NATIVE))).toBe('header-missing');
+  expect(await codeOfPromise(verifyFile(editPages(text, strip), {}, trust(), NATIVE))).toBe('header-missing');
 });
 
 it('takes a saved count for no proof of payloads', async () => {
@@ -265,7 +266,7 @@ describe('tenants', () => {
       payloads: { present: 3, withheld: 0 },
     });
     const csv = (await collect(clientOf().export({ format: 'csv' }))).join('');
-    expect(text + csv).not.toContain(encodeHex(api.node.reader.view.tenantSecret!));
+    expect(readableText(text) + csv).not.toContain(encodeHex(api.node.reader.view.tenantSecret!));
   });
 
   it('cannot be proven empty with the key in a file', async () => {
@@ -327,7 +328,8 @@ describe('payloads', () => {
     );
     const text = (await collect(clientOf({}, { response: replace('') }).export())).join('');
     const verify = (file: string) => codeOfPromise(verifyFile(file, { now: START }, trust(), NATIVE));
-    const adding = (member: string) => editPages(text, (page) => page.replace('{"version":1,', `$&${member},`));
+    const adding = (member: string) =>
+      editPages(text, (page) => page.replace('{"version":1,', `$&${member},`));
     expect(await verify(text)).toBe('payload-withheld');
     expect(await verify(adding('"payload":"erased"'))).toBe('proof-malformed');
     expect(await verify(adding('"erasedBy":3'))).toBe('erasure-mismatch');

@@ -1,4 +1,5 @@
 // Tests add, find, list, follow and export with labelled events against an in-memory node.
+import { editPages } from '../../testutils/reference/compact.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
@@ -227,16 +228,17 @@ describe('an export', () => {
     await openWith(5);
     const text = await exported({ from: 1, to: 15 });
     const entry = /\{[^{]*"last"[^}]*\},/;
+    const inPage = (from: string | RegExp, to: string) => editPages(text, (page) => page.replace(from, to));
     const changed: [string, string][] = [
       ['cut off', linesOf(text)[0]!],
       ['cut off within a line', text.slice(0, -50)],
-      ['an entry missing', text.replace(entry, '')],
-      ['an entry twice', text.replace(entry, '$&$&')],
-      ['another text', text.replace('"last"', '"lost"')],
-      ['another time', text.replace(/("entries".*?time":1790000000)0/, '$11')],
+      ['an entry missing', inPage(entry, '')],
+      ['an entry twice', inPage(entry, '$&$&')],
+      ['another text', inPage('"last"', '"lost"')],
+      ['another time', inPage(/("entries".*?time":1790000000)0/, '$11')],
       ['a longer range', text.replace('"to":15', '"to":16')],
       ['a shorter range', text.replace('"to":15', '"to":14')],
-      ['a name twice', text.replace('last"', 'other","event":"last"')],
+      ['a name twice', text.replace('"entries":', '"entries":"",$&')],
     ];
     expect(await codeOfPromise(verify(text))).toBe('accepted');
     for (const [reason, tamper] of changed) {

@@ -65,31 +65,56 @@ export function encodeBase64(bytes: Uint8Array): string {
 
 /** Rejects wrong padding and nonzero unused bits. */
 export function decodeBase64(text: string): Uint8Array | undefined {
-  if (text.length % 4 !== 0) return undefined;
-  const bytes = new Uint8Array(text.length);
-  // Text outside ASCII does not fit.
-  if (utf8Encoder.encodeInto(text, bytes).read !== text.length) return undefined;
-  const padding = text.endsWith('==') ? 2 : Number(text.endsWith('='));
-  bytes.fill(base64Digits[0]!, bytes.length - padding);
-  if (!decodeGroups(viewOf(bytes))) return undefined;
-  const length = (text.length / 4) * 3 - padding;
-  return padding > 0 && bytes[length] !== 0 ? undefined : bytes.slice(0, length);
+  const digits = encodeUtf8(text);
+  const { bytes, read } = decodeBase64Prefix(digits);
+  return read === digits.length ? bytes.slice() : undefined;
 }
 
-/** Decodes in place, four digits at a time. False if a byte is not a digit. */
-function decodeGroups(view: DataView): boolean {
+const PADDING = '='.charCodeAt(0);
+/** Short calls let the engine optimize the loop early. */
+const CHUNK_DIGITS = 4096;
+
+/** Decodes the longest prefix that is canonical base64. `read` is its length. */
+export function decodeBase64Prefix(digits: Uint8Array): { bytes: Uint8Array; read: number } {
+  const end = digits.length - (digits.length % 4);
+  const out = new Uint8Array((end / 4) * 3 + 1);
+  const [input, output] = [viewOf(digits), viewOf(out)];
+  let read = 0;
+  for (let to = 0; read === to && to < end;) {
+    to = Math.min(end, to + CHUNK_DIGITS);
+    read = decodeGroups(input, read, to, output);
+  }
+  const length = (read / 4) * 3;
+  const last = decodePadded(digits.subarray(read, read + 4));
+  out.set(last, length);
+  return { bytes: out.subarray(0, length + last.length), read: last.length > 0 ? read + 4 : read };
+}
+
+/** Returns the offset of the first group of four that is not all digits, or `end`. */
+function decodeGroups(digits: DataView, start: number, end: number, out: DataView): number {
   const values = base64Values;
-  for (let at = 0, to = 0, end = view.byteLength; at < end; at += 4, to += 3) {
-    const group = view.getInt32(at, true);
+  let at = start;
+  for (let to = (start >> 2) * 3; at < end; at += 4, to += 3) {
+    const group = digits.getInt32(at, true);
     const bits =
       (values[group & 255]! << 18) |
       (values[(group >> 8) & 255]! << 12) |
       (values[(group >> 16) & 255]! << 6) |
       values[group >>> 24]!;
-    if (bits < 0) return false;
-    view.setInt32(to, bits << 8);
+    if (bits < 0) break;
+    out.setInt32(to, bits << 8);
   }
-  return true;
+  return at;
+}
+
+/** No bytes unless the group has padding, and its unused bits are zero. */
+function decodePadded(group: Uint8Array): readonly number[] {
+  if (group[3] !== PADDING) return [];
+  const length = group[2] === PADDING ? 1 : 2;
+  let bits = 0;
+  for (let i = 0; i <= length; i++) bits |= base64Values[group[i]!]! << (18 - 6 * i);
+  const bytes = [bits >> 16, (bits >> 8) & 255, bits & 255];
+  return bits >= 0 && bytes[length] === 0 ? bytes.slice(0, length) : [];
 }
 
 export function encodeDecimal(value: number): string {

@@ -115,12 +115,11 @@ export function compactLink(out: ByteWriter, headers: DataView, at: number, vers
 
 /** Undefined if the header is malformed. Byte fields are views of the input. */
 export function decodeHeader(bytes: Uint8Array): Header | undefined {
-  return tryDecode(bytes, readHeader);
+  return hasAt(bytes, 0, HEADER_TAG) ? tryDecode(bytes, readHeader) : undefined;
 }
 
-/** Headers are self-delimiting, so they can be read from a concatenation. */
 function readHeader(reader: ByteReader): Header {
-  if (!equalBytes(reader.bytes(HEADER_TAG.length), HEADER_TAG)) reader.fail('not a header');
+  reader.skip(HEADER_TAG.length);
   const header = {
     salt: reader.bytes(SALT_BYTES),
     tenantId: reader.bytes(TENANT_ID_BYTES),
@@ -138,14 +137,21 @@ function readHeader(reader: ByteReader): Header {
 export function isWellFormed({ stored, expiresAt, given, derived }: Header): boolean {
   if (given.length > LABELS_MAX || derived.length > DERIVED_LABELS_MAX) return false;
   return (
-    (stored || expiresAt === 0) && areDistinctLabels(given.concat(derived).map((label) => label.labelDigest))
+    (stored || expiresAt === 0) &&
+    areDistinctLabels(labelLinksOf({ given, derived }).map((label) => label.labelDigest))
   );
 }
 
+/** Consecutive events mostly have the same writer. */
+let lastWriter = { bytes: new Uint8Array(0), text: '' };
+
 function readWriter(reader: ByteReader): string {
-  let writer = '';
-  for (let left = reader.u8(); left > 0; left--) writer += String.fromCharCode(reader.u8());
-  return parseWriter(writer) ? writer : reader.fail('invalid writer');
+  const bytes = reader.bytes(reader.u8());
+  if (equalBytes(bytes, lastWriter.bytes)) return lastWriter.text;
+  const text = String.fromCharCode(...bytes);
+  if (!parseWriter(text)) reader.fail('invalid writer');
+  lastWriter = { bytes: new Uint8Array(bytes), text };
+  return text;
 }
 
 function readLink(reader: ByteReader): Link {
@@ -174,6 +180,11 @@ export function fitsKind({ stored, expiresAt, given, derived, tenantId }: Header
     given.length + derived.length === 0 &&
     (isTenantKind(kind) || isDefaultTenant(tenantId))
   );
+}
+
+export function labelLinksOf({ given, derived }: Pick<Header, 'given' | 'derived'>): readonly LabelLink[] {
+  if (given.length === 0) return derived;
+  return derived.length === 0 ? given : [...given, ...derived];
 }
 
 /** All links in header order. The first has the digest `NO_LABEL`. */

@@ -2,7 +2,7 @@
 // `undefined` represents the default tenant, which has no key.
 import { hmac } from '@noble/hashes/hmac.js';
 import { sha256 } from '@noble/hashes/sha2.js';
-import { QedError } from '../base/errors.ts';
+import { assert, QedError } from '../base/errors.ts';
 import { concat, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { BLOCK_BYTES, DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 
@@ -19,6 +19,7 @@ export const DEFAULT_TENANT_ID: Uint8Array = new Uint8Array(TENANT_ID_BYTES);
 const KEY_TAG = encodeUtf8('qed tenant key v2\0');
 const ID_TAG = encodeUtf8('qed tenant id v2\0');
 const BLINDING_TAG = encodeUtf8('qed blinding v2\0');
+const blindingInput = concat(BLINDING_TAG, new Uint8Array(TENANT_KEY_BYTES + DIGEST_BYTES));
 
 export interface TenantKey {
   readonly name: string;
@@ -70,7 +71,11 @@ export function isDefaultTenant(tenantId: Uint8Array): boolean {
 }
 
 export function blind(hash: Hash, digest: Uint8Array, tenant: TenantKey | undefined): Uint8Array {
-  return tenant ? hash.digest(concat(BLINDING_TAG, tenant.key, digest)) : digest;
+  if (!tenant) return digest;
+  assert(tenant.key.length === TENANT_KEY_BYTES && digest.length === DIGEST_BYTES, 'invalid blinding input');
+  blindingInput.set(tenant.key, BLINDING_TAG.length);
+  blindingInput.set(digest, DIGEST_BYTES);
+  return hash.digest(blindingInput);
 }
 
 /**

@@ -86,7 +86,7 @@ it('writes a page of a chain as JSON.stringify does, in both encodings', () => {
       ),
     ),
     labels: maybe(fc.array(text)),
-    tenant: maybe(fc.record({ name: text, key: hash })),
+    tenant: maybe(fc.record({ name: text, key: hash.map((key) => key.slice(16)) })),
     erasedBy: maybe(number),
   });
   const bound = orNull(event);

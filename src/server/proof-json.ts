@@ -38,13 +38,12 @@ export function prunedJson({ tree, events, history }: MembershipsProof, { json }
 }
 
 export function listJson(proof: ListProof, signed: Snapshot, encoding?: PageEncoding): Uint8Array {
-  const text = new JsonWriter(Buffer.allocUnsafe(ITEM_BYTES)).add('{"entries":');
-  return finishPage(text, { ...proof, events: proof.entries }, signed, encoding);
+  return finishPage(startPage('entries', proof.entries, encoding), proof, signed);
 }
 
 export function chainJson(proof: ChainProof, signed: Snapshot, encoding?: PageEncoding): Uint8Array {
   const { index, heads, read, bounds } = proof;
-  const text = new JsonWriter(Buffer.allocUnsafe(8 * 1024)).add('{"index":');
+  const text = startPage('events', proof.events, encoding).add(',"index":');
   if (index) text.list(index, prunedItem);
   else text.add('null');
   text.add(',"heads":').list(heads, listedEntry).add(`,"read":${read},"bounds":`);
@@ -54,17 +53,24 @@ export function chainJson(proof: ChainProof, signed: Snapshot, encoding?: PageEn
     listedEntry(text.add(',"last":'), bounds.last);
     listedEntry(text.add(',"after":'), bounds.after).add('}');
   } else text.add('null');
-  return finishPage(text.add(',"events":'), proof, signed, encoding);
+  return finishPage(text, proof, signed);
+}
+
+/** The events come first, where `decodeResponse` finds them. */
+function startPage(
+  name: string,
+  events: readonly ListedEntry[],
+  encoding: PageEncoding | undefined,
+): JsonWriter {
+  const text = new JsonWriter(Buffer.allocUnsafe(1024)).add(`{"${name}":`);
+  return encoding === 'compact' ? text.base64(encodePageEvents(events)) : text.list(events, listedEntry);
 }
 
 function finishPage(
   text: JsonWriter,
-  { events, erasures, history }: Pick<ChainProof, 'events' | 'erasures' | 'history'>,
+  { erasures, history }: ListProof | ChainProof,
   { json }: Snapshot,
-  encoding: PageEncoding | undefined,
 ): Uint8Array {
-  if (encoding === 'compact') text.base64(encodePageEvents(events));
-  else text.list(events, listedEntry);
   text.add(`,"erasures":${JSON.stringify(formatErasures(erasures))},"history":`).list(history, hashOrNull);
   return text.add(`,"signedSnapshot":${json}}`).bytes;
 }
@@ -120,6 +126,8 @@ const HEX_PAIRS = Uint16Array.from({ length: 256 }, (_, byte) =>
 
 /** Up to this length, a loop is faster than a native call. */
 const SHORT = 40;
+/** A multiple of 3. Longer strings are slow to allocate. */
+const BASE64_CHUNK_BYTES = 48 * 1024;
 
 /** Reused for all responses that are returned as strings. */
 const sharedBuffer = Buffer.allocUnsafeSlow(64 * 1024);
@@ -178,9 +186,14 @@ class JsonWriter {
   }
 
   base64({ buffer, byteOffset, length }: Uint8Array): this {
-    const digits = Buffer.from(buffer, byteOffset, length).toString('base64');
-    this.#byte(QUOTE).#reserve(digits.length);
-    this.#used += this.#buffer.write(digits, this.#used, 'latin1');
+    const bytes = Buffer.from(buffer, byteOffset, length);
+    this.#byte(QUOTE).#reserve(4 * Math.ceil(length / 3));
+    for (let at = 0; at < length; at += BASE64_CHUNK_BYTES)
+      this.#used += this.#buffer.write(
+        bytes.toString('base64', at, at + BASE64_CHUNK_BYTES),
+        this.#used,
+        'latin1',
+      );
     return this.#byte(QUOTE);
   }
 

@@ -128,3 +128,28 @@ it('serves other tenants while one holds its share of decompressed bodies', () =
     }
     await until('the share is released', async () => (await send(acme)).statusCode === 200);
   }));
+
+it('serves appends and other tenants while scans keep the queue full', () =>
+  withApi(options, async (api) => {
+    const [acme, globex] = [await keyFor(api, 'acme'), await keyFor(api, 'globex')];
+    await postAs(api, acme, '/events/bulk', {
+      events: Array.from({ length: 1_000 }, (_, i) => `event ${i}`),
+    });
+    const pagesMax = 1_000;
+    const state = { pages: 0, isServed: false };
+    async function scan(): Promise<void> {
+      while (!state.isServed && state.pages < pagesMax) {
+        expect(
+          (await postAs(api, acme, '/proofs/label', { limit: 1_000, encoding: 'compact' })).statusCode,
+        ).toBe(200);
+        state.pages++;
+      }
+    }
+    const scans = Array.from({ length: 16 }, scan);
+    const append = await postAs(api, globex, '/events', { event: 'urgent' });
+    const read = await postAs(api, globex, '/proofs/label', {});
+    state.isServed = true;
+    await Promise.all(scans);
+    expect([append.statusCode, read.json<unknown>()]).toMatchObject([201, { events: [{ event: 'urgent' }] }]);
+    expect(state.pages).toBeLessThan(pagesMax);
+  }));

@@ -1,17 +1,18 @@
 // Builds a page of events with their payloads and erasures, for lists and chain queries. Everything
-// on it is verified before it is returned.
+// on it is verified before it is returned, except in a scan.
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { HEADER_STORED_AT } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { NAMES_REQUIRED_BYTES } from '../protocol/limits.ts';
+import { PAGE_EVENTS_DEFAULT } from '../protocol/proofs/chain-query.ts';
 import { checkEntries, type ListedEntry } from '../protocol/proofs/listed-entry.ts';
 import { compactBytesMax, type PageEncoding } from '../protocol/proofs/page-events.ts';
 import { type SignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts';
 import { eventDigestOf } from '../protocol/tenant.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
-import { type Entry } from '../trees/history/entry.ts';
-import { inclusionsProof } from '../trees/history/reader.ts';
+import { viewEntry, type Entry } from '../trees/history/entry.ts';
+import { entryAt, inclusionsProof } from '../trees/history/reader.ts';
 import { corrupt } from './balloon-rows.ts';
 import { readEntry } from './balloon.ts';
 import { type ChainSource } from './chains/chain.ts';
@@ -51,8 +52,11 @@ export function pinSnapshot({ balloon }: ProofSource, at: number | undefined): S
   return snapshot;
 }
 
+/** Its bytes are views of shared buffers. */
 export function eventAt({ balloon, entries }: ProofSource, version: number, hasHeader = true): ListedEntry {
-  return listed(version, readEntry(balloon.view, version), hasHeader ? entries.header(version) : undefined);
+  const entry = viewEntry(entryAt(balloon.view, version));
+  if (!entry) throw corrupt(`entry ${version} cannot be read`);
+  return listed(version, entry, hasHeader ? entries.header(version) : undefined);
 }
 
 /** Several times faster than a spread, and gives all events one shape. */
@@ -78,14 +82,16 @@ export function listed(
 }
 
 /** One inclusion proof for events in any order, possibly repeated. */
-export function proveEvents(
+function proveEvents(
   { balloon: { view } }: ProofSource,
   events: readonly ListedEntry[],
   snapshot: Snapshot,
+  isScan = false,
 ): Uint8Array[] {
   const versions = [...new Set(events.map(({ version }) => version))].sort((a, b) => a - b);
   const size = snapshot.version + 1;
   const history = inclusionsProof(view, versions, size);
+  if (isScan) return history;
   try {
     checkEntries(view.hash, events, history, snapshot);
   } catch {
@@ -106,6 +112,8 @@ export function draftPage(
   const wanted = candidates
     .filter(({ kind }, i) => isOwed[i] && kind === KIND.client)
     .map(({ version }) => version);
+  // Hashing would take a fifth of a scan. Checksums cover its reads, and its client verifies it.
+  const isScan = encoding === 'compact' && candidates.length > PAGE_EVENTS_DEFAULT;
   const bytesOf = encoding === 'compact' ? base64Bytes : jsonBytes;
 
   function fill(rows: readonly (StoredPayload | undefined)[], sign: Sign) {
@@ -126,10 +134,12 @@ export function draftPage(
       events.push(event);
       if (erasure) erasures.set(erasure.version, erasure);
     }
+    if (!isScan) for (const event of events) checkPayload(source, event);
     return { events, erasures: proveErasures(source, [...erasures.values()], snapshot, sign) };
   }
 
-  return { wanted, fill };
+  const prove = (events: readonly ListedEntry[]) => proveEvents(source, events, snapshot, isScan);
+  return { wanted, fill, prove };
 }
 
 /** Returns the event unchanged if its payload has expired or is withheld. */
@@ -143,13 +153,21 @@ function withPayload(source: ProofSource, event: ListedEntry, row?: StoredPayloa
   if (!row) return event;
   const { payload, labels } = row;
   const tenant = tenantOf(row.tenant);
-  if (!equalBytes(eventDigestOf(balloon.view.hash, payload, tenant), event.eventDigest))
-    throw corrupt(`the payload of version ${version} does not match its digest`);
   return listed(version, event, event.header, {
     payload,
     labels: namesLength(labels) <= NAMES_LENGTH_MAX ? labels : undefined,
     tenant: tenant && { name: tenant.name, key: tenant.key },
   });
+}
+
+function checkPayload({ balloon }: ProofSource, event: ListedEntry): void {
+  const { version, kind, payload, tenant, eventDigest } = event;
+  if (
+    kind === KIND.client &&
+    payload &&
+    !equalBytes(eventDigestOf(balloon.view.hash, payload, tenant), eventDigest)
+  )
+    throw corrupt(`the payload of version ${version} does not match its digest`);
 }
 
 /** Prefers the page's snapshot, which the verifier has to check anyway. */

@@ -18,7 +18,6 @@ import {
   eventAt,
   PAGE_BYTES,
   pinSnapshot,
-  proveEvents,
   type Draft,
   type ProofSource,
   type Sign,
@@ -82,7 +81,7 @@ export function draftList(source: ProofSource, query: ListRequest, at?: number):
   const length = from > snapshot.version ? 0 : Math.min(limit, available);
   const versions = Array.from({ length }, (_, i) => from + step * i);
   const candidates = versions.map((version) => eventAt(source, version, detail !== 'entries'));
-  const { wanted, fill } = draftPage(
+  const { wanted, fill, prove } = draftPage(
     source,
     snapshot,
     candidates,
@@ -95,7 +94,7 @@ export function draftList(source: ProofSource, query: ListRequest, at?: number):
       const { events, erasures } = fill(rows, sign);
       return {
         snapshot,
-        proof: { entries: events, erasures, history: proveEvents(source, events, snapshot) },
+        proof: { entries: events, erasures, history: prove(events) },
       };
     },
   };

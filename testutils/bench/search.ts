@@ -10,10 +10,26 @@ import { z } from 'zod';
 import { median } from '../../cmd/cluster/print-status.ts';
 import { withProcesses, type RunningProcess } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
-import { cpuSecondsOf, describeMachine, elapsed, megabytes, peakBytesOf, perSecond, report } from './machine.ts';
+import {
+  cpuSecondsOf,
+  describeMachine,
+  elapsed,
+  megabytes,
+  peakBytesOf,
+  perSecond,
+  report,
+} from './machine.ts';
 import { compareReads } from './paired-logs.ts';
 import { clientOf } from './sdk.ts';
-import { BULK_CONNECTIONS, BULK_EVENTS, fillTo, PAGE_EVENTS, qedPost, startQed, type Qed } from './servers.ts';
+import {
+  BULK_CONNECTIONS,
+  BULK_EVENTS,
+  fillTo,
+  PAGE_EVENTS,
+  qedPost,
+  startQed,
+  type Qed,
+} from './servers.ts';
 import { nextEvents, textOf } from './workload.ts';
 
 const BASELINE_EVENTS = 50_000;
@@ -22,7 +38,11 @@ const RULE = { name: 'action', pointer: '/action', type: 'value' };
 const LABEL = 'action:account.changed';
 
 const { values } = parseArgs({
-  options: { events: { type: 'string', default: '1000000' }, path: { type: 'string' }, baseline: { type: 'string' } },
+  options: {
+    events: { type: 'string', default: '1000000' },
+    path: { type: 'string' },
+    baseline: { type: 'string' },
+  },
 });
 const events = z.coerce.number().int().min(BULK_EVENTS).parse(values.events);
 
@@ -33,7 +53,18 @@ await withProcesses(async (processes, directory) => {
   mkdirSync(path, { recursive: true });
   const qed = await startQed(processes, join(path, 'log'));
   if (!existsSync(ndjson)) await fill(qed, ndjson);
-  const search = () => qed.run(['search', `actor.email:${EMAIL}`, '--count', '--endpoint', qed.url, '--trust', qed.vkey, '--heads', join(directory, 'heads')]);
+  const search = () =>
+    qed.run([
+      'search',
+      `actor.email:${EMAIL}`,
+      '--count',
+      '--endpoint',
+      qed.url,
+      '--trust',
+      qed.vkey,
+      '--heads',
+      join(directory, 'heads'),
+    ]);
 
   const before = cpuSecondsOf(qed.pid()) ?? NaN;
   const scan = await measure(search(), events);
@@ -51,7 +82,9 @@ await withProcesses(async (processes, directory) => {
   await compareFirstPages(qed);
   console.log(`append, idle: ${await appendLatency(qed, (count) => count < 100)}`);
   const scanning = search();
-  console.log(`append, during a scan: ${await appendLatency(qed, (count) => count < 500 && scanning.isRunning())}`);
+  console.log(
+    `append, during a scan: ${await appendLatency(qed, (count) => count < 500 && scanning.isRunning())}`,
+  );
   await scanning.kill('SIGTERM');
   await qed.stop('SIGTERM');
 
@@ -60,7 +93,10 @@ await withProcesses(async (processes, directory) => {
   const count = Math.min(events, BASELINE_EVENTS);
   await fillTo(old, count);
   const flags = ['--endpoint', old.url, '--vkey', old.vkey, '--pins', join(directory, 'pins')];
-  const exported = await measure(old.run(['client', 'export', ...flags, '-o', join(directory, 'export')]), count);
+  const exported = await measure(
+    old.run(['client', 'export', ...flags, '-o', join(directory, 'export')]),
+    count,
+  );
   const ratio = scan.rate / exported.rate;
   console.log(`baseline export of ${count} events: ${exported.text}`);
   report(`search against that export: ${ratio.toFixed(1)} ×`, 'at least 10', ratio >= 10);

@@ -83,7 +83,8 @@ export async function startQed(processes: Processes, path: string, flags: string
     ...httpTarget(port),
     single: (event) => qedPost('/events', appendJsonOf(event)),
     bulk: (events) => qedPost('/events/bulk', `{"events":[${events.map(appendJsonOf).join()}]}`),
-    page: (tenant) => qedPost('/proofs/label', `{"label":"tenant:${tenant}","limit":${PAGE_EVENTS}${encoding}}`),
+    page: (tenant) =>
+      qedPost('/proofs/label', `{"label":"tenant:${tenant}","limit":${PAGE_EVENTS}${encoding}}`),
     // An empty log has no snapshot.
     size: async () =>
       (((await get('/snapshots/latest')) as { snapshot?: { version: number } }).snapshot?.version ?? -1) + 1,
@@ -179,5 +180,9 @@ export async function fillTo(store: Store, size: number): Promise<void> {
 /** A page without its payloads would make reads look faster. */
 export async function assertFullPage(store: Store): Promise<void> {
   const page = await withConnections(store, 1, ([connection]) => connection!.send(store.page('org_1')));
-  assert.equal(readableText(page.toString()).split('billing-api').length - 1, PAGE_EVENTS, 'payloads in a page');
+  assert.equal(
+    readableText(page.toString()).split('billing-api').length - 1,
+    PAGE_EVENTS,
+    'payloads in a page',
+  );
 }

@@ -37,9 +37,11 @@ function withoutNames(why: string, code: Outcome, length: number) {
 
 function encodings(log: ReferenceLog) {
   const event = (change: object = {}) => compactEvent({ ...log.event(5), ...change });
-  const text = (why: string, entries: string) => make(why, 'proof-malformed', { from: 5 }, { ...log.list(5, 1), entries });
+  const text = (why: string, entries: string) =>
+    make(why, 'proof-malformed', { from: 5 }, { ...log.list(5, 1), entries });
   const bytes = (why: string, digits: string) => text(why, base64(digits));
-  const overwritten = (at: number, digits: string) => event().slice(0, 2 * at) + digits + event().slice(2 * at + digits.length);
+  const overwritten = (at: number, digits: string) =>
+    event().slice(0, 2 * at) + digits + event().slice(2 * at + digits.length);
   const all = log.list(0, 11);
   return [
     { ...make('the readable encoding', null, { from: 0, limit: 11 }, all), response: all },
@@ -63,11 +65,18 @@ function repeatedNames() {
   const log = sampleLog();
   log.append(['a', 'b'].map((label) => ({ payload: '', labels: [label], tenant: 'acme' })));
   const second = (why: string, code: Outcome, change: object) =>
-    make(why, code, { from: 12, limit: 2 }, { ...log.list(12, 2), entries: [log.event(12), { ...log.event(13), ...change }] });
+    make(
+      why,
+      code,
+      { from: 12, limit: 2 },
+      { ...log.list(12, 2), entries: [log.event(12), { ...log.event(13), ...change }] },
+    );
   return [
     second('empty payloads', null, {}),
     second('the label of the previous event', 'header-mismatch', { labels: ['a'] }),
-    second('the previous tenant with another key', 'header-mismatch', { tenant: { name: 'acme', key: tenantKey('other') } }),
+    second('the previous tenant with another key', 'header-mismatch', {
+      tenant: { name: 'acme', key: tenantKey('other') },
+    }),
   ];
 }
 

@@ -4,6 +4,7 @@
 import { fieldOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { errorTable, isErrorCode, QedError, reasonOf, type ErrorCode } from '../../base/errors.ts';
+import { decodeResponse } from '../../protocol/proofs/page-events.ts';
 import { type TransportResponse } from './transport.ts';
 
 export type AttemptResult = AttemptSuccess | Failure;
@@ -133,7 +134,7 @@ function printable(text: string): string {
 /** Undefined if the response is not JSON. */
 export function readJson({ headers, bytes }: TransportResponse): unknown {
   return /^application\/json(?:;|$)/i.test((headers['content-type'] ?? '').trim())
-    ? decodeJson(bytes)
+    ? decodeResponse(bytes)
     : undefined;
 }
 

@@ -87,11 +87,11 @@ export function mapBounds<From, To>(bounds: ChainBounds<From>, map: (event: From
 
 export function formatChain({ proof, signedSnapshot }: SignedChain): ChainJson {
   return {
+    events: proof.events.map(formatListedEntry),
     index: proof.index && formatTree(proof.index),
     heads: proof.heads.map((head) => head && formatListedEntry(head)),
     read: proof.read,
     bounds: proof.bounds && mapBounds(proof.bounds, formatListedEntry),
-    events: proof.events.map(formatListedEntry),
     erasures: formatErasures(proof.erasures),
     history: proof.history.map(encodeHex),
     signedSnapshot: formatSignedSnapshot(signedSnapshot),

@@ -6,13 +6,13 @@ import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { ENTRY_BYTES, writeEntry, type Entry } from '../../trees/history/entry.ts';
 import { leafHashesTo } from '../../trees/history/merkle.ts';
 import { checkInclusions, type IndexedLeaf } from '../../trees/history/verify.ts';
-import { decodeHeader, DERIVED_LABELS_MAX, fitsKind, type Header } from '../header.ts';
+import { decodeHeader, DERIVED_LABELS_MAX, fitsKind, labelLinksOf, type Header } from '../header.ts';
 import { KIND } from '../entry-kinds.ts';
 import { RULES_MAX } from '../label-rules/rule.ts';
 import { hasLabelDigest, LABELS_MAX } from '../labels.ts';
 import { NAMES_REQUIRED_BYTES } from '../limits.ts';
 import {
-  eventDigestOf,
+  blind,
   isDefaultTenant,
   isTenantName,
   TENANT_KEY_BYTES,
@@ -149,7 +149,7 @@ export function checkEntries(
 ): void {
   const sorted = entries.toSorted((a, b) => a.version - b.version);
   const bytes = new Uint8Array(sorted.length * ENTRY_BYTES);
-  sorted.forEach((entry, i) => writeEntry(bytes.subarray(i * ENTRY_BYTES), entry));
+  sorted.forEach((entry, i) => writeEntry(bytes, entry, i * ENTRY_BYTES));
   // Each hash replaces bytes that were already hashed.
   leafHashesTo(hash, bytes, bytes, 0);
   const leaves: IndexedLeaf[] = [];
@@ -225,12 +225,20 @@ export function openedCopy<Status>(event: ListedEntry, decodedHeader: Header, st
   };
 }
 
+const scratch = new Uint8Array(DIGEST_BYTES);
+
+/** Valid until the next call. */
+function scratchDigest(hash: Hash, bytes: Uint8Array): Uint8Array {
+  hash.digestTo(bytes, scratch, 0);
+  return scratch;
+}
+
 function openHeader(
   hash: Hash,
   { version, kind, headerDigest }: Pick<ListedEntry, 'version' | 'kind' | 'headerDigest'>,
   bytes: Uint8Array,
 ): Header {
-  if (!equalBytes(hash.digest(bytes), headerDigest))
+  if (!equalBytes(scratchDigest(hash, bytes), headerDigest))
     throw new QedError('header-mismatch', `the header of version ${version} does not match its entry`);
   const header = decodeHeader(bytes);
   if (header && fitsKind(header, kind)) return header;
@@ -256,9 +264,11 @@ function checkPayload(
       'tenant-key-missing',
       `cannot verify the payload of version ${version}: its tenant key is missing`,
     );
-  if (!equalBytes(eventDigestOf(hash, payload, isBlinded ? tenant : undefined), event.eventDigest))
+  if (
+    !equalBytes(blind(hash, scratchDigest(hash, payload), isBlinded ? tenant : undefined), event.eventDigest)
+  )
     throw new QedError('payload-mismatch', `the payload of version ${version} does not match its digest`);
-  const links = header.given.concat(header.derived);
+  const links = labelLinksOf(header);
   if (!labels) {
     if (links.length === 0 || mayOmitNames(header, payload)) return;
     throw new QedError('header-missing', `cannot verify version ${version}: its label names are missing`);

@@ -4,7 +4,15 @@
 //   header = sized    payload = sized    labels = u16(n) ‖ sized × n
 //   tenant = sized(name) ‖ key[16]       erasedBy = u64
 import { ByteReader, ByteWriter, U64_BYTES } from '../../base/bytes.ts';
-import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
+import { fieldOf, fieldsOf } from '../../base/json.ts';
+import {
+  concat,
+  decodeBase64Prefix,
+  decodeJson,
+  decodeUtf8,
+  encodeUtf8,
+  equalBytes,
+} from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { DERIVED_LABELS_MAX } from '../header.ts';
@@ -58,16 +66,49 @@ function writeName(out: ByteWriter, name: string): ByteWriter {
   return /^[ -~]*$/.test(name) ? out.u32(name.length).ascii(name) : out.sized(encodeUtf8(name));
 }
 
-/** The bytes of compact events are views of one buffer: copy what outlives the page. */
-export function readPageEvents(json: unknown, what: string, countMax: number): readonly ListedEntry[] {
-  if (typeof json !== 'string') return readList(json, what, countMax).map(readListedEntry);
-  const reader = new ByteReader(readBase64(json, what), (reason) =>
-    malformed(what, `cannot be decoded: ${reason}`),
-  );
-  return reader.repeat(() => readEvent(reader), countMax);
+/** A base64 string that is already decoded. It serializes as that string. */
+class DecodedPage {
+  readonly bytes: Uint8Array;
+  readonly #digits: Uint8Array;
+
+  constructor(bytes: Uint8Array, digits: Uint8Array) {
+    this.bytes = bytes;
+    this.#digits = digits;
+  }
+
+  toJSON(): string | undefined {
+    return decodeUtf8(this.#digits);
+  }
 }
 
-function readEvent(reader: ByteReader): ListedEntry {
+const OPENINGS = ['entries', 'events'].map((name) => ({ name, start: encodeUtf8(`{"${name}":"`) }));
+
+/**
+ * Like `decodeJson`, but decodes compact events at the start of the body from its bytes. Turning
+ * them into a string first would cost more than hashing them.
+ */
+export function decodeResponse(body: Uint8Array): unknown {
+  const opening = OPENINGS.find(({ start }) => equalBytes(start, body.subarray(0, start.length)));
+  if (!opening) return decodeJson(body);
+  const { name, start } = opening;
+  const digits = body.subarray(start.length);
+  const { bytes, read } = decodeBase64Prefix(digits);
+  const rest = decodeJson(concat(start, digits.subarray(read)));
+  // A proxy may have escaped a character.
+  if (fieldOf(rest, name) !== '') return decodeJson(body);
+  return { ...fieldsOf(rest), [name]: new DecodedPage(bytes, digits.subarray(0, read)) };
+}
+
+/** The bytes of compact events are views of one buffer: copy what outlives the page. */
+export function readPageEvents(json: unknown, what: string, countMax: number): readonly ListedEntry[] {
+  if (Array.isArray(json)) return readList(json, what, countMax).map(readListedEntry);
+  const bytes = json instanceof DecodedPage ? json.bytes : readBase64(json, what);
+  const reader = new ByteReader(bytes, (reason) => malformed(what, `cannot be decoded: ${reason}`));
+  const readName = createNameReader(reader, bytes);
+  return reader.repeat(() => readEvent(reader, readName), countMax);
+}
+
+function readEvent(reader: ByteReader, readName: () => string): ListedEntry {
   const version = reader.u64();
   const eventDigest = reader.bytes(DIGEST_BYTES);
   const hyperDigest = reader.bytes(DIGEST_BYTES);
@@ -87,26 +128,46 @@ function readEvent(reader: ByteReader): ListedEntry {
     kind,
     header: flags & HEADER ? reader.sized() : undefined,
     payload: flags & PAYLOAD ? reader.sized() : undefined,
-    labels: flags & LABELS ? readLabels(reader) : undefined,
-    tenant: flags & TENANT ? readTenant(reader) : undefined,
+    labels: flags & LABELS ? readLabels(reader, readName) : undefined,
+    tenant: flags & TENANT ? readTenant(reader, readName) : undefined,
     erasedBy: flags & ERASED ? reader.u64() : undefined,
   };
 }
 
-function readLabels(reader: ByteReader): readonly string[] {
+function readLabels(reader: ByteReader, readName: () => string): readonly string[] {
   const count = reader.u16();
   if (count > LABELS_MAX + DERIVED_LABELS_MAX) reader.fail('too many labels');
   const labels: string[] = [];
-  while (labels.length < count) labels.push(readName(reader));
+  while (labels.length < count) labels.push(readName());
   return labels;
 }
 
-function readTenant(reader: ByteReader): TenantKey {
-  const name = readName(reader);
+function readTenant(reader: ByteReader, readName: () => string): TenantKey {
+  const name = readName();
   if (!isTenantName(name)) reader.fail('invalid tenant name');
   return { name, key: new Uint8Array(reader.bytes(TENANT_KEY_BYTES)) };
 }
 
-function readName(reader: ByteReader): string {
-  return decodeUtf8(reader.sized()) ?? reader.fail('a name is not UTF-8');
+const NAME_SLOTS = 1024;
+
+/** Most names repeat within a page, and comparing one is cheaper than decoding it. */
+function createNameReader(reader: ByteReader, bytes: Uint8Array): () => string {
+  const recent = new Array<string>(NAME_SLOTS).fill('');
+  return () => {
+    const start = reader.skip(reader.u32());
+    const end = reader.offset;
+    let slot = 0;
+    for (let at = Math.max(start, end - 8); at < end; at++)
+      slot = (31 * slot + bytes[at]!) & (NAME_SLOTS - 1);
+    if (!isAsciiAt(recent[slot]!, bytes, start, end))
+      recent[slot] = decodeUtf8(bytes.subarray(start, end)) ?? reader.fail('a name is not UTF-8');
+    return recent[slot]!;
+  };
+}
+
+function isAsciiAt(text: string, bytes: Uint8Array, start: number, end: number): boolean {
+  if (text.length !== end - start) return false;
+  for (let at = start; at < end; at++)
+    if (bytes[at]! > 0x7f || bytes[at] !== text.charCodeAt(at - start)) return false;
+  return true;
 }

@@ -4,7 +4,8 @@ import { Lru } from '../../base/lru.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
 import { type ChainSource } from './chain.ts';
-import { eventAt, listed, type ProofSource } from '../event-page.ts';
+import { readEntry } from '../balloon.ts';
+import { listed, type ProofSource } from '../event-page.ts';
 
 const EVENTS_BYTES = 48 * 1024 * 1024;
 /** The approximate memory of an event, without the bytes of its header. */
@@ -30,9 +31,9 @@ export function createChainCache(source: ProofSource): ChainCache {
     firstOf: (key, find) => firsts.get(encodeHex(key), () => ({ version: find() })).version,
     eventAt: (version) =>
       events.peekOrLoad(version, () => {
-        const event = eventAt(source, version);
+        const entry = readEntry(source.balloon.view, version);
         // The copy does not retain the buffer that headers share.
-        return listed(version, event, new Uint8Array(event.header!));
+        return listed(version, entry, new Uint8Array(source.entries.header(version)));
       }),
   };
 }

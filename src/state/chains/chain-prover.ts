@@ -17,7 +17,7 @@ import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
 import { corrupt } from '../balloon-rows.ts';
 import { Chain, headerAt, linkAt } from './chain.ts';
 import { createChainCache, type ChainCache } from './chain-cache.ts';
-import { draftPage, eventAt, pinSnapshot, proveEvents, type Draft, type ProofSource } from '../event-page.ts';
+import { draftPage, eventAt, pinSnapshot, type Draft, type ProofSource } from '../event-page.ts';
 
 type OpenedChain = Pick<ChainProof, 'index' | 'heads' | 'read'> & { readonly chain: Chain };
 
@@ -44,7 +44,7 @@ export function draftChain(
       : { ...cache, eventAt: (version: number) => eventAt(source, version) };
   const { bounds, candidates } = select(reader, chain, request);
   const matches = createMatcher(hash, request.match, tenant);
-  const { wanted, fill } = draftPage(
+  const { wanted, fill, prove } = draftPage(
     source,
     snapshot,
     candidates,
@@ -55,7 +55,7 @@ export function draftChain(
     wanted,
     finish(rows, sign) {
       const page = { ...opened, bounds, ...fill(rows, sign) };
-      return { snapshot, proof: { ...page, history: proveEvents(source, entriesOf(page), snapshot) } };
+      return { snapshot, proof: { ...page, history: prove(entriesOf(page)) } };
     },
   };
 }

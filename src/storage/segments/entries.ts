@@ -8,7 +8,7 @@ import { concatAll, encodeU64 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { type Store, type Write } from '../store.ts';
-import { packBlock, PackedRun, PlainRun, type EventRun } from './entry-block.ts';
+import { allocateEntry, packBlock, PackedRun, PlainRun, type EventRun } from './entry-block.ts';
 import {
   corrupt,
   frame,
@@ -85,7 +85,7 @@ export class Entries implements EntrySegments {
   }
 
   entries(from: number, to: number): Uint8Array {
-    const out = new Uint8Array((to - from) * ENTRY_BYTES);
+    const out = to - from === 1 ? allocateEntry() : new Uint8Array((to - from) * ENTRY_BYTES);
     for (let version = from; version < to; version++)
       this.#runOf(version).copyEntry(version, out, (version - from) * ENTRY_BYTES);
     return out;

@@ -245,6 +245,14 @@ function allocate(size: number): number {
   return slabUsed - size;
 }
 
+export function allocateEntry(): Uint8Array {
+  const start = allocate(ENTRY_BYTES);
+  return new Uint8Array(slab.buffer, start, ENTRY_BYTES);
+}
+
+/** A page reads each header twice: for the digest in its entry, and for itself. */
+let lastHeader: { readonly run: PackedRun; readonly version: number; readonly bytes: Uint8Array } | undefined;
+
 /** Scans a block once, then unpacks single events on demand. */
 export class PackedRun implements EventRun {
   readonly first: number;
@@ -290,6 +298,12 @@ export class PackedRun implements EventRun {
   }
 
   header(version: number): Uint8Array {
+    if (lastHeader?.run !== this || lastHeader.version !== version)
+      lastHeader = { run: this, version, bytes: this.#unpackHeader(version) };
+    return lastHeader.bytes;
+  }
+
+  #unpackHeader(version: number): Uint8Array {
     const view = this.#view;
     const size = this.#cell(version, HEADER_BYTES);
     const reader = readerOf(this.#bytes);

@@ -81,14 +81,14 @@ export function encodeEntry(entry: Entry): Uint8Array {
 }
 
 /** Overwrites and returns `out`. */
-export function writeEntry(out: Uint8Array, entry: Entry): Uint8Array {
-  writeDigest(out, 0, entry.eventDigest);
-  writeDigest(out, ENTRY_HYPER_AT, entry.hyperDigest);
-  writeU64(out, ENTRY_TIME_AT, entry.time);
-  writeDigest(out, ENTRY_INDEX_AT, entry.indexDigest);
-  writeDigest(out, ENTRY_HEADER_AT, entry.headerDigest);
+export function writeEntry(out: Uint8Array, entry: Entry, at = 0): Uint8Array {
+  writeDigest(out, at, entry.eventDigest);
+  writeDigest(out, at + ENTRY_HYPER_AT, entry.hyperDigest);
+  writeU64(out, at + ENTRY_TIME_AT, entry.time);
+  writeDigest(out, at + ENTRY_INDEX_AT, entry.indexDigest);
+  writeDigest(out, at + ENTRY_HEADER_AT, entry.headerDigest);
   assert((entry.kind & 0xff) === entry.kind, 'the kind is not a byte');
-  out[ENTRY_KIND_AT] = entry.kind;
+  out[at + ENTRY_KIND_AT] = entry.kind;
   return out;
 }
 
@@ -99,10 +99,18 @@ function writeDigest(out: Uint8Array, at: number, digest: Uint8Array): void {
 
 /** Undefined if the length is wrong or the time is 2^53 or more. The digests are copies. */
 export function decodeEntry(bytes: Uint8Array): Entry | undefined {
+  return entryOf(bytes, (at) => new Uint8Array(bytes.subarray(at, at + DIGEST_BYTES)));
+}
+
+/** Like `decodeEntry`, but the digests are views of the input. */
+export function viewEntry(bytes: Uint8Array): Entry | undefined {
+  return entryOf(bytes, (at) => bytes.subarray(at, at + DIGEST_BYTES));
+}
+
+function entryOf(bytes: Uint8Array, digestAt: (at: number) => Uint8Array): Entry | undefined {
   if (bytes.length !== ENTRY_BYTES) return undefined;
   const time = readU64(bytes, ENTRY_TIME_AT);
   if (time === undefined) return undefined;
-  const digestAt = (at: number) => new Uint8Array(bytes.subarray(at, at + DIGEST_BYTES));
   return {
     eventDigest: digestAt(0),
     hyperDigest: digestAt(ENTRY_HYPER_AT),

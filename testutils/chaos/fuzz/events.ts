@@ -23,13 +23,19 @@ function pageInput(random: Random, valid: unknown, others: readonly unknown[]): 
       if ((name !== 'entries' && name !== 'events') || typeof value !== 'string') return value;
       const bytes = Buffer.from(value, 'base64');
       const at = random.below(bytes.length + 1);
-      const parts = [bytes.subarray(0, at), random.bytes(random.pick([0, 1, 1, 1, 4])), bytes.subarray(at + 1)];
+      const parts = [
+        bytes.subarray(0, at),
+        random.bytes(random.pick([0, 1, 1, 1, 4])),
+        bytes.subarray(at + 1),
+      ];
       return Buffer.concat(parts).toString('base64');
     });
   }
   const mutated = input(random, readable(valid), others);
   try {
-    return random.chance(0.5) ? compact(JSON.parse(JSON.stringify(structuredClone(mutated), withoutHugeArrays))) : mutated;
+    return random.chance(0.5)
+      ? compact(JSON.parse(JSON.stringify(structuredClone(mutated), withoutHugeArrays)))
+      : mutated;
   } catch {
     // A hostile value has no JSON.
     return mutated;
