@@ -18,7 +18,7 @@ interface Module {
 
 /** Only the module of the command is loaded, because the libraries of others take time to load. */
 export const modules: readonly Module[] = [
-  { names: ['start', 'rebuild'], load: async () => (await import('./start/start.ts')).addStart },
+  { names: ['start'], load: async () => (await import('./start/start.ts')).addStart },
   { names: ['gateway'], load: async () => (await import('./gateway/gateway.ts')).addGateway },
   { names: ['agent'], load: async () => (await import('./agent/agent.ts')).addAgent },
   { names: ['store'], load: async () => (await import('./store/store.ts')).addStore },
@@ -32,6 +32,8 @@ export const modules: readonly Module[] = [
   { names: ['rules'], load: async () => (await import('./rules/rules.ts')).addRules },
   { names: ['retention'], load: async () => (await import('./retention/retention.ts')).addRetention },
   { names: ['erase'], load: async () => (await import('./erase/erase.ts')).addErase },
+  { names: ['status'], load: async () => (await import('./status/status.ts')).addStatus },
+  { names: ['rebuild'], load: async () => (await import('./rebuild/rebuild.ts')).addRebuild },
   { names: ['member'], load: async () => (await import('./member/member.ts')).addMember },
   { names: ['recover'], load: async () => (await import('./recover/recover.ts')).addRecover },
   { names: ['generate'], load: async () => (await import('./generate/generate.ts')).addGenerate },
@@ -54,7 +56,18 @@ export const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Run a log': ['start', 'gateway', 'agent', 'store'],
   'Use a log': ['search', 'client', 'console'],
   'Audit and archive': ['audit', 'archive'],
-  Administer: ['key', 'token', 'rules', 'retention', 'erase', 'member', 'rebuild', 'recover', 'generate'],
+  Administer: [
+    'status',
+    'key',
+    'token',
+    'rules',
+    'retention',
+    'erase',
+    'member',
+    'rebuild',
+    'recover',
+    'generate',
+  ],
   'Learn and test': ['demo', 'lab', 'cluster', 'notifierstore'],
   Other: ['completion', 'version'],
 };

@@ -11,6 +11,7 @@ const TOOLS = {
     growth: 'bench/growth.ts',
     ingest: 'bench/ingest.ts',
     search: 'bench/search.ts',
+    reads: 'bench/reads.ts',
     tenants: 'bench/tenants.ts',
   },
   chaos: {

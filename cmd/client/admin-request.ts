@@ -15,6 +15,9 @@ import { withRetryNotice } from './retry-notice.ts';
 
 type AdminFlags = InferredOptionTypes<typeof adminOptions> & Pick<ConnectionFlags, 'tenant'>;
 
+export const MGMT_HINT =
+  'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default).';
+
 interface Target {
   readonly endpoints: readonly string[];
   /** Shown if no endpoint is reachable. */

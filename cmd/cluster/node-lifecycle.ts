@@ -1,10 +1,19 @@
 // qed cluster start-node, rebuild-node, stop-node, pause-node and resume-node: act on one node.
+import { requestRebuild } from '../../src/node/startup/rebuild.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { print, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { sharedOptions } from './flags.ts';
 import { startEtcd } from './local/etcd.ts';
-import { isEtcd, openCluster, runnerNamed, urlOf, type Cluster, type Runner } from './local/layout.ts';
+import {
+  dataPath,
+  isEtcd,
+  openCluster,
+  runnerNamed,
+  urlOf,
+  type Cluster,
+  type Runner,
+} from './local/layout.ts';
 import { withClusterLock } from './local/pid-files.ts';
 import { pauseNode, resumeNode, startNode, stopNode } from './local/processes.ts';
 
@@ -47,7 +56,8 @@ const commands: readonly NodeCommand[] = [
     example: 'recover from disk corruption',
     async work(cluster, node) {
       if (isEtcd(node)) throw usage(`${node.nodeId} is a member of etcd, and only nodes can be rebuilt`);
-      await startNode(cluster, node, { command: 'rebuild' });
+      await requestRebuild(dataPath(cluster, node));
+      await startNode(cluster, node);
       return `runs at ${urlOf(node)} and fetches the log from the others`;
     },
   },

@@ -24,7 +24,7 @@ describe.each(SHELLS)('%s', (shell) => {
     ['qed archive ', 'sync serve restore clean'],
     ['qed key c', 'create confirm'],
     ['qed archive --tru', '--trust'],
-    ['qed member list --m', '--mgmt-endpoint'],
+    ['qed status --m', '--mgmt-endpoint'],
     ['qed gateway --tru', '--trust'],
     ['qed gateway status --pol', ''],
     ['qed agent --alertsUrls status mon', 'monitor'],

@@ -62,36 +62,6 @@ beforeEach(() => requested.splice(0));
 
 const run = (...args: string[]): Promise<RunResult> => runCommand(addMember, ['member', ...args]);
 
-it('prints a table from the first reachable endpoint', async () => {
-  const { out, exitCode } = await run('list', '-k', 'key', '--mgmt-endpoint', `127.0.0.1:1,${address}`);
-  expect(exitCode).toBe(0);
-  expect(out.split('\n')).toEqual([
-    'NODE         ROLE      RAFT              HTTP              MANAGEMENT        ROUND TRIP   EVENTS BEHIND',
-    'a            leader    a:8500            a:8800            a:8700            self         0',
-    'b            follower  b:8500            b:8800            b:8700            1.2 ms       500',
-    'longer-name  learner   longer-name:8500  longer-name:8800  longer-name:8700  unreachable  unknown',
-    'a cannot reach longer-name. Restart any stopped nodes.',
-    '',
-  ]);
-  expect(requested).toEqual([['GET', '/members', 'key', undefined]]);
-});
-
-it('warns that a leaderless cluster cannot accept events', async () => {
-  const response = { ...cluster, leaderId: null, members: [member('a', {}), member('b', {})] };
-  const lost = Fastify();
-  lost.get('/members', () => response);
-  const { out } = await run('list', '--mgmt-endpoint', await lost.listen({ host: '127.0.0.1', port: 0 }));
-  await lost.close();
-  expect(out).toContain(
-    '\na cannot reach b. Restart any stopped nodes.\nNo leader: appends are unavailable until',
-  );
-});
-
-it('prints JSON', async () => {
-  const { out } = await run('list', '--mgmt-endpoint', `http://${address}`, '--json');
-  expect(JSON.parse(out)).toMatchObject({ leaderId: 'a', members: [{ nodeId: 'a' }, {}, {}] });
-});
-
 describe('the policy for a cluster', () => {
   const policyOf = async (...more: string[]) =>
     parsePolicy((await run('policy', '--mgmt-endpoint', address, ...more)).out);
@@ -145,11 +115,11 @@ it('sends the node ID and reports rejections', async () => {
 });
 
 it('distinguishes usage errors from unreachable nodes', async () => {
-  expect(await run('list', '--mgmt-endpoint', 'nonsense')).toMatchObject({ exitCode: 64 });
-  expect(await run('list', '--mgmt-endpoint', '127.0.0.1:1', '--timeout', '1')).toMatchObject({
+  expect(await run('policy', '--mgmt-endpoint', 'nonsense')).toMatchObject({ exitCode: 64 });
+  expect(await run('policy', '--mgmt-endpoint', '127.0.0.1:1', '--timeout', '1')).toMatchObject({
     exitCode: 2,
   });
-  expect(await run('list', '--mgmt-endpoint', address, '--tls-ca', '/nowhere')).toMatchObject({
+  expect(await run('policy', '--mgmt-endpoint', address, '--tls-ca', '/nowhere')).toMatchObject({
     exitCode: 64,
   });
 });

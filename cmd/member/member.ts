@@ -1,4 +1,4 @@
-// qed member: inspects and reconfigures a running cluster. Any node forwards changes to the leader.
+// qed member: reconfigures a running cluster. Any node forwards changes to the leader.
 import { z } from 'zod';
 import { type Argv, type InferredOptionTypes } from 'yargs';
 import { decodeHex } from '../../src/crypto/encoding.ts';
@@ -7,9 +7,8 @@ import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { adminUrls, mgmtOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
 import { addCommand, print, type Command } from '../cli/command.ts';
 import { splitList, usage } from '../cli/flags.ts';
-import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { sendAdminRequest } from '../client/admin-request.ts';
+import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
 
 const policyOptions = {
   ...mgmtOptions,
@@ -22,23 +21,11 @@ const policyOptions = {
 const nodeOptions = { ...mgmtOptions, node: { type: 'string', describe: 'Node ID' } } as const;
 
 const membersResponse = z.object({
-  nodeId: z.string(),
-  leaderId: z.string().nullable(),
-  term: z.int(),
-  committedIndex: z.int(),
-  version: z.int().nullable(),
   members: z.array(
     z.object({
       nodeId: z.string(),
       nodeKey: z.string().regex(/^[0-9a-f]{64}$/),
-      raftAddr: z.string(),
-      httpAddr: z.string(),
-      mgmtAddr: z.string(),
       isVoter: z.boolean(),
-      isLeader: z.boolean(),
-      roundTripMs: z.number().nullable(),
-      matchIndex: z.int().nullable(),
-      eventsBehind: z.int().nullish(),
     }),
   ),
 });
@@ -46,27 +33,6 @@ const infoResponse = z.object({ vkey: z.string() });
 const leaveResponse = z.object({ left: z.string() });
 const leaderResponse = z.object({ leaderId: z.string().nullable() });
 type MembersResponse = z.output<typeof membersResponse>;
-
-const listCommand: Command<typeof mgmtOptions> = {
-  command: 'list',
-  describe: 'List the members with their roles and replication lag',
-  options: mgmtOptions,
-  positional: withExitCodes,
-  examples: [
-    ['$0 member list -k "$KEY"', 'query the node at 127.0.0.1:8700'],
-    ['$0 member list -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
-  ],
-  async run(flags, context) {
-    const response = parseResponse(membersResponse, await mgmtRequest(flags, context, get('/members')));
-    const timeout = Math.min(flags.timeout, 2);
-    const complete = await withReplicationLag(response, (endpoint) =>
-      mgmtRequest({ ...flags, 'mgmt-endpoint': [endpoint], timeout }, context, get('/members'), {
-        once: true,
-      }),
-    );
-    print(context, flags.json, complete, `${formatTable(rowsOf(complete))}${describeProblems(complete)}`);
-  },
-};
 
 const policy: Command<typeof policyOptions> = {
   command: 'policy',
@@ -127,8 +93,7 @@ const transfer: Command<typeof nodeOptions> = {
 };
 
 export function addMember(main: Argv, context: ProcessContext): Argv {
-  return main.command('member', 'List and remove cluster members, or transfer leadership', (member) => {
-    addCommand(member, listCommand, context);
+  return main.command('member', 'Remove a member, transfer leadership, or print a policy', (member) => {
     addCommand(member, policy, context);
     addCommand(member, remove, context);
     return addCommand(member, transfer, context).demandCommand(1);
@@ -139,13 +104,10 @@ async function mgmtRequest(
   flags: InferredOptionTypes<typeof mgmtOptions>,
   context: ProcessContext,
   request: ApiRequest,
-  { once = false } = {},
 ): Promise<unknown> {
   context.hideArguments('qed member');
-  const hint =
-    'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default).';
   return await sendAdminRequest(
-    { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint, once },
+    { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT },
     flags,
     context,
     request,
@@ -173,52 +135,4 @@ async function policyOf(
     .filter(({ isVoter }) => isVoter)
     .map(({ nodeId, nodeKey }) => verifierOf({ nodeId, nodeKey: decodeHex(nodeKey)! }));
   return formatNodesPolicy(parseVkey(vkey), nodes, maxFaulty ?? Math.min(1, nodes.length - 1));
-}
-
-/** Adds each node's replication lag, which only the leader tracks. */
-async function withReplicationLag(
-  response: MembersResponse,
-  fetchMembers: (endpoint: string) => Promise<unknown>,
-): Promise<MembersResponse> {
-  const leader = response.members.find(({ isLeader }) => isLeader);
-  if (leader === undefined || leader.nodeId === response.nodeId) return response;
-  const there = membersResponse.safeParse(await fetchMembers(leader.mgmtAddr).catch(() => undefined));
-  const behind = new Map(there.data?.members.map(({ nodeId, eventsBehind }) => [nodeId, eventsBehind]));
-  const members = response.members.map((one) => ({ ...one, eventsBehind: behind.get(one.nodeId) }));
-  return { ...response, members };
-}
-
-function rowsOf({ nodeId: queriedId, members: list }: MembersResponse): string[][] {
-  const head = ['NODE', 'ROLE', 'RAFT', 'HTTP', 'MANAGEMENT', 'ROUND TRIP', 'EVENTS BEHIND'];
-  return [
-    head,
-    ...list.map((member) => [
-      member.nodeId,
-      member.isLeader ? 'leader' : member.isVoter ? 'follower' : 'learner',
-      member.raftAddr,
-      member.httpAddr,
-      member.mgmtAddr,
-      roundTrip(member, queriedId),
-      `${member.eventsBehind ?? 'unknown'}`,
-    ]),
-  ];
-}
-
-/** Describes cluster problems and remedies. Empty if the cluster is healthy. */
-function describeProblems({ nodeId: queriedId, leaderId, members: list }: MembersResponse): string {
-  const unreachable = list.filter((member) => roundTrip(member, queriedId) === 'unreachable');
-  const names = unreachable.map(({ nodeId }) => nodeId).join(', ');
-  return [
-    ...(unreachable.length > 0 ? [`${queriedId} cannot reach ${names}. Restart any stopped nodes.`] : []),
-    ...(leaderId === null
-      ? ['No leader: appends are unavailable until a majority of the nodes is running.']
-      : []),
-  ]
-    .map((line) => `\n${line}`)
-    .join('');
-}
-
-function roundTrip({ nodeId, roundTripMs }: MembersResponse['members'][number], queriedId: string): string {
-  if (nodeId === queriedId) return 'self';
-  return roundTripMs === null ? 'unreachable' : `${roundTripMs.toFixed(1)} ms`;
 }

@@ -72,8 +72,8 @@ async function deploy(processes: Processes, directory: string, settings: object 
     writeFileSync(localize(host, '/etc/qed/bootstrap.json'), localize(host, bootstrap));
   }
 
-  async function start(host: string, config = 'qed', command = 'start'): Promise<void> {
-    services.set(host, processes.start(localize(host, `${command} --config /etc/qed/${config}.json`)));
+  async function start(host: string, config = 'qed'): Promise<void> {
+    services.set(host, processes.start(localize(host, `start --config /etc/qed/${config}.json`)));
     await waitForResponse(`${url(host)}/healthcheck`);
   }
 
@@ -81,8 +81,9 @@ async function deploy(processes: Processes, directory: string, settings: object 
     const [, ...args] = localize(host, line.replace(/ > .*/, '')).split(' ');
     if (line === 'systemctl stop qed') await services.get(host)?.kill('SIGTERM');
     else if (line === 'systemctl start qed') await start(host);
-    else if (args[0] === 'rebuild') await start(host, 'qed', 'rebuild');
-    else expect([line, await processes.start(args).ended]).toEqual([line, 0]);
+    // Empty machines only need to start.
+    else if (args[0] !== 'rebuild' || existsSync(localize(host, '/var/lib/qed')))
+      expect([line, await processes.start(args).ended]).toEqual([line, 0]);
   }
 
   await start('node1', 'bootstrap');
@@ -109,7 +110,8 @@ async function deploy(processes: Processes, directory: string, settings: object 
     start,
     /** Returns the error output of a rebuild that must be refused. */
     async failToRebuild(host: string) {
-      const rebuild = processes.start(localize(host, 'rebuild --config /etc/qed/qed.json'));
+      await run(host, 'qed rebuild -p /var/lib/qed');
+      const rebuild = processes.start(localize(host, 'start --config /etc/qed/qed.json'));
       expect(await rebuild.ended).not.toBe(0);
       return rebuild.output();
     },
@@ -204,7 +206,8 @@ onEtcd(
     for (const output of await Promise.all(['node1', 'node2'].map((host) => cluster.failToRebuild(host))))
       expect(output).toContain('only 1 of 2 remaining nodes');
     await cluster.start('node2');
-    await cluster.start('node1', 'qed', 'rebuild');
+    await cluster.run('node1', 'qed rebuild -p /var/lib/qed');
+    await cluster.start('node1');
     expect(await cluster.append('node1')).toBe(last + 2);
     expect([await cluster.hasPayload('node1', 0), await cluster.hasPayload('node1', last)]).toEqual([
       false,

@@ -102,7 +102,7 @@ function formatFindings({ cut, time, term, warnings }: RecoveryReport): string {
 function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: string, key: string): string[] {
   return [
     `Keep the old cluster stopped, and start this node with a new --archive location: qed start -p ${path} -y ${key}`,
-    'Run qed rebuild on the other nodes, with the new key and archive location.',
+    'Run qed rebuild on the other nodes, and start them with the new key and archive location.',
     `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
     'Configure witnesses, stores and mirrors for the new origin only.',
     acceptsDataLoss && 'Repeat any erasures, holds and API key revocations that were made after the cut.',

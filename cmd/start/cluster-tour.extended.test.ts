@@ -8,9 +8,12 @@ import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
 import { runClient, runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
+import { addRebuild } from '../rebuild/rebuild.ts';
+import { addStatus } from '../status/status.ts';
 import { addMember } from '../member/member.ts';
 
 interface TourNode {
+  readonly path: string;
   readonly http: number;
   readonly management: number;
   /** The flags of every start. The first one has more. */
@@ -23,7 +26,13 @@ async function startNode(processes: Processes, path: string, name: string, first
   const flags =
     `-k my-key -p ${join(path, name)} --raftpath ${join(path, `${name}-raft`)} -y ${join(path, 'key')} ` +
     `--http-addr :${http} --raft-addr :${raft} --mgmt-addr :${management} -l info`;
-  return { http, management, flags, process: processes.start(`start ${flags} ${first}`) };
+  return {
+    http,
+    management,
+    flags,
+    path: join(path, name),
+    process: processes.start(`start ${flags} ${first}`),
+  };
 }
 
 async function json(url: string): Promise<unknown> {
@@ -124,12 +133,21 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
     await expectVerified('two', nodes);
 
     expect(await manage('remove node0', next)).toMatchObject({ exitCode: 0 });
-    expect((await manage('list', next)).out.split('\n')).toHaveLength(1 + 2 + 1);
+    const { out } = await runCommand(addStatus, [
+      'status',
+      '--json',
+      '--mgmt-endpoint',
+      `:${next.management}`,
+      '-k',
+      'my-key',
+    ]);
+    expect(JSON.parse(out)).toMatchObject({ nodes: { length: 2 } });
     await until('the node detects the change', async () => !(await isReady(leader)));
     await leader.process.kill('SIGTERM');
     expect(leader.process.exitCode()).toBe(0);
+    expect((await runCommand(addRebuild, ['rebuild', '-p', leader.path])).exitCode).toBe(0);
     leader.process = processes.start(
-      `rebuild ${leader.flags} --join-addr :${others[0]!.management},:${others[1]!.management}`,
+      `start ${leader.flags} --join-addr :${others[0]!.management},:${others[1]!.management}`,
     );
     await untilReady(nodes);
     expect((await client('add --event three', leader)).out).toContain('Verify: OK');

@@ -1,4 +1,4 @@
-// The flags of qed start and qed rebuild. They are checked before anything is opened.
+// The flags of qed start. They are checked before anything is opened.
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join as joinPath, relative, resolve, sep } from 'node:path';
 import { createSecureContext } from 'node:tls';

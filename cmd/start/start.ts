@@ -1,4 +1,4 @@
-// qed start and qed rebuild: run a node until it is stopped.
+// qed start: runs a node until it is stopped.
 import { setFlagsFromString } from 'node:v8';
 import { type Logger } from 'pino';
 import { type Argv } from 'yargs';
@@ -102,26 +102,8 @@ function build(command: Argv) {
     .epilogue('Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR.');
 }
 
-function buildRebuild(command: Argv) {
-  return inGroups(withSettings(command, startOptions))
-    .example(
-      '$0 rebuild -k "$KEY" -p /var/lib/qed -y log_key.pem --join-addr 10.0.0.1:8700,10.0.0.2:8700',
-      "use the node's usual flags plus its peers' addresses",
-    )
-    .epilogue(
-      'Use this when a node is corrupt or has diverged, or with the new key after qed recover. Once its peers can replace them, the database and WAL ' +
-        'are moved aside and the node rejoins, fetching and verifying all entries. It keeps ' +
-        'its node key and ID. Keep the old data until qed audit of the node exits with 0. ' +
-        'Use qed start for later restarts.',
-    );
-}
-
 export function addStart(main: Argv): Argv {
-  return main
-    .command('start', 'Start a server', build, (flags) => runServer(flags, 'start'))
-    .command('rebuild', 'Resync a node from its cluster and start it', buildRebuild, (flags) =>
-      runServer(flags, 'rebuild'),
-    );
+  return main.command('start', 'Start a server', build, runServer);
 }
 
 /**
@@ -141,8 +123,8 @@ function reduceGcFrequency(): void {
   setFlagsFromString('--heap-growing-percent=200');
 }
 
-async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promise<void> {
-  hardenProcess(`qed ${command}`);
+async function runServer(flags: StartFlags): Promise<void> {
+  hardenProcess('qed start');
   const logger = createLogger(flags.log);
   let access = readAccess(flags, logger);
   const listeners = readListeners(flags, access);
@@ -155,6 +137,7 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
   reduceGcFrequency();
   // Imported lazily so that usage errors are reported quickly.
   const { startServer } = await import('../../src/server/server.ts');
+  const { takeRebuildRequest } = await import('../../src/node/startup/rebuild.ts');
   const { readConsole } = await import('../../src/server/console-routes.ts');
   const pages = flags.console ? readConsole() : undefined;
   if (flags.console && !pages) logger.info('the console is not built: run npm run build');
@@ -171,7 +154,7 @@ async function runServer(flags: StartFlags, command: 'start' | 'rebuild'): Promi
     engine: flags.engine,
     signal: stopping.signal,
     hasDrills: flags.drills,
-    isRebuilt: command === 'rebuild',
+    isRebuilt: await takeRebuildRequest(flags.path),
     gossip: readGossip(flags),
     bootstrapFrom: await readBootstrap(flags),
     access: () => access,

@@ -9,6 +9,7 @@ import { infoRoutes, type InfoOptions } from './info-routes.ts';
 import { ingestRoute } from '../ingest/http/ingest-route.ts';
 import { labelRoutes } from './label-routes.ts';
 import { listRoutes, type ReadersLimits } from './list-routes.ts';
+import { type StatusOptions } from './node-status.ts';
 import { membersRoute } from './members-route.ts';
 import { type Node } from '../node/node.ts';
 import { documentApi } from '../http/openapi.ts';
@@ -26,7 +27,7 @@ import { privateRoutes } from './private-file-routes.ts';
 import { scheduledReads } from './scheduled-reads.ts';
 import { checkOriginHeader, ORIGIN_HEADER } from '../protocol/origin-header.ts';
 
-export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions {
+export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
   readonly outbox: Pick<Outbox, 'published' | 'newest'>;
   readonly readers?: Partial<ReadersLimits> | undefined;
   /** Stores to fetch agent alerts from. Default: none. */
@@ -56,7 +57,7 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   outboxRoutes(app, outbox);
   for (const { routes } of FEATURES) routes?.(app, node, options);
   infoRoutes(app, node, options);
-  membersRoute(app, node);
+  membersRoute(app, node, options);
   alertsRoute(app, options.mirrors ?? []);
   traceRoute(app, node);
   if (options.console) consoleRoutes(app, options.console, embeddable(options.embedOrigins));

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { makeCertificates } from '../http/certificates.ts';
 import { type Server } from './server.ts';
-import { addMember } from '../../cmd/member/member.ts';
+import { addStatus } from '../../cmd/status/status.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
@@ -47,9 +47,8 @@ it('reports the lag of a stopped member on every node', () =>
     const events = Array.from({ length: 500 }, (_, at) => `event ${at}`);
     expect(await send(a.addresses.httpAddr, '/events/bulk', { events })).toMatchObject({ status: 201 });
     for (const { addresses } of [a, b]) {
-      const { out } = await runCommand(addMember, [
-        'member',
-        'list',
+      const { out } = await runCommand(addStatus, [
+        'status',
         '-k',
         KEY,
         '--mgmt-endpoint',

@@ -6,6 +6,7 @@ import { checkNode, formatJson } from '../consensus/peers/members.ts';
 import { type Fault } from '../consensus/peers/fault-injection.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/create-server.ts';
 import { healthRoutes, infoRoutes, type InfoOptions } from './info-routes.ts';
+import { type StatusOptions } from './node-status.ts';
 import { membersRoute } from './members-route.ts';
 import { checkLogKey } from '../node/startup/identity.ts';
 import { macEquals } from '../node/startup/join-mac.ts';
@@ -19,7 +20,7 @@ import { logMembership } from '../features/usage/membership-log.ts';
 import { FEATURES } from '../features/index.ts';
 import { type RouteOptions } from '../features/feature.ts';
 
-export interface ManagementOptions extends AppOptions, InfoOptions, RouteOptions {
+export interface ManagementOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
   /** Enables network fault injection between this node and its peers. */
   readonly hasDrills?: boolean | undefined;
 }
@@ -52,7 +53,7 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
     done();
   });
   infoRoutes(app, node, options);
-  membersRoute(app, node);
+  membersRoute(app, node, options);
   memberRoutes(app, node);
   for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);
   if (options.hasDrills === true) drillRoutes(app, node);

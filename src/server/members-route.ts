@@ -6,6 +6,7 @@ import { type MemberStatus } from '../consensus/cluster-engine.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { errorResponses, version } from '../http/schemas.ts';
+import { nodeStatus, statusOf, type StatusOptions } from './node-status.ts';
 
 const membersResponse = z
   .strictObject({
@@ -14,6 +15,7 @@ const membersResponse = z
     term: z.int(),
     committedIndex: z.int(),
     version: version.nullable(),
+    status: nodeStatus,
     members: z.array(
       z.strictObject({
         nodeId: z.string(),
@@ -31,22 +33,22 @@ const membersResponse = z
   })
   .meta({ id: 'Members' });
 
-export function membersRoute(app: App, node: Node): void {
+export function membersRoute(app: App, node: Node, options: StatusOptions): void {
   app.get(
     '/members',
     {
       config: { scope: 'admin', consistency: 'diagnostic' },
       schema: {
         tags: ['node'],
-        summary: 'List cluster members with their role and replication lag',
+        summary: 'Get the status of this node, and its view of the cluster members',
         response: { 200: membersResponse, ...errorResponses },
       },
     },
-    async (_request, reply) => sendJson(reply, JSON.stringify(await describeMembers(node))),
+    async (_request, reply) => sendJson(reply, JSON.stringify(await describeMembers(node, options))),
   );
 }
 
-async function describeMembers(node: Node): Promise<unknown> {
+async function describeMembers(node: Node, options: StatusOptions): Promise<unknown> {
   const describe = async (member: MemberStatus) => ({
     nodeId: member.nodeId,
     nodeKey: encodeHex(member.nodeKey),
@@ -67,6 +69,7 @@ async function describeMembers(node: Node): Promise<unknown> {
     term,
     committedIndex: committed,
     version: node.reader.version ?? null,
+    status: statusOf(node, options),
     members,
   };
 }

@@ -232,6 +232,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
     const { corsOrigins, embedOrigins, console: pages } = options;
     const api = await buildApi(node, {
       ...shared,
+      archive,
       archivedSize: archive?.size,
       tls,
       isTls,
@@ -250,6 +251,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
         tls,
         isTls,
         hasDrills: options.hasDrills,
+        archive,
         archivedSize: archive?.size,
       }),
       ports.management,

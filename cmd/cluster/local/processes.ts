@@ -68,8 +68,6 @@ export function findLocalNode(
 }
 
 export interface StartOptions {
-  /** `rebuild` sets the data of the node aside, and fetches them from the other nodes. */
-  readonly command?: 'start' | 'rebuild';
   /** Called every few seconds while the node starts. */
   readonly onWait?: (seconds: number) => void;
 }
@@ -78,9 +76,9 @@ export interface StartOptions {
 export async function startNode(
   cluster: Cluster,
   node: ClusterNode,
-  { command = 'start', onWait = () => undefined }: StartOptions = {},
+  { onWait = () => undefined }: StartOptions = {},
 ): Promise<void> {
-  const program = [...cluster.launcher(node), command, ...nodeFlags(cluster, node)];
+  const program = [...cluster.launcher(node), 'start', ...nodeFlags(cluster, node)];
   await launch(cluster, node, program, () => isResponding(`${urlOf(node)}/info`), onWait);
 }
 

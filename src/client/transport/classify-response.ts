@@ -170,8 +170,7 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
     ? new QedError('unreachable', `request to ${origin} ${code}`, {
         cause,
         hint:
-          corsHint(url) ??
-          'The node may be overloaded, or the cluster may have no leader. Run qed member list.',
+          corsHint(url) ?? 'The node may be overloaded, or the cluster may have no leader. Run qed status.',
       })
     : new QedError('unreachable', `${origin} could not be reached: ${reasonOf(cause)}`, {
         cause,

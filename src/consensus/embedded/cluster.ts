@@ -161,7 +161,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   function onRemoved(): void {
     driver.stop(
       new QedError('node-removed', 'this node was removed from its cluster', {
-        hint: 'Stop the node. To rejoin, run qed rebuild with --join-addr.',
+        hint: 'Stop the node. To rejoin, run qed rebuild and start it with --join-addr.',
       }),
     );
   }

@@ -41,6 +41,8 @@ export interface NodeArchive {
   readonly start: (published: () => string | undefined) => void;
   /** A lower bound on the number of archived entries. Never waits for the archive. */
   readonly size: () => number;
+  /** Why the last sync failed. Undefined on followers, which do not write the archive. */
+  readonly failure: () => string | undefined;
   readonly close: () => Promise<void>;
 }
 
@@ -129,6 +131,10 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       if (!node.cluster.status().isLeader && performance.now() >= nextPollAt) void pollSize();
       return Math.max(archiver?.size ?? 0, polledSize);
     },
+    failure: () =>
+      lastError !== '' && node.cluster.status().isLeader
+        ? `cannot archive to ${files.name}: ${lastError}`
+        : undefined,
     async close() {
       isStopping = true;
       await syncLoop?.close();

@@ -231,7 +231,9 @@ async function discardData(
   const { leaveForRebuild } = await loadEtcd();
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
-    throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr');
+    throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr', {
+      hint: 'The data is unchanged. Repeat qed rebuild before the next start.',
+    });
   const cluster = join && (await findCluster(join, createJoinContext(options)));
   const identity = openIdentity({
     ...options,

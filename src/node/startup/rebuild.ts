@@ -1,9 +1,32 @@
 // Moves a node's data aside to be refetched from the cluster. The database, segments, tree
 // images and log are renamed, not deleted, to allow inspection. Keys, identity and the outbox stay.
 import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { QedError, reasonOf } from '../../base/errors.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { etcdFolder, setAsideDirectory } from './data-directory.ts';
+import { readIdentity } from './identity.ts';
+
+const REQUEST_FILE = 'rebuild-requested';
+
+export async function requestRebuild(path: string): Promise<void> {
+  if (!readIdentity(path))
+    throw new QedError('option-malformed', `cannot rebuild ${path}: it is not the data directory of a node`, {
+      hint: 'Check --path. A node without data only needs qed start with --join-addr.',
+    });
+  await writeFile(join(path, REQUEST_FILE), '').catch((cause: unknown) => {
+    throw new QedError('store-failed', `cannot rebuild ${path}: ${reasonOf(cause)}`, { cause });
+  });
+}
+
+/** A request applies to one start, so a node whose rebuild is refused can still use its data. */
+export async function takeRebuildRequest(path: string): Promise<boolean> {
+  const file = join(path, REQUEST_FILE);
+  if (!existsSync(file)) return false;
+  await rm(file);
+  return true;
+}
 
 export interface NodeData {
   /** The data directory. */

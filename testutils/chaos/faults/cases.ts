@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { requestRebuild } from '../../../src/node/startup/rebuild.ts';
 import { checkServed } from '../../../cmd/cluster/local/verify-load.ts';
 import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import {
@@ -150,7 +151,8 @@ async function damage({ cluster, random }: Round): Promise<string> {
   await stopNode(cluster, node);
   // On etcd, a rebuild rejects a corrupt database, whose position it cannot check.
   if (cluster.etcd.length > 0) rmSync(join(dataPath(cluster, node), 'db'), { recursive: true });
-  await startNode(cluster, node, { command: 'rebuild' });
+  await requestRebuild(dataPath(cluster, node));
+  await startNode(cluster, node);
   // Erasure does not cover the data that a rebuild sets aside. The operator removes it.
   for (const name of readdirSync(dataPath(cluster, node)))
     if (name.includes('.set-aside-')) rmSync(join(dataPath(cluster, node), name), { recursive: true });

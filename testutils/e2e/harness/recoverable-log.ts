@@ -66,9 +66,12 @@ export class RecoverableLog {
     await waitForResponse(`${this.url('gateway')}/readyz`);
   }
 
-  async joinOthers(command: string): Promise<void> {
+  async joinOthers(command: 'start' | 'rebuild'): Promise<void> {
     const seed = this.etcd ? '' : `--join-addr ${this.#addresses.get('n0-mgmt')!}`;
-    for (const name of NODES.slice(1)) await this.#startNode(`${command} ${seed}`, name);
+    for (const name of NODES.slice(1)) {
+      if (command === 'rebuild') await succeed(`rebuild -p ${this.path(name)}`);
+      await this.#startNode(`start ${seed}`, name);
+    }
   }
 
   async removeOthers(): Promise<void> {

@@ -1,0 +1,23 @@
+// qed rebuild: asks the next start of a node to replace its data. The work is left to that start,
+// so that it has the user, flags and secrets that the supervisor provides.
+import { requestRebuild } from '../../src/node/startup/rebuild.ts';
+import { commandAdder } from '../cli/command.ts';
+import { startOptions } from '../start/flags.ts';
+
+export const addRebuild = commandAdder({
+  command: 'rebuild',
+  describe: 'Make a node fetch its data from the cluster at its next start',
+  options: { path: startOptions.path },
+  positional: (command) =>
+    command.epilogue(
+      'Use this for a node that is corrupt, diverged, rolled back or removed, and after qed recover on another node. ' +
+        'The node keeps its ID and key, and moves its data aside only if its peers can replace it.',
+    ),
+  examples: [['$0 rebuild -p /var/lib/qed', 'then restart the node']],
+  async run({ path }, context) {
+    await requestRebuild(path);
+    context.out(
+      'Restart the node, with --join-addr unless it uses etcd. Follow its progress with qed status.',
+    );
+  },
+});

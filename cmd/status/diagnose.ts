@@ -1,0 +1,154 @@
+// Combines the reports of all members into the state of the cluster, its problems and remedies.
+import { z } from 'zod';
+import { nodeStatus, type NodeStatus } from '../../src/server/node-status.ts';
+
+export const reportSchema = z.object({
+  nodeId: z.string(),
+  leaderId: z.string().nullable(),
+  term: z.int(),
+  status: nodeStatus,
+  members: z.array(
+    z.object({
+      nodeId: z.string(),
+      raftAddr: z.string(),
+      httpAddr: z.string(),
+      mgmtAddr: z.string(),
+      isVoter: z.boolean(),
+      eventsBehind: z.int().nullable(),
+    }),
+  ),
+});
+
+export type Report = z.output<typeof reportSchema>;
+export type Member = Report['members'][number];
+export type Fault = NodeStatus['warnings'][number];
+/** By node ID: its report, or why there is none. */
+export type Responses = ReadonlyMap<string, Report | Fault>;
+
+export interface NodeSummary extends Omit<Member, 'isVoter'> {
+  readonly role: 'leader' | 'follower' | 'learner';
+  readonly state: 'ready' | 'not ready' | 'joining' | 'catching up' | 'unreachable';
+  readonly status: NodeStatus | null;
+}
+
+export interface Problem {
+  /** Null for the whole cluster. */
+  readonly nodeId: string | null;
+  readonly code: string;
+  readonly message: string;
+  readonly next: string;
+}
+
+export interface Diagnosis {
+  readonly health: 'healthy' | 'degraded' | 'unavailable';
+  readonly leaderId: string | null;
+  readonly events: number;
+  readonly clusterVersion: number;
+  /** In events. Null without an archive, or without the leader, which writes it. */
+  readonly archiveLag: number | null;
+  readonly nodes: readonly NodeSummary[];
+  readonly problems: readonly Problem[];
+}
+
+const DISK_FREE_MIN = 0.1;
+
+/** The report with the newest membership: a partitioned node may still believe that it leads. */
+export function newestReport(responses: Responses): Report {
+  const leads = ({ nodeId, leaderId }: Report): number => Number(nodeId === leaderId);
+  return [...responses.values()]
+    .filter((response) => 'status' in response)
+    .reduce((best, one) => ((one.term - best.term || leads(one) - leads(best)) > 0 ? one : best));
+}
+
+/** Needs a response for every member of the newest report. */
+export function diagnose(responses: Responses): Diagnosis {
+  const { members, leaderId, status } = newestReport(responses);
+  const events = Math.max(...[...responses.values()].map((one) => ('status' in one ? one.status.events : 0)));
+  const nodes = members.map((member) => summarize(member, responses.get(member.nodeId)!, leaderId, events));
+  const problems = [...responses].flatMap(([nodeId, response]) => {
+    const node = nodes.find((one) => one.nodeId === nodeId);
+    return faultsOf(node, response).map((fault) => ({
+      nodeId,
+      code: fault.code,
+      message: fault.message,
+      next: nextStep(nodeId, fault),
+    }));
+  });
+  const isAvailable = nodes.some(({ state }) => state === 'ready');
+  const all = [...problems, ...(leaderId === null ? [NO_LEADER] : [])];
+  const archived = nodes.find(({ role }) => role === 'leader')?.status?.archivedEvents ?? null;
+  return {
+    health: isAvailable ? (all.length > 0 ? 'degraded' : 'healthy') : 'unavailable',
+    leaderId,
+    events,
+    clusterVersion: status.clusterVersion,
+    archiveLag: archived === null ? null : Math.max(0, events - archived),
+    nodes,
+    problems: all,
+  };
+}
+
+const NO_LEADER: Problem = {
+  nodeId: null,
+  code: 'no-leader',
+  message: 'there is no leader',
+  next: 'Start a majority of the nodes, or of etcd; until then, read with --stale. If their data is lost, see qed recover --help.',
+};
+
+function summarize(
+  { isVoter, ...member }: Member,
+  response: Report | Fault,
+  leaderId: string | null,
+  events: number,
+): NodeSummary {
+  const role = member.nodeId === leaderId ? 'leader' : isVoter ? 'follower' : 'learner';
+  if (!('status' in response)) return { ...member, role, state: 'unreachable', status: null };
+  const { status } = response;
+  return { ...member, role, state: stateOf(response, isVoter), eventsBehind: events - status.events, status };
+}
+
+function stateOf(
+  { leaderId, status: { error, isCatchingUp } }: Report,
+  isVoter: boolean,
+): NodeSummary['state'] {
+  if (!error) return isVoter ? 'ready' : 'joining';
+  if (!isCatchingUp || error.code !== 'busy' || leaderId === null) return 'not ready';
+  return isVoter ? 'catching up' : 'joining';
+}
+
+function faultsOf(node: NodeSummary | undefined, response: Report | Fault): readonly Fault[] {
+  if (!('status' in response)) return node ? [response] : [];
+  if (!node) return [{ code: 'node-removed', message: 'the node is running, but is not a member' }];
+  const { error, warnings, disk } = response.status;
+  const faults: Fault[] = [];
+  if (node.state === 'joining' || node.state === 'catching up')
+    faults.push({ code: 'catching-up', message: `the node is ${node.state}` });
+  else if (error?.code === 'busy' && response.leaderId === null)
+    faults.push({ code: 'no-leader', message: 'the node is waiting for a leader' });
+  else if (error) faults.push(error);
+  if (disk && disk.free < disk.total * DISK_FREE_MIN && error?.code !== 'store-full')
+    faults.push({ code: 'disk-low', message: `less than ${DISK_FREE_MIN * 100}% of the disk is free` });
+  return [...faults, ...warnings];
+}
+
+function nextStep(nodeId: string, { code, hint }: Fault): string {
+  switch (code) {
+    case 'unreachable':
+      return `Run qed start on ${nodeId}, or check the network. If it is lost, run qed member remove ${nodeId}.`;
+    case 'no-leader':
+      return `Check that ${nodeId} can reach a majority of the nodes at their --raft-addr, or etcd.`;
+    case 'catching-up':
+      return 'Keep the other nodes running, and repeat qed status.';
+    case 'node-removed':
+      return `Stop ${nodeId}. To rejoin, run qed rebuild on it and start it.`;
+    case 'disk-low':
+      return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
+    case 'archive-failing':
+      return `Restore the access of ${nodeId} to the archive, or run qed member transfer-leadership.`;
+    case 'store-corrupt':
+    case 'diverged':
+      return `Run qed rebuild on ${nodeId} and restart it. If no other node has the log, see qed recover --help.`;
+    default:
+      return hint ?? `Read the log of ${nodeId}, correct the cause, and restart it.`;
+  }
+}

@@ -1,0 +1,119 @@
+import { type NodeStatus } from '../../src/server/node-status.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { diagnose, type Diagnosis, type Fault, type Report } from './diagnose.ts';
+import { addStatus, formatDiagnosis } from './status.ts';
+
+const member = (nodeId: string, isVoter = true) => ({
+  nodeId,
+  raftAddr: `${nodeId}:8500`,
+  httpAddr: `${nodeId}:8800`,
+  mgmtAddr: `${nodeId}:8700`,
+  isVoter,
+  eventsBehind: 7,
+});
+
+const report = (nodeId: string, status: Partial<NodeStatus> = {}, more: Partial<Report> = {}): Report => ({
+  nodeId,
+  leaderId: 'a',
+  term: 2,
+  members: [member('a'), member('b')],
+  status: {
+    software: '1.0.0',
+    peerVersion: 1,
+    clusterVersion: 1,
+    events: 100,
+    isCatchingUp: false,
+    disk: { free: 5e9, total: 1e10 },
+    archivedEvents: 90,
+    error: null,
+    warnings: [],
+    ...status,
+  },
+  ...more,
+});
+
+const diagnosisOf = (responses: Record<string, Report | Fault>) =>
+  diagnose(new Map(Object.entries(responses)));
+const fault = (code: string): Fault => ({ code, message: 'cause', hint: 'own hint' });
+
+it('prints each node, and the next step for each problem', () => {
+  const diagnosis = diagnosisOf({
+    a: report('a', {}, { members: [member('a'), member('b', false), member('c')] }),
+    b: report('b', { events: 42, isCatchingUp: true, error: fault('busy'), peerVersion: 2 }),
+    c: fault('unreachable'),
+  });
+  expect(formatDiagnosis(diagnosis).split('\n')).toEqual([
+    'NODE  ADDRESS  ROLE      STATE          VERSION  DISK FREE     EVENTS BEHIND',
+    'a     a:8800   leader    ready          1.0.0    5.0 GB (50%)  0',
+    'b     b:8800   learner   joining (42%)  1.0.0    5.0 GB (50%)  58',
+    'c     c:8800   follower  unreachable    -        -             7',
+    '',
+    'Cluster: degraded',
+    'Events:  100 (10 not archived yet)',
+    'Upgrade: the cluster stays at version 1 until all members are upgraded',
+    '',
+    'b: the node is joining (catching-up)',
+    '  Next: Keep the other nodes running, and repeat qed status.',
+    '',
+    'c: cause (unreachable)',
+    '  Next: Run qed start on c, or check the network. If it is lost, run qed member remove c.',
+  ]);
+});
+
+it.each<[Partial<NodeStatus>, string]>([
+  [{ error: fault('diverged'), isCatchingUp: true }, 'qed rebuild on b'],
+  [{ error: fault('store-full'), disk: { free: 0, total: 100 } }, 'own hint'],
+  [{ disk: { free: 9, total: 100 } }, 'Enlarge the disk'],
+  [{ warnings: [fault('clock-wrong')] }, 'own hint'],
+  [{ warnings: [fault('archive-failing')] }, 'transfer-leadership'],
+])('reports one problem for %j', (status, next) => {
+  expect(diagnosisOf({ a: report('a'), b: report('b', status) })).toMatchObject({
+    health: 'degraded',
+    problems: [{ nodeId: 'b', next: expect.stringContaining(next) as string }],
+  });
+});
+
+it('prefers the newest membership to that of a former leader', () => {
+  const current = { a: report('a'), b: report('b') };
+  expect(diagnosisOf(current).health).toBe('healthy');
+  const old = report('old', {}, { term: 1, leaderId: 'old', members: [member('old'), member('a')] });
+  expect(diagnosisOf({ old, ...current })).toMatchObject({
+    leaderId: 'a',
+    problems: [{ nodeId: 'old', code: 'node-removed' }],
+  });
+});
+
+it(
+  'asks every member, with and without a leader',
+  () =>
+    withTestCluster(async (cluster) => {
+      const a = await cluster.start('a');
+      const b = await cluster.start('b', joining(a));
+      async function status() {
+        const flags = [
+          '--json',
+          '-k',
+          OPERATOR_KEY,
+          '--mgmt-endpoint',
+          `127.0.0.1:1,${b.addresses.mgmtAddr}`,
+        ];
+        const { out, exitCode } = await runCommand(addStatus, ['status', ...flags]);
+        const { nodes, problems } = JSON.parse(out) as Diagnosis;
+        return { exitCode, states: nodes.map(({ state }) => state), problems };
+      }
+      await until('both nodes are ready', async () => {
+        const { exitCode, states, problems } = await status();
+        // The disk of the test machine may be nearly full.
+        return states.join() === 'ready,ready' && exitCode === Math.min(problems.length, 1);
+      });
+      await until('b votes', () => b.node.cluster.members().every(({ isVoter }) => isVoter));
+      await cluster.stop(a);
+      await until('b has no leader', () => !isReady(b) && !b.node.cluster.leader());
+      const { exitCode, states, problems } = await status();
+      expect([exitCode, ...states]).toEqual([2, 'unreachable', 'not ready']);
+      expect(problems.at(-1)).toMatchObject({ nodeId: null, code: 'no-leader' });
+    }),
+  40_000,
+);

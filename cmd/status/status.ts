@@ -1,0 +1,120 @@
+// qed status: asks every member for its own state, so it works without a leader.
+import { type InferredOptionTypes } from 'yargs';
+import { QedError } from '../../src/base/errors.ts';
+import { get } from '../../src/client/session.ts';
+import { adminUrls, mgmtOptions, parseResponse } from '../cli/admin.ts';
+import { commandAdder, print } from '../cli/command.ts';
+import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { formatTable } from '../cli/table.ts';
+import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
+import {
+  diagnose,
+  newestReport,
+  reportSchema,
+  type Diagnosis,
+  type Fault,
+  type Member,
+  type NodeSummary,
+  type Report,
+  type Responses,
+} from './diagnose.ts';
+
+const MEMBERS_MAX = 64;
+const EXIT_CODES = { healthy: 0, degraded: 1, unavailable: EXIT_INCOMPLETE };
+
+export const addStatus = commandAdder({
+  command: 'status',
+  describe: 'Show the state of each node, and the next step for each problem',
+  options: mgmtOptions,
+  positional: (command) =>
+    command.epilogue('Exit codes: 0 healthy, 1 degraded, 2 unavailable or unknown, 64 usage error.'),
+  examples: [
+    ['$0 status -k "$KEY"', 'show the cluster of the node at 127.0.0.1:8700'],
+    ['$0 status -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
+  ],
+  async run(flags, context) {
+    context.hideArguments('qed status');
+    const diagnosis = diagnose(await collect(flags, context));
+    print(context, flags.json, diagnosis, formatDiagnosis(diagnosis));
+    context.exit(EXIT_CODES[diagnosis.health]);
+  },
+});
+
+async function collect(
+  flags: InferredOptionTypes<typeof mgmtOptions>,
+  context: ProcessContext,
+): Promise<Responses> {
+  const seeds = adminUrls(flags, 'mgmt-endpoint');
+  const scheme = seeds.some((url) => url.startsWith('https:')) ? 'https' : 'http';
+
+  async function fetchReport(endpoints: readonly string[], once: boolean): Promise<Report> {
+    const target = { endpoints, hint: MGMT_HINT, once };
+    return parseResponse(reportSchema, await sendAdminRequest(target, flags, context, get('/members')));
+  }
+
+  async function ask({ nodeId, mgmtAddr }: Member): Promise<Report | Fault> {
+    try {
+      const report = await fetchReport([`${scheme}://${mgmtAddr}`], true);
+      if (report.nodeId === nodeId) return report;
+      return { code: 'unreachable', message: `${mgmtAddr} now belongs to ${report.nodeId}` };
+    } catch (error) {
+      if (!(error instanceof QedError)) throw error;
+      return { code: error.code, message: error.message, hint: error.hint };
+    }
+  }
+
+  const first = await fetchReport(seeds, false);
+  const responses = new Map<string, Report | Fault>([[first.nodeId, first]]);
+  // The first node may have missed membership changes.
+  for (;;) {
+    const missing = newestReport(responses).members.filter(({ nodeId }) => !responses.has(nodeId));
+    if (missing.length === 0) return responses;
+    if (responses.size + missing.length > MEMBERS_MAX)
+      throw new QedError('server-failed', `the nodes report more than ${MEMBERS_MAX} members`);
+    const received = await Promise.all(missing.map(ask));
+    for (const [at, { nodeId }] of missing.entries()) responses.set(nodeId, received[at]!);
+  }
+}
+
+export function formatDiagnosis({
+  health,
+  events,
+  clusterVersion,
+  archiveLag,
+  nodes,
+  problems,
+}: Diagnosis): string {
+  const head = ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'VERSION', 'DISK FREE', 'EVENTS BEHIND'];
+  const lines = [
+    formatTable([head, ...nodes.map((node) => rowOf(node, events))]),
+    '',
+    `Cluster: ${health}`,
+    `Events:  ${events}${archiveLag === null ? '' : ` (${archiveLag} not archived yet)`}`,
+  ];
+  if (nodes.some(({ status }) => status && status.peerVersion > clusterVersion))
+    lines.push(`Upgrade: the cluster stays at version ${clusterVersion} until all members are upgraded`);
+  for (const { nodeId, code, message, next } of problems)
+    lines.push('', `${nodeId ?? 'cluster'}: ${message} (${code})`, `  Next: ${next}`);
+  // Reports must not control the terminal.
+  return lines.join('\n').replaceAll(/(?!\n)\p{Control}/gu, ' ');
+}
+
+function rowOf(
+  { nodeId, httpAddr, role, state, eventsBehind, status }: NodeSummary,
+  events: number,
+): string[] {
+  const hasProgress = status && events > 0 && (state === 'joining' || state === 'catching up');
+  const disk = status?.disk;
+  return [
+    nodeId,
+    httpAddr,
+    role,
+    hasProgress ? `${state} (${percent(status.events, events)})` : state,
+    status?.software ?? '-',
+    disk ? `${(disk.free / 1e9).toFixed(1)} GB (${percent(disk.free, disk.total)})` : '-',
+    String(eventsBehind ?? '-'),
+  ];
+}
+
+const percent = (part: number, whole: number): string => `${Math.floor((100 * part) / whole)}%`;

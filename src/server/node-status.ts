@@ -1,0 +1,46 @@
+// What a node reports about itself for qed status. It uses only local state, so it needs no leader.
+import { z } from 'zod';
+import { PEER_VERSION } from '../base/versions.ts';
+import { type NodeArchive } from '../node/archive/node-archive.ts';
+import { type Node } from '../node/node.ts';
+
+const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
+
+export const nodeStatus = z.object({
+  software: z.string(),
+  peerVersion: z.int().describe('the highest cluster version that this node supports'),
+  clusterVersion: z.int(),
+  events: z.int(),
+  isCatchingUp: z.boolean(),
+  disk: z.object({ free: z.number(), total: z.number() }).nullable().describe('in bytes'),
+  archivedEvents: z.int().nullable().describe('null without an archive'),
+  error: problem.nullable().describe('why the node is not ready'),
+  warnings: z.array(problem),
+});
+
+export type NodeStatus = z.output<typeof nodeStatus>;
+
+export interface StatusOptions {
+  readonly software: string;
+  readonly archive?: Pick<NodeArchive, 'size' | 'failure'> | undefined;
+}
+
+export function statusOf(node: Node, { software, archive }: StatusOptions): NodeStatus {
+  const { error, warning } = node.health.status();
+  const clockError = node.clock.error();
+  const archiveFailure = archive?.failure();
+  const warnings = clockError ? [problem.parse(clockError)] : [];
+  if (warning !== undefined && !clockError) warnings.push({ code: 'warning', message: warning });
+  if (archiveFailure !== undefined) warnings.push({ code: 'archive-failing', message: archiveFailure });
+  return {
+    software,
+    peerVersion: PEER_VERSION,
+    clusterVersion: node.cluster.version(),
+    events: (node.reader.version ?? -1) + 1,
+    isCatchingUp: node.isCatchingUp?.() ?? false,
+    disk: node.diskSpace?.() ?? null,
+    archivedEvents: archive?.size() ?? null,
+    error: error ? problem.parse(error) : null,
+    warnings,
+  };
+}
