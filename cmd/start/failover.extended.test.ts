@@ -111,7 +111,7 @@ it('neither loses nor duplicates events when the leader is killed in the middle 
     expect(nodes[0]!.process.isRunning()).toBe(false);
 
     for (const { url } of nodes.slice(1)) {
-      const latest = await createClient({ endpoints: [url], trust: 'none' }).snapshot(undefined);
+      const latest = await createClient({ endpoints: [url], trust: 'none' }).snapshot();
       const locations = await versionsByDigest(url, latest.snapshot.version + 1);
       expect(locations.size).toBe(SEEN + ADDS);
       for (const [event, version] of reported) {

@@ -145,6 +145,8 @@ function nextStep(nodeId: string, { code, hint }: Fault): string {
       return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
     case 'archive-failing':
       return `Restore the access of ${nodeId} to the archive, or run qed member transfer-leadership.`;
+    case 'record-malformed':
+      return `Keep the log of ${nodeId} for investigation, and run qed audit.`;
     case 'store-corrupt':
     case 'diverged':
       return `Run qed rebuild on ${nodeId} and restart it. If no other node has the log, see qed recover --help.`;

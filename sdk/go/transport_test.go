@@ -94,3 +94,21 @@ func TestAnUntrustedCertificateMeansThatNothingWasSent(t *testing.T) {
 		t.Errorf("nothing was sent: %+v", failed)
 	}
 }
+
+func TestReadsFailOverAndAreStaleOnlyOnRequest(t *testing.T) {
+	for query, stale := range map[string]bool{"": false, "?stale=true": true} {
+		var urls []string
+		pool := caller{nodes: []string{"http://a", "http://b"}, stale: stale}
+		pool.http = through(func(request *http.Request) (*http.Response, error) {
+			urls = append(urls, request.URL.String())
+			status, body := 200, `{}`
+			if request.URL.Host == "a" {
+				status, body = 503, `{"code":"no-leader","message":"none"}`
+			}
+			return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(body))}, nil
+		})
+		_, err := pool.call(context.Background(), get("/events"))
+		must(t, err)
+		equal(t, strings.Join(urls, " "), "http://a/events"+query+" http://b/events"+query)
+	}
+}

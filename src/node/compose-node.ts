@@ -171,7 +171,12 @@ function createHealth(parts: NodeParts, { metrics, onEvent }: NodeOptions, runti
       if (error.code === 'head-rollback') runtime.leavesAt = performance.now() + LEAVE_MS;
     },
     () => runtime.pipeline?.applier.lagError(),
-    () => runtime.disk?.error() ?? runtime.readiness?.error(),
+    // Everything that makes this node reject appends, other than load.
+    () =>
+      runtime.disk?.error() ??
+      runtime.readiness?.error() ??
+      runtime.pipeline?.applier.proposalError() ??
+      runtime.clocks?.error(),
   );
   if (parts.isReadOnly) health.reportWriteFailure(readOnlyError('append'));
   parts.state.onMalformed((error) => {

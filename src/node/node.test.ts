@@ -139,6 +139,7 @@ it('rejects appends while its clock is decades off, then recovers', async () => 
   for (const wrong of [0, Date.UTC(2095, 1)]) {
     time = wrong;
     expect(await codeOfPromise(add(node, 'wrong'))).toBe('clock-wrong');
+    expect(node.health.status()).toMatchObject({ isReady: false, error: { code: 'clock-wrong' } });
   }
   expect(events.map(({ kind }) => kind)).toContain('clock-skew');
   // Without peers, a two-year gap is accepted.

@@ -30,7 +30,7 @@ export function statusOf(node: Node, { software, archive }: StatusOptions): Node
   const clockError = node.clock.error();
   const archiveFailure = archive?.failure();
   const warnings = clockError ? [problem.parse(clockError)] : [];
-  if (warning !== undefined && !clockError) warnings.push({ code: 'warning', message: warning });
+  if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
   if (archiveFailure !== undefined) warnings.push({ code: 'archive-failing', message: archiveFailure });
   return {
     software,

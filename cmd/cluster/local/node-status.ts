@@ -205,7 +205,14 @@ export async function fetchSnapshot(
   node: ClusterNode,
   version: number | 'latest',
 ): Promise<SignedSnapshot['snapshot']> {
-  const json = await fetchJson(cluster, node, 'http', `/snapshots/${version}`, z.unknown(), 10_000);
+  const json = await fetchJson(
+    cluster,
+    node,
+    'http',
+    `/snapshots/${version}?stale=true`,
+    z.unknown(),
+    10_000,
+  );
   const trust = { log: parseVkey(cluster.vkey) };
   return verifySignedSnapshot(json, trust, { hash: nativeHash, verify: nativeVerify }).snapshot;
 }

@@ -25,6 +25,16 @@ class TransportTest(unittest.TestCase):
             with self.assertRaises(HTTPException):
                 node.send("POST", "/events", b"", {}, 60)
 
+    def test_reads_fail_over_and_are_stale_only_on_request(self) -> None:
+        no_leader = 503, {"retry-after": "1"}, b'{"code":"no-leader","message":"none"}'
+        served = 200, {"content-type": "application/json"}, b"{}"
+        for stale, path in (False, "/proofs/label"), (True, "/proofs/label?stale=true"):
+            pool = NodePool(["http://a.example", "http://b.example"], None, None, stale=stale)
+            with patch.object(Node, "send", autospec=True, side_effect=[no_leader, served]) as send:
+                pool.call(post("/proofs/label", {}), time.monotonic() + 60)
+            sent = [(call.args[0], call.args[2]) for call in send.call_args_list]
+            self.assertEqual(sent, [(node, path) for node in pool.nodes])
+
     def test_only_reads_are_resent_silently_on_a_closed_connection(self) -> None:
         fresh = Mock(sock=None)
         fresh.getresponse = lambda: Mock(read1=BytesIO(b"ok").read1, getheaders=list, length=0)

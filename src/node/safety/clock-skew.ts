@@ -46,6 +46,8 @@ export interface ClockSkewGuard {
    * the record will be resubmitted.
    */
   readonly accepts: (time: number) => boolean;
+  /** Why `check` would reject the current time, according to cached offsets. */
+  readonly error: () => QedError | undefined;
   /** Samples peer clocks in advance, so that records need not wait. */
   readonly sample: () => Promise<void>;
   /** Handles a peer's clock request. Undefined for other paths. */
@@ -120,13 +122,7 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
     await sample();
     const reason = rejectionReason(time);
     if (reason === undefined) return;
-    const error = new QedError(
-      'clock-wrong',
-      `cannot propose a record dated ${formatTime(time)}: ${reason}`,
-      {
-        hint: 'Correct the clock of the node that received the event, then retry. If it is correct, check the clocks of the other nodes and upgrade to a current release.',
-      },
-    );
+    const error = clockWrong(time, reason);
     onWrong(error);
     throw error;
   }
@@ -142,8 +138,22 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
           .finally(() => (checking = undefined));
       return isAccepted;
     },
+    error() {
+      const time = now();
+      const reason = rejectionReason(time);
+      if (reason === undefined) return undefined;
+      // An unready node receives no appends, which would otherwise refresh the offsets.
+      if (performance.now() - sampledAt > SAMPLE_TIMEOUT_MS) void sample();
+      return clockWrong(time, reason);
+    },
     handle: (path) => (path === CLOCK_PATH ? encodeU64(now()) : undefined),
   };
+}
+
+function clockWrong(time: number, reason: string): QedError {
+  return new QedError('clock-wrong', `cannot propose a record dated ${formatTime(time)}: ${reason}`, {
+    hint: 'Correct the clock of the node that received the event, then retry. If it is correct, check the clocks of the other nodes and upgrade to a current release.',
+  });
 }
 
 export interface TimeReferences {

@@ -158,7 +158,7 @@ export function adviseOnCluster(members: readonly Member[]): Advice {
   if (!members.some(({ isLeader }) => isLeader)) {
     return {
       tone: 'bad',
-      title: 'No leader: the log cannot accept events',
+      title: 'No leader: the log cannot accept or serve events',
       remedy: start ?? 'An election takes about a second. If this persists, check the server logs.',
     };
   }
@@ -169,7 +169,8 @@ export function adviseOnCluster(members: readonly Member[]): Advice {
       remedy: 'A three-node cluster tolerates one node failure: see docs/guides/cluster.md.',
     };
   }
-  if (spare < 0) return { tone: 'bad', title: 'Quorum lost: the log cannot accept events', remedy: start };
+  if (spare < 0)
+    return { tone: 'bad', title: 'Quorum lost: the log cannot accept or serve events', remedy: start };
   const title =
     spare === 0
       ? 'The cluster cannot tolerate another node failure'

@@ -60,17 +60,17 @@ export class RecoverableLog {
     this.#generateKey();
     copyFileSync(`${this.#key}.pub`, this.path('trust.txt'));
     await this.#startNode('start --origin example.org/audit/1', 'n0');
-    await this.joinOthers('start --origin example.org/audit/1');
+    await this.joinOthers('start', '--origin example.org/audit/1');
     const listen = `--listen ${this.#addresses.get('gateway')!} --spool ${this.path('spool')}`;
     this.#start('gateway', `gateway ${listen} --to ${this.url('n0')} ${this.#trust}`);
     await waitForResponse(`${this.url('gateway')}/readyz`);
   }
 
-  async joinOthers(command: 'start' | 'rebuild'): Promise<void> {
+  async joinOthers(command: 'start' | 'rebuild', flags = ''): Promise<void> {
     const seed = this.etcd ? '' : `--join-addr ${this.#addresses.get('n0-mgmt')!}`;
     for (const name of NODES.slice(1)) {
       if (command === 'rebuild') await succeed(`rebuild -p ${this.path(name)}`);
-      await this.#startNode(`start ${seed}`, name);
+      await this.#startNode(`start ${flags} ${seed}`, name);
     }
   }
 
