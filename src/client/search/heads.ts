@@ -1,0 +1,140 @@
+// Reads the chains of one tenant whose heads a single response has proven.
+import { QedError } from '../../base/errors.ts';
+import { Lru } from '../../base/lru.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { entriesOf, parseChain } from '../../protocol/proofs/chain-proof.ts';
+import { PAGE_EVENTS_MAX, type ChainSelector, type Interval } from '../../protocol/proofs/chain-query.ts';
+import { pinnedQuery, type ChainQuery, type VerifiedChain } from '../../protocol/proofs/chain-verify.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { formatSignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
+import { tenantIdOf } from '../../protocol/tenant.ts';
+import { type RuleChange, type RuleHistory } from '../../search/rule-history.ts';
+import { chainPage } from '../../verify/queries/chain.ts';
+import { type PageProof } from '../../verify/queries/matches.ts';
+import { type Query, type QueryContext } from '../../verify/queries/query.ts';
+import { queryContext, runPages, runQuery, type Recorded } from '../run-query.ts';
+import { type Session } from '../session.ts';
+
+export type ChainPage = VerifiedChain & Recorded;
+
+export const OWN_RULES: ChainSelector = { kind: KIND.rules };
+export const DEFAULT_RULES: ChainSelector = { kind: KIND.rules, inherited: true };
+
+const CACHED_MAX = 10_000;
+
+/** Verified facts about a prefix of the log, which no later snapshot can change. */
+interface Cache {
+  readonly rules: Lru<string, RuleHistory>;
+  readonly counts: Lru<string, { readonly count: number }>;
+}
+
+const caches = new WeakMap<Session, Cache>();
+
+export class Heads {
+  readonly query: ChainQuery;
+  readonly first: ChainPage;
+  readonly #session: Session;
+  readonly #signal: AbortSignal | undefined;
+  readonly #cache: Cache;
+
+  private constructor(session: Session, query: ChainQuery, first: ChainPage, signal?: AbortSignal) {
+    this.query = query;
+    this.first = first;
+    this.#session = session;
+    this.#signal = signal;
+    this.#cache = caches.get(session) ?? { rules: new Lru(CACHED_MAX), counts: new Lru(CACHED_MAX) };
+    caches.set(session, this.#cache);
+  }
+
+  static async prove(session: Session, query: ChainQuery, signal: AbortSignal | undefined): Promise<Heads> {
+    const { result, ...recorded } = await runQuery(session, chainPage(query, queryContext(session)), { signal });
+    return new Heads(session, query, { ...result, ...recorded }, signal);
+  }
+
+  /** Undefined if the head was not requested. */
+  length(chain: ChainSelector): number | undefined {
+    const index = this.indexOf(chain);
+    return index < 0 ? undefined : (this.first.heads[index]?.position ?? -1) + 1;
+  }
+
+  indexOf({ label, kind, inherited }: ChainSelector): number {
+    return this.query.chains!.findIndex(
+      (chain) => chain.label === label && chain.kind === kind && chain.inherited === inherited,
+    );
+  }
+
+  /** Undefined if the chain is empty. */
+  select(chain: ChainSelector, options: ChainQuery) {
+    const { tenant, chains } = this.query;
+    return pinnedQuery({ ...options, tenant, chains }, this.first, this.indexOf(chain));
+  }
+
+  /** `limit` applies from the second page on. */
+  pages(query: ChainQuery | undefined, limit = PAGE_EVENTS_MAX): AsyncGenerator<ChainPage, unknown> {
+    const options = { pinned: this.first.pinned, signal: this.#signal };
+    return runPages(this.#session, chainPages(query, limit, queryContext(this.#session)), options);
+  }
+
+  /** A page with only the bounds and the count. */
+  async measure(chain: ChainSelector, interval: Interval): Promise<ChainPage | undefined> {
+    for await (const page of this.pages(this.select(chain, { ...interval, limit: 0, payloads: false })))
+      return page;
+    return undefined;
+  }
+
+  /** `to` must be in the snapshot. */
+  async count(chain: ChainSelector, interval: Interval & { readonly to: number }): Promise<number> {
+    const key = this.#keyOf(this.query, [chain, interval]);
+    const known = this.#cache.counts.peek(key) ?? (await this.measure(chain, interval));
+    return this.#cache.counts.get(key, () => ({ count: known?.count ?? 0 })).count;
+  }
+
+  async rules(chain: ChainSelector): Promise<RuleHistory> {
+    const query = this.select(chain, { order: 'asc' });
+    if (!query) return [];
+    const key = this.#keyOf(query, query.pin.head);
+    const history = this.#cache.rules.peek(key) ?? (await this.#readRules(query));
+    return this.#cache.rules.get(key, () => history);
+  }
+
+  async #readRules(query: ChainQuery): Promise<RuleHistory> {
+    const changes: RuleChange[] = [];
+    for await (const { events } of this.pages(query))
+      changes.push(...events.map((event) => ({ version: event.version, rules: decodeRules(event).rules })));
+    return changes;
+  }
+
+  /** A recovery can reuse versions, but changes the origin. */
+  #keyOf({ tenant }: ChainQuery, subject: object): string {
+    const [origin] = this.first.pinned.signedSnapshot.checkpoint.split('\n', 1);
+    return JSON.stringify([origin, encodeHex(tenantIdOf(tenant)), subject]);
+  }
+}
+
+function* chainPages(first: ChainQuery | undefined, limit: number, context: QueryContext): Query<void, VerifiedChain> {
+  for (let query = first; query; ) {
+    const page: VerifiedChain = yield* chainPage(query, context);
+    yield { page };
+    query = page.next && { ...page.next, limit };
+  }
+}
+
+export function decodeRules({ version, payload }: VerifiedEvent) {
+  if (!payload) throw new QedError('payload-withheld', `the log withheld the rules of version ${version}`);
+  const value = rulesEvent.decode(payload);
+  if (value) return value;
+  throw new QedError('log-invalid', `the rules of version ${version} are malformed`);
+}
+
+/** The verified response of a page. */
+export function responseOf({ inputs, pinned }: Recorded): object {
+  const { response } = inputs.find((input) => 'response' in input)!;
+  return { ...response, signedSnapshot: formatSignedSnapshot(pinned.signedSnapshot) };
+}
+
+export function chainProofOf(page: ChainPage): PageProof {
+  const { proof } = parseChain(responseOf(page));
+  return { entries: entriesOf(proof), history: proof.history };
+}

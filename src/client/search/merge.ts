@@ -1,0 +1,58 @@
+// Merges ordered streams of pages by version, holding one page of each.
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { type EventPage } from '../../verify/queries/query.ts';
+
+interface Reader<Page> {
+  readonly stream: AsyncGenerator<Page, unknown>;
+  page?: Page;
+  events: readonly VerifiedEvent[];
+}
+
+const REQUESTS_MAX = 8;
+
+/** Like `Promise.all` over `map`, with a bounded number of requests in flight. */
+export async function mapConcurrently<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let at = 0; at < items.length; at += REQUESTS_MAX)
+    results.push(...(await Promise.all(items.slice(at, at + REQUESTS_MAX).map(map))));
+  return results;
+}
+
+/** Yields each version once, with the pages that the events came from. */
+export async function* mergePages<Page extends EventPage>(
+  streams: readonly AsyncGenerator<Page, unknown>[],
+  order: 'asc' | 'desc',
+): AsyncGenerator<EventPage & { readonly pages: readonly Page[] }, void> {
+  const rank = ({ version }: VerifiedEvent) => (order === 'asc' ? version : -version);
+  let readers = streams.map((stream): Reader<Page> => ({ stream, events: [] }));
+  try {
+    for (;;) {
+      await mapConcurrently(readers, refill);
+      readers = readers.filter(({ events }) => events.length > 0);
+      if (readers.length === 0) return;
+      // No further page can have an event before this one.
+      const horizon = Math.min(...readers.map(({ events }) => rank(events.at(-1)!)));
+      const due = readers.filter(({ events }) => rank(events[0]!) <= horizon);
+      const events = due
+        .flatMap((reader) => reader.events.filter((event) => rank(event) <= horizon))
+        .sort((a, b) => rank(a) - rank(b))
+        .filter(({ version }, i, sorted) => version !== sorted[i - 1]?.version);
+      for (const reader of due) reader.events = reader.events.filter((event) => rank(event) > horizon);
+      yield { events, pages: due.map(({ page }) => page!) };
+    }
+  } finally {
+    await Promise.all(streams.map((stream) => stream.return(undefined)));
+  }
+}
+
+async function refill<Page extends EventPage>(reader: Reader<Page>): Promise<void> {
+  while (reader.events.length === 0) {
+    const step = await reader.stream.next();
+    if (step.done === true) return;
+    reader.page = step.value;
+    reader.events = step.value.events;
+  }
+}

@@ -1,0 +1,59 @@
+// Where a search gets its events. A source proves that it omits no match, and never evaluates.
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { type Tenant } from '../../protocol/tenant.ts';
+import { type Bounds, type PlanRequest } from '../../search/plan.ts';
+import { type RuleHistory } from '../../search/rule-history.ts';
+import { type Check } from '../../verify/checks.ts';
+import { type PageProof } from '../../verify/queries/matches.ts';
+import { type EventPage } from '../../verify/queries/query.ts';
+import { type SavedPart } from '../save.ts';
+import { type AcceptedSnapshot } from '../session.ts';
+import { type SearchOptions } from './api.ts';
+
+/** Validated options. */
+export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant' | 'signal' | 'onProgress'> {
+  readonly text: string;
+  readonly order: 'asc' | 'desc';
+  readonly limit: number;
+  readonly budget: number;
+  /** Whether all system events are in the scope, not only those that the query names. */
+  readonly system: boolean;
+}
+
+/** A tenant with its rules. */
+export interface Owner {
+  readonly tenant: Tenant | undefined;
+  readonly history: RuleHistory;
+}
+
+export interface SourcePage extends EventPage {
+  /** Undefined for an event outside the scope. */
+  readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
+  /** Together they contain the events. */
+  readonly proofs: () => readonly PageProof[];
+}
+
+export interface Source {
+  readonly pinned: AcceptedSnapshot;
+  /** Completes "3 matches in". */
+  readonly scope: string;
+  readonly isScopeEmpty: boolean;
+  /** Further checks for the verdict. */
+  readonly checks: readonly Check[];
+  /** Undefined across tenants. */
+  readonly owner: Owner | undefined;
+  /** At least the number of events in `pages`. */
+  readonly total: number;
+  /** Every event that does not evaluate to false, once, in the requested order. */
+  readonly pages: () => AsyncIterable<SourcePage> | Iterable<SourcePage>;
+  /** Set if `total` is exactly the number of matches. Counts those in a range of log time. */
+  readonly count?: ((times: Pick<Bounds, 'since' | 'until'>) => Promise<Counted>) | undefined;
+  /** Set if a saved proof of another kind has exactly the matches. */
+  readonly equivalent?: (() => AsyncIterable<EventPage & SavedPart>) | undefined;
+}
+
+export interface Counted {
+  readonly count: number;
+  /** The log times of the first and last event, if there are any. */
+  readonly times: readonly number[];
+}
