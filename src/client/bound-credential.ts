@@ -55,9 +55,11 @@ export function tokenClaims(secret: string): Readonly<Record<string, unknown>> {
   return fieldsOf(decodeJson(decodeUrlText(claims) ?? ''));
 }
 
-/** Whether the secret is a viewer token for one label. */
-export function isLabelBound(secret = ''): boolean {
-  return tokenClaims(secret)['label'] !== undefined;
+/** Undefined unless the secret is a viewer token. */
+export function tokenScope(secret = ''): { readonly label: string | undefined } | undefined {
+  const claims = tokenClaims(secret);
+  if (Object.keys(claims).length === 0) return undefined;
+  return { label: typeof claims['label'] === 'string' ? claims['label'] : undefined };
 }
 
 function decodeUrlText(encoded: string): string | undefined {

@@ -47,10 +47,12 @@ import { membership, memberships } from './membership.ts';
 import { createCaller } from './transport/request-retry.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
 import { exportEvents, type ExportOptions } from './export.ts';
-import { isLabelBound } from './bound-credential.ts';
+import { tokenScope } from './bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
 import { followSelected, isSelective, listSelected, selectedEvent } from './query-stream.ts';
+import { type Search, type SearchOptions } from './search/api.ts';
+import { search } from './search/search.ts';
 import { find, type FindOptions, type Found } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import {
@@ -150,7 +152,9 @@ export interface Client {
   readonly membership: (query: MembershipQuery, options?: TenantReadOptions) => Promise<Membership>;
   /** Proves membership of up to 1,000 events in one request. */
   readonly memberships: (events: EventsQuery, options?: TenantReadOptions) => Promise<Memberships>;
-  /** All events that match a label query, with a proof of completeness. */
+  /** All events that match a query such as `actor:alice "not authorized"`, indexed or not. */
+  readonly search: (query: string, options?: SearchOptions) => Search;
+  /** All events that carry the labels. It covers labels only: use `search` for payloads. */
   readonly find: (query: LabelQuery, options?: FindOptions) => Found;
   /** The events in a range, in log order. */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
@@ -232,6 +236,7 @@ export function createClient(options: ClientOptions): Client {
       membership(session, query, known('membership', given, NAMES.TENANT_READ)).then(complete),
     memberships: async (events, given) =>
       memberships(session, events, known('memberships', given, NAMES.TENANT_READ)).then(complete),
+    search: (query, given = {}) => search(session, query, known('search', given, NAMES.SEARCH)),
     find: (query, given) => find(session, copyArgument(query), known('find', given, NAMES.FIND)),
     list: (given = {}) =>
       (isSelective(session, given) ? listSelected : list)(session, known('list', given, NAMES.LIST)),
@@ -313,7 +318,7 @@ export function openSession(options: ClientOptions): Session {
     writer: options.writer,
     payloadsAsOf: options.payloadsAsOf,
     tenant,
-    isLabelBound: isLabelBound(secret),
+    token: tokenScope(secret),
     resolveTenant: createTenantResolver(() => session),
   };
   return session;

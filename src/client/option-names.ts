@@ -6,6 +6,7 @@ import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
 import { type FollowOptions, type ListOptions, type Selection } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
+import { type SearchOptions } from './search/api.ts';
 import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 import { type ViewerTokenOptions } from './viewer-token.ts';
 
@@ -31,6 +32,20 @@ export const FIND: OptionNames<FindOptions> = {
   byField: SWITCH,
   keepProof: SWITCH,
   maxPages: true,
+};
+export const SEARCH: OptionNames<SearchOptions> = {
+  tenant: true,
+  system: SWITCH,
+  from: true,
+  to: true,
+  since: true,
+  until: true,
+  time: ['event', 'log'],
+  order: ORDERS,
+  limit: true,
+  budget: true,
+  signal: true,
+  onProgress: true,
 };
 const STREAM = {
   tenant: true,

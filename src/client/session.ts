@@ -38,8 +38,8 @@ export interface Session {
   /** The credential name that receipts must show. */
   readonly writer: string | undefined;
   readonly payloadsAsOf: Date | undefined;
-  /** A label-bound token cannot read rules. */
-  readonly isLabelBound: boolean;
+  /** Set for a viewer token, which reads one tenant or one label in it. */
+  readonly token: { readonly label: string | undefined } | undefined;
   /** The tenant of calls that name none. */
   readonly tenant: TenantOption | undefined;
   /**

@@ -5,7 +5,7 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type Header, type LabelLink } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { deriveLabels } from '../protocol/label-rules/derive.ts';
+import { followsRules } from '../protocol/label-rules/derive.ts';
 import { hasLabelDigest, labelDigest } from '../protocol/labels.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { erasureCovers, erasureEvent } from '../protocol/system-events/erasure.ts';
@@ -107,7 +107,7 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
         'payload-mismatch',
         `the payload at version ${version} ${problem}`,
       ).then((error) => Promise.reject(error));
-    return !config || followsRules(hash, event, item, tenant, config)
+    return !config || hasDerivedLabels(hash, event, item, tenant, config)
       ? 'present'
       : falseDerivedLabels(version);
   };
@@ -219,7 +219,7 @@ export function payloadProblem(
     : 'has label names that do not match its header';
 }
 
-function followsRules(
+function hasDerivedLabels(
   hash: Hash,
   { header }: ReplayedEvent,
   { payload }: NamedPayload,
@@ -227,18 +227,5 @@ function followsRules(
   config: LogView,
 ): boolean {
   const rules = effectiveRules(config, header.tenantId);
-  const range = parseWriter(header.writer)?.range;
-  if (range === undefined && rules.length === 0) return header.derived.length === 0;
-  const input = { rules, payload, given: header.given.map((label) => label.labelDigest), range };
-  const digests = deriveLabels(input, (name) => labelDigest(hash, name, tenant)).map(
-    (label) => label.labelDigest,
-  );
-  return areLabels(digests, header.derived);
-}
-
-function areLabels(digests: readonly Uint8Array[], labels: readonly LabelLink[]): boolean {
-  return (
-    digests.length === labels.length &&
-    labels.every((label, at) => equalBytes(label.labelDigest, digests[at]!))
-  );
+  return followsRules(header, payload, rules, (name) => labelDigest(hash, name, tenant));
 }

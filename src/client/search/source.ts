@@ -1,7 +1,8 @@
 // Where a search gets its events. A source proves that it omits no match, and never evaluates.
+import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
-import { type Bounds, type PlanRequest } from '../../search/plan.ts';
+import { type PlanRequest } from '../../search/plan.ts';
 import { type RuleHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
@@ -18,6 +19,8 @@ export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant'
   readonly budget: number;
   /** Whether all system events are in the scope, not only those that the query names. */
   readonly system: boolean;
+  /** The kinds of system events in the scope. */
+  readonly kinds: readonly number[];
 }
 
 /** A tenant with its rules. */
@@ -46,8 +49,8 @@ export interface Source {
   readonly total: number;
   /** Every event that does not evaluate to false, once, in the requested order. */
   readonly pages: () => AsyncIterable<SourcePage> | Iterable<SourcePage>;
-  /** Set if `total` is exactly the number of matches. Counts those in a range of log time. */
-  readonly count?: ((times: Pick<Bounds, 'since' | 'until'>) => Promise<Counted>) | undefined;
+  /** Set if one chain has exactly the matches. Counts them, optionally in a range of log time. */
+  readonly count?: ((times?: Pick<Interval, 'since' | 'until'>) => Promise<Counted>) | undefined;
   /** Set if a saved proof of another kind has exactly the matches. */
   readonly equivalent?: (() => AsyncIterable<EventPage & SavedPart>) | undefined;
 }

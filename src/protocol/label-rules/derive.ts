@@ -1,6 +1,8 @@
 // Derives an event's labels. Nodes run this at apply, and auditors run it again.
 import { equalBytes } from '../../crypto/encoding.ts';
+import { type Header } from '../header.ts';
 import { gatewayLabel, NO_LABEL } from '../labels.ts';
+import { parseWriter } from '../writer-identity.ts';
 import { type LabelRule } from './rule.ts';
 import { compilePointers, DEPTH_MAX, scanJson, type CompiledPointers } from './scanner.ts';
 
@@ -54,6 +56,19 @@ export function deriveLabels(
     if (!isSame(NO_LABEL) && !given.some(isSame)) addDistinct(derived, label);
   }
   return derived;
+}
+
+/** True if the header has exactly the derived labels that it should. */
+export function followsRules(
+  { writer, given, derived }: Header,
+  payload: Uint8Array,
+  rules: readonly LabelRule[],
+  digestOf: DigestOf,
+): boolean {
+  const range = parseWriter(writer)?.range;
+  if (range === undefined && rules.length === 0) return derived.length === 0;
+  const due = deriveLabels({ rules, payload, given: given.map((link) => link.labelDigest), range }, digestOf);
+  return due.length === derived.length && due.every((label, i) => equalBytes(label.labelDigest, derived[i]!.labelDigest));
 }
 
 const compiled = new WeakMap<readonly LabelRule[], CompiledPointers>();

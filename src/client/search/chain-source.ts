@@ -1,0 +1,192 @@
+// Resolves the scope of a search on a live log, and reads the planned chains of one tenant.
+import { isTenantKind, KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
+import {
+  CHAINS_MAX,
+  isAfter,
+  isBefore,
+  PAGE_EVENTS_DEFAULT,
+  PAGE_EVENTS_MAX,
+  type ChainSelector,
+} from '../../protocol/proofs/chain-query.ts';
+import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
+import { listsPayload } from '../../protocol/proofs/list-proof.ts';
+import { type Tenant } from '../../protocol/tenant.ts';
+import { labelClauses, plan, requiredLabels, usefulLabels, type Step } from '../../search/plan.ts';
+import { effectiveHistory } from '../../search/rule-history.ts';
+import { type Check } from '../../verify/checks.ts';
+import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
+import { formatLabelRequest, labelQuery } from '../../verify/queries/label.ts';
+import { NoTenantsError } from '../query-pages.ts';
+import { queryContext, runPages } from '../run-query.ts';
+import { type Session } from '../session.ts';
+import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, type ChainPage } from './heads.ts';
+import { mapConcurrently, mergePages } from './merge.ts';
+import { rangeSource } from './range-source.ts';
+import { type SearchRequest, type Source } from './source.ts';
+
+interface Scope {
+  readonly tenant: Tenant | undefined;
+  /** Has all client events of the scope. */
+  readonly chain: ChainSelector;
+  readonly system: readonly ChainSelector[];
+  readonly isWholeLog: boolean;
+}
+
+const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
+
+const UNCONFIRMED_KEY: Check = {
+  name: 'tenant',
+  status: 'incomplete',
+  code: 'tenant-unproven',
+  message: 'no event confirms the supplied tenant key, and an invented key would also find nothing',
+};
+
+/** `wantsEvents` is false if the first response need not have any. */
+export async function openSource(session: Session, request: SearchRequest, wantsEvents: boolean): Promise<Source> {
+  let scope: Scope;
+  try {
+    scope = await resolveScope(session, request);
+  } catch (error) {
+    if (!(error instanceof NoTenantsError)) throw error;
+    const empty = { isScopeEmpty: true, checks: [], owner: undefined, total: 0, pages: () => [] };
+    return { ...empty, pinned: error.pinned, scope: 'this tenant (the log has no tenants)' };
+  }
+  const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
+  return scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
+    ? rangeSource(session, request, heads)
+    : chainSource(session, request, scope, heads);
+}
+
+export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
+  return tenant === undefined && session.tenant === undefined && !session.token;
+}
+
+async function resolveScope(session: Session, request: SearchRequest): Promise<Scope> {
+  const label = session.token?.label;
+  const tenant = request.tenant === null ? undefined : await session.resolveTenant(request.tenant);
+  const isReadable = (kind: number) => isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
+  const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
+  return { tenant, chain: { label }, system, isWholeLog: isWholeLog(session, request) };
+}
+
+/** Proves all heads, and reads the chain that the plan will probably start with. */
+function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean): ChainQuery {
+  const { query, bounds, order } = request;
+  const fixed = [
+    scope.chain,
+    ...scope.system,
+    OWN_RULES,
+    ...(scope.tenant ? [DEFAULT_RULES] : []),
+    ...(scope.isWholeLog ? [SECRET] : []),
+  ];
+  const room = scope.chain.label === undefined ? CHAINS_MAX - fixed.length : 0;
+  const required = requiredLabels(query).slice(0, room);
+  const labels = [...new Set([...required, ...usefulLabels(request)])].slice(0, room);
+  const optional = labels.slice(required.length);
+  const clauses = labelClauses(query) ?? [];
+  const isUnion = room > 0 && required.length === 0 && clauses.length > 0;
+  return {
+    ...bounds,
+    tenant: scope.tenant,
+    chains: [...required.map((label) => ({ label })), ...fixed, ...optional.map((label) => ({ label }))],
+    among: Math.max(1, required.length),
+    order,
+    limit: wantsEvents && !isUnion ? Math.min(PAGE_EVENTS_DEFAULT, request.limit, request.budget) : 0,
+    match: clauses.length > 1 && clauses.flat().length <= room ? clauses : undefined,
+  };
+}
+
+async function chainSource(session: Session, request: SearchRequest, scope: Scope, heads: Heads): Promise<Source> {
+  const { tenant, chain, system } = scope;
+  const { pinned, snapshot } = heads.first;
+  const [own, inherited] = await Promise.all([heads.rules(OWN_RULES), heads.rules(DEFAULT_RULES)]);
+  const owner = { tenant, history: effectiveHistory(own, inherited) };
+  const length = (one: ChainSelector) => heads.length(one);
+  const planned = plan(request, { history: owner.history, last: snapshot.version, scope: chain, system, length });
+  const sizes = await mapConcurrently(planned.steps, (step) => sizeOf(heads, step, chain));
+  const steps = planned.steps.filter((_, i) => sizes[i]! > 0);
+  const clauses = steps.every(({ isExact }) => isExact) ? planned.clauses : undefined;
+  const isScopeEmpty = [chain, ...system].every((one) => length(one) === 0);
+  const isKeySupplied = [request.tenant, session.tenant].some(
+    (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
+  );
+  return {
+    pinned,
+    scope: describeScope(scope),
+    isScopeEmpty,
+    checks: isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : [],
+    owner,
+    total: sizes.reduce((sum, size) => sum + size, 0),
+    async *pages() {
+      for (const step of request.order === 'asc' ? steps : steps.toReversed()) {
+        const streams = step.chains.map((one) => readChain(heads, step, one));
+        for await (const { events, pages } of mergePages(streams, request.order))
+          yield { events, ownerOf: () => owner, proofs: () => pages.map(chainProofOf) };
+      }
+    },
+    count: clauses && clauses.flat().length <= 1 ? createCounter(heads, request, clauses[0]?.[0]) : undefined,
+    equivalent: clauses && (() => labelProof(session, request, clauses, heads)),
+  };
+}
+
+function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: Scope): string {
+  if (isAll) return 'the log';
+  const owner = tenant ? `tenant ${JSON.stringify(tenant.name)}` : 'the default tenant';
+  return label === undefined ? owner : `label ${JSON.stringify(label)} of ${owner}`;
+}
+
+/** True if the first response selected exactly the chain's events in this step. */
+function isFirstRead(heads: Heads, { interval }: Step, chain: ChainSelector): boolean {
+  const { read, bounds } = heads.first;
+  return (
+    read === heads.indexOf(chain) &&
+    interval.until === heads.query.until &&
+    [bounds.first, bounds.last].every((end) => !end || !(isBefore(end, interval) || isAfter(end, interval)))
+  );
+}
+
+/** An upper bound. Only a scan is worth a request for its exact size. */
+async function sizeOf(heads: Heads, step: Step, scope: ChainSelector): Promise<number> {
+  const { interval } = step;
+  let size = 0;
+  for (const chain of step.chains) {
+    if (isFirstRead(heads, step, chain)) size += heads.first.count;
+    else size += chain === scope ? await heads.count(chain, interval) : heads.length(chain)!;
+  }
+  return Math.min(size, interval.to - interval.from + 1);
+}
+
+async function* readChain(heads: Heads, step: Step, chain: ChainSelector): AsyncGenerator<ChainPage, unknown> {
+  const { first, query } = heads;
+  // The pages of all chains are in memory together.
+  const limit = Math.ceil(PAGE_EVENTS_MAX / step.chains.length);
+  // Elsewhere, an event without the labels can match by its payload.
+  const match = step.isExact ? query.match : undefined;
+  if (query.limit !== 0 && match === query.match && isFirstRead(heads, step, chain)) {
+    yield first;
+    return yield* heads.pages(first.next && { ...first.next, limit }, limit);
+  }
+  const start = { ...step.interval, order: query.order, match, limit: Math.min(limit, PAGE_EVENTS_DEFAULT) };
+  return yield* heads.pages(heads.select(chain, start), limit);
+}
+
+function createCounter(heads: Heads, { bounds }: SearchRequest, label: string | undefined): Source['count'] {
+  const kind = kindOfChainName(label ?? '');
+  const chain = kind === undefined ? { label } : { kind };
+  return async (times) => {
+    const isKnown = !times && heads.first.read === heads.indexOf(chain);
+    const page = isKnown ? heads.first : await heads.measure(chain, { ...bounds, ...times });
+    const ends = [page?.bounds.first, page?.bounds.last];
+    return { count: page?.count ?? 0, times: ends.flatMap((end) => end?.time ?? []) };
+  };
+}
+
+/** Its snapshot can be later than the plan's, so the interval ends with the latter. */
+async function* labelProof(session: Session, request: SearchRequest, clauses: Clauses, heads: Heads) {
+  const { bounds, order, limit, signal } = request;
+  const to = Math.min(bounds.to ?? Infinity, heads.first.snapshot.version);
+  const tenant = hasTenant(clauses) ? heads.query.tenant : undefined;
+  const query = { clauses, tenant, interval: { ...bounds, to }, order, limit, payloads: true };
+  for await (const page of runPages(session, labelQuery(query, queryContext(session)), { signal }))
+    yield { ...page, kind: 'label' as const, request: formatLabelRequest(query) };
+}

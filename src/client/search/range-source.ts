@@ -1,0 +1,110 @@
+// Reads contiguous versions, for a search across tenants. It checks the rule history and the
+// derived labels as it reads, so a scan of the whole log relies on no auditor.
+import { QedError } from '../../base/errors.ts';
+import { Lru } from '../../base/lru.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { followsRules } from '../../protocol/label-rules/derive.ts';
+import { labelDigest } from '../../protocol/labels.ts';
+import { parseList } from '../../protocol/proofs/list-proof.ts';
+import { headerOf } from '../../protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
+import { labelClauses } from '../../search/plan.ts';
+import { effectiveHistory, rulesAt, UNKNOWN_HISTORY } from '../../search/rule-history.ts';
+import { rangeQuery, timeQuery } from '../../verify/queries/range.ts';
+import { queryContext, runPages, runQuery } from '../run-query.ts';
+import { type Session } from '../session.ts';
+import { decodeRules, Heads, OWN_RULES, responseOf } from './heads.ts';
+import { mapConcurrently } from './merge.ts';
+import { type Owner, type SearchRequest, type Source } from './source.ts';
+
+const TENANTS_CACHED_MAX = 100_000;
+
+/** The name of a tenant is deleted with the payload. */
+const UNKNOWN_OWNER: Owner = { tenant: undefined, history: UNKNOWN_HISTORY };
+
+/** `heads` are those of the default tenant. */
+export async function rangeSource(session: Session, request: SearchRequest, heads: Heads): Promise<Source> {
+  const { bounds, time, order, signal, kinds } = request;
+  const { pinned, snapshot } = heads.first;
+  const context = { ...queryContext(session), snapshot };
+  const versionAt = async (at: number) => (await runQuery(session, timeQuery(at, context), { pinned, signal })).result;
+  const { since, until } = bounds;
+  const from = Math.max(bounds.from ?? 0, since === undefined ? 0 : await versionAt(since));
+  // Any tenant may have a date rule, so `until` bounds only log time.
+  const end = until === undefined || time === 'event' ? snapshot.version + 1 : await versionAt(until + 1);
+  const to = Math.min(bounds.to ?? Infinity, end - 1);
+  const ownersOf = createOwnerLookup(session, heads, signal);
+  const read = (direction?: 'asc' | 'desc') =>
+    runPages(session, rangeQuery({ from, to, order: direction }, 'payloads', context), { pinned, signal });
+
+  async function* pages() {
+    for await (const page of read(order)) {
+      const owners = await ownersOf(page.events);
+      const ownerOf = (event: VerifiedEvent) => {
+        const name = tenantNameOf(event);
+        return name !== undefined || isDefaultTenant(headerOf(event).tenantId) ? owners.get(name)! : UNKNOWN_OWNER;
+      };
+      for (const event of page.events) checkEvent(context.hash, event, ownerOf(event));
+      yield {
+        events: page.events,
+        ownerOf: (event: VerifiedEvent) =>
+          event.kind === KIND.client || kinds.includes(event.kind) ? ownerOf(event) : undefined,
+        proofs: () => [parseList(responseOf(page)).proof],
+      };
+    }
+  }
+
+  async function* rangeProof() {
+    for await (const page of read()) yield { ...page, kind: 'range' as const, request: { from, to } };
+  }
+
+  const total = Math.max(0, to - from + 1);
+  const equivalent = request.system && selectsRange(request) && total > 0 ? rangeProof : undefined;
+  return { pinned, scope: 'all tenants', isScopeEmpty: false, checks: [], owner: undefined, total, pages, equivalent };
+}
+
+/** True if the request excludes no event between its first and last version. */
+export function selectsRange({ query, bounds: { since, until }, time, limit }: SearchRequest): boolean {
+  return labelClauses(query)?.length === 0 && limit === Infinity && (time === 'log' || (since ?? until) === undefined);
+}
+
+function tenantNameOf(event: VerifiedEvent): string | undefined {
+  return event.kind === KIND.rules ? (decodeRules(event).tenant ?? undefined) : event.tenant?.name;
+}
+
+/** Returns a function that maps the tenant names of a page to their rules. */
+function createOwnerLookup(session: Session, heads: Heads, signal: AbortSignal | undefined) {
+  const cache = new Lru<string | undefined, Promise<Owner>>(TENANTS_CACHED_MAX);
+  async function load(name: string | undefined): Promise<Owner> {
+    if (name === undefined) return { tenant: undefined, history: await heads.rules(OWN_RULES) };
+    const tenant = await session.resolveTenant(name);
+    const later = await Heads.prove(session, { tenant, chains: [OWN_RULES], limit: 0 }, signal);
+    const own = (await later.rules(OWN_RULES)).filter(({ version }) => version <= heads.first.snapshot.version);
+    return { tenant, history: effectiveHistory(own, (await ownerOf(undefined)).history) };
+  }
+  const ownerOf = (name: string | undefined) => cache.peekOrLoad(name, () => load(name));
+  return async (events: readonly VerifiedEvent[]) => {
+    const names = [...new Set(events.map(tenantNameOf))];
+    return new Map(await mapConcurrently(names, async (name) => [name, await ownerOf(name)] as const));
+  };
+}
+
+function checkEvent(hash: Hash, event: VerifiedEvent, { tenant, history }: Owner): void {
+  const { version, kind, payload, labels = [] } = event;
+  if (!payload || (kind !== KIND.client && kind !== KIND.rules)) return;
+  const header = headerOf(event);
+  if (!equalBytes(header.tenantId, tenantIdOf(tenant)))
+    throw new QedError('log-invalid', `the tenant of version ${version} is not derived from the tenant secret`);
+  if (kind === KIND.rules) {
+    if (history.some((change) => change.version === version)) return;
+    throw new QedError('log-invalid', `the rules of version ${version} are missing from their chain`);
+  }
+  // The names are verified already, so they need not be hashed again.
+  const digestOf = (label: string) =>
+    header.derived[labels.indexOf(label) - header.given.length]?.labelDigest ?? labelDigest(hash, label, tenant);
+  if (!followsRules(header, payload, rulesAt(history, version), digestOf))
+    throw new QedError('log-invalid', `the derived labels of version ${version} do not follow its rules`);
+}
