@@ -3,7 +3,7 @@ import { QedError } from '../base/errors.ts';
 import { Lru } from '../base/lru.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
-import { type Header, type LabelLink } from '../protocol/header.ts';
+import { type Header } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { followsRules } from '../protocol/label-rules/derive.ts';
 import { hasLabelDigest, labelDigest } from '../protocol/labels.ts';
@@ -12,7 +12,6 @@ import { erasureCovers, erasureEvent } from '../protocol/system-events/erasure.t
 import { type LogView } from '../protocol/system-events/index.ts';
 import { effectiveRules } from '../protocol/system-events/label-rules.ts';
 import { eventDigestOf, isTenantName, tenantIdOf, type Tenant } from '../protocol/tenant.ts';
-import { parseWriter } from '../protocol/writer-identity.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { invalidItem, readEvent, type ReplayedEvent } from './events.ts';
 import { falseDerivedLabels } from './header-rules.ts';

@@ -1,0 +1,149 @@
+// What a search has proven so far, and its description.
+import { checkFromError } from '../../base/verdict.ts';
+import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { explainEmpty, fasterForms } from '../../search/explain.ts';
+import { conclude, describeInterval, passed, type Check, type Requirements } from '../../verify/checks.ts';
+import { countsCheck } from '../../verify/logged-event.ts';
+import { type SearchBounds, type SearchStatus } from './api.ts';
+import { type SearchRequest, type Source } from './source.ts';
+
+const LONG_SCAN_EVENTS = 100_000;
+
+/** Why an event is unknown, by the status of its payload. */
+const UNKNOWN_CAUSES = [
+  ['erased', 'erased'],
+  ['expired', 'expired'],
+  ['not-stored', 'digest-only'],
+  ['withheld', 'withheld'],
+  ['present', 'truncated or invalid'],
+] as const;
+
+export class Progress {
+  matches = 0;
+  read = 0;
+  /** Every version up to this one, in the order of the search, is evaluated. */
+  reached: number | undefined;
+  /** What a saved file proves. */
+  saved: 'completeness' | 'inclusion' | undefined;
+  readonly payloads = countPayloads();
+  readonly unknown = countPayloads();
+  readonly request: SearchRequest;
+  readonly #requirements: Requirements;
+  #source: Source | undefined;
+  #total = 0;
+  #failure: Check | undefined;
+
+  constructor(requirements: Requirements, request: SearchRequest) {
+    this.#requirements = requirements;
+    this.request = request;
+  }
+
+  /** A search that follows the log has one source for each poll. */
+  begin(source: Source): void {
+    this.#source = source;
+    this.#total = this.read + source.total;
+  }
+
+  countPayload(event: VerifiedEvent): void {
+    if (event.status) countPayload(this.payloads, event.status, labelsOf(event));
+  }
+
+  advance(version: number): void {
+    this.reached = version;
+    if (++this.read === this.#total) this.finish();
+  }
+
+  finish(): void {
+    const { from, to } = this.#interval;
+    this.reached = this.request.order === 'asc' ? to : from;
+  }
+
+  fail(error: unknown): void {
+    this.#failure = checkFromError('search', error);
+  }
+
+  report(): void {
+    this.request.onProgress?.(this.status);
+  }
+
+  get mustStop(): boolean {
+    const { limit, budget, signal } = this.request;
+    return this.matches >= limit || this.read >= budget || signal?.aborted === true;
+  }
+
+  get searched(): SearchStatus['searched'] {
+    const { from, to } = this.#interval;
+    if (this.request.order === 'asc') return { from, to: this.reached ?? from - 1 };
+    return { from: this.reached ?? to + 1, to };
+  }
+
+  get status(): SearchStatus {
+    const { matches, read, searched } = this;
+    const [source, next] = [this.#source, this.#next];
+    const summary = source ? this.#summarize(source) : 'nothing was searched';
+    const checks = source
+      ? [...source.pinned.checks, passed('search', summary), ...source.checks, countsCheck(this.payloads)]
+      : [];
+    return {
+      ...conclude(this.#requirements, ['search'], checks.concat(this.#failure ?? [])),
+      matches,
+      unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], 0),
+      read,
+      total: this.#total,
+      searched,
+      next,
+      isScopeEmpty: source?.isScopeEmpty ?? false,
+      summary,
+      notice: source && next && this.#notice(source),
+      hints: source && !next && matches === 0 ? this.#hints(source) : [],
+    };
+  }
+
+  get #interval() {
+    const { from = 0, to = Infinity } = this.request.bounds;
+    const last = this.#source?.pinned.signedSnapshot.snapshot.version ?? -1;
+    return { from, to: Math.max(from - 1, Math.min(to, last)) };
+  }
+
+  get #next(): SearchBounds | undefined {
+    const { bounds, order } = this.request;
+    // An age such as 1h must not move between the parts of a search.
+    const [since, until] = [bounds.since, bounds.until].map((at) => (at === undefined ? at : new Date(at)));
+    if (!this.#source) return { ...bounds, since, until };
+    const { searched } = this;
+    const rest = { ...this.#interval, ...(order === 'asc' ? { from: searched.to + 1 } : { to: searched.from - 1 }) };
+    return rest.from > rest.to ? undefined : { ...rest, since, until };
+  }
+
+  #summarize({ scope }: Source): string {
+    const { matches, request } = this;
+    const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
+    const system = request.system ? ' with system events' : '';
+    const parts = [`${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`];
+    for (const [status, cause] of UNKNOWN_CAUSES) {
+      const count = this.unknown[status];
+      if (count > 0) parts.push(`${count} ${cause} ${count === 1 ? 'event' : 'events'} could not be searched`);
+    }
+    if (this.saved === 'completeness') parts.push('the file proves completeness');
+    if (this.saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');
+    return parts.join('; ');
+  }
+
+  #notice({ total, owner, equivalent }: Source): string | undefined {
+    if (total < LONG_SCAN_EVENTS || equivalent) return undefined;
+    const forms = fasterForms(this.request, owner?.history);
+    const advice = forms.length > 0 ? ` To read fewer, ${forms.join(', or ')}.` : '';
+    return `Scanning up to ${total} events.${advice}`;
+  }
+
+  #hints({ isScopeEmpty, scope, owner }: Source): readonly string[] {
+    return isScopeEmpty ? [`There are no events in ${scope}.`] : explainEmpty(this.request, owner?.history);
+  }
+}
+
+function describeTime({ bounds, time }: SearchRequest): string {
+  const ends = (['since', 'until'] as const).map((name) =>
+    bounds[name] === undefined ? '' : ` ${name} ${new Date(bounds[name]).toISOString()}`,
+  );
+  return `by ${time} time${ends.join('')}`;
+}
