@@ -199,8 +199,9 @@ describe.each([true, false])('with readsNeedKey = %s', (isRequired) => {
       expectPost(allowed, '/proofs/label', body, isRequired ? sample() : EVERYONE);
     const acme = [...AUDITORS, 'acme', 'acme-token'];
     for (const kind of [undefined, KIND.erasure, KIND.retention, KIND.rules]) {
-      await expectQuery(acme, { tenant: 'acme', kind });
-      await expectQuery([...acme, 'globex', 'default-token'], { kind });
+      const readers = kind === KIND.rules ? [...acme, 'label-token'] : acme;
+      await expectQuery(readers, { tenant: 'acme', kind });
+      await expectQuery([...readers, 'globex', 'default-token'], { kind });
     }
     await expectQuery([...acme, 'label-token'], { tenant: 'acme', label: 'a' });
     await expectQuery(acme, { tenant: 'acme', chains: [{ label: 'a' }, { label: 'b' }] });
