@@ -123,7 +123,7 @@ export async function* listPages(
 }
 
 /** The long-poll timeout. */
-const WAIT_S = 20;
+export const WAIT_S = 20;
 const RETRY_MS = 1_000;
 
 export async function* follow(session: Session, options: FollowOptions): AsyncGenerator<LoggedEvent, void> {

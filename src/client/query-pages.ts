@@ -92,7 +92,13 @@ function emptyPage(session: Session, query: LabelRequest, error: NoTenantsError)
 }
 
 function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
-  const { since, until, order = 'desc', limit = Infinity, byField = session.token?.label === undefined } = options;
+  const {
+    since,
+    until,
+    order = 'desc',
+    limit = Infinity,
+    byField = session.token?.label === undefined,
+  } = options;
   const clauses = clausesOf(labels);
   checkInterval(since ?? 0, until);
   const interval: Interval = {

@@ -2,6 +2,8 @@
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { notExtended, PORTABLE } from '../protocol/proofs/verify.ts';
+import { parseQuery, termsOf } from '../search/parse.ts';
+import { labelClauses } from '../search/plan.ts';
 import { requireComplete } from '../verify/checks.ts';
 import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.ts';
 import { splitLines, startsProof, type ProofFile } from '../verify/saved/format.ts';
@@ -22,6 +24,7 @@ const OPTIONS: OptionNames<FileRequest> = {
   eventDigest: true,
   version: true,
   label: true,
+  query: true,
   tenant: true,
   payloadsAsOf: true,
   now: true,
@@ -32,7 +35,15 @@ function readRequest(request: FileRequest) {
   const { now = Date.now(), ...expected } = rejectUnknownOptions('cannot verify the file', request, OPTIONS);
   // Throws for a value of another type.
   tenantName(expected.tenant);
-  return { expected, now };
+  return { expected: withLabelQuery(expected), now };
+}
+
+/** A search for fields or text stays unproven, because no file has the rules or all payloads. */
+function withLabelQuery<Request extends Expected>(expected: Request): Request {
+  if (expected.query === undefined || expected.label !== undefined) return expected;
+  const query = parseQuery(expected.query);
+  const label = termsOf(query).every(({ type }) => type === 'label') && labelClauses(query);
+  return label ? { ...expected, label, query: undefined } : expected;
 }
 
 /**

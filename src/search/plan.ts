@@ -3,8 +3,10 @@ import { kindOfChainName } from '../protocol/entry-kinds.ts';
 import { unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
 import { isRuleName, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { CHAINS_MAX, type ChainSelector, type Interval } from '../protocol/proofs/chain-query.ts';
-//IMPORTS
+import { DATE_RULE, hasDateRule, rulesCover } from './event.ts';
+import { type Query } from './parse.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
+import { dateLabels } from './time.ts';
 
 export interface PlanRequest {
   readonly query: Query;
@@ -121,14 +123,17 @@ function union(operands: readonly (Chains | undefined)[]): Chains | undefined {
 
 /** The first of the cheapest options that can be read. */
 function cheapest(options: readonly (Chains | undefined)[], { length }: Index): Chains | undefined {
-  const costs = options.map((chains) => chains?.reduce((sum, chain) => sum + (length(chain) ?? Infinity), 0) ?? Infinity);
+  const costs = options.map(
+    (chains) => chains?.reduce((sum, chain) => sum + (length(chain) ?? Infinity), 0) ?? Infinity,
+  );
   const least = Math.min(...costs);
   return least === Infinity ? undefined : options[costs.indexOf(least)];
 }
 
 function isDecidedByLabels(query: Query, period: Period): boolean {
   return indexedTerms(query).every(
-    ({ name }) => name === undefined || fieldChains(name, [], period)?.every((gap) => period.length(gap) === 0),
+    ({ name }) =>
+      name === undefined || fieldChains(name, [], period)?.every((gap) => period.length(gap) === 0),
   );
 }
 
@@ -151,7 +156,9 @@ interface IndexedTerm {
 }
 
 function indexedTerm(query: Query): IndexedTerm | undefined {
-//TERM
+  if (query.type === 'label') return { label: query.label };
+  if (query.type !== 'equals' || query.field.startsWith('.') || !isRuleName(query.field)) return undefined;
+  return { label: `${query.field}:${query.value}`, name: query.field };
 }
 
 /** The terms outside NOT that have a chain. */

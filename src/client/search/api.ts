@@ -85,6 +85,7 @@ export interface Search extends AsyncIterable<Match> {
   /**
    * Streams a file for `verifyFile`. It proves completeness if a `find` query or a range has the
    * same result, and otherwise only that the matches are in the log. `status.summary` says which.
+   * An empty query over all tenants saves a range, which includes system events.
    */
   readonly save: () => AsyncGenerator<string, void>;
   /**

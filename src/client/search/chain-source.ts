@@ -42,7 +42,11 @@ const UNCONFIRMED_KEY: Check = {
 };
 
 /** `wantsEvents` is false if the first response need not have any. */
-export async function openSource(session: Session, request: SearchRequest, wantsEvents: boolean): Promise<Source> {
+export async function openSource(
+  session: Session,
+  request: SearchRequest,
+  wantsEvents: boolean,
+): Promise<Source> {
   let scope: Scope;
   try {
     scope = await resolveScope(session, request);
@@ -64,7 +68,8 @@ export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'te
 async function resolveScope(session: Session, request: SearchRequest): Promise<Scope> {
   const label = session.token?.label;
   const tenant = request.tenant === null ? undefined : await session.resolveTenant(request.tenant);
-  const isReadable = (kind: number) => isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
+  const isReadable = (kind: number) =>
+    isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
   const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
   return { tenant, chain: { label }, system, isWholeLog: isWholeLog(session, request) };
 }
@@ -85,6 +90,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
   const optional = labels.slice(required.length);
   const clauses = labelClauses(query) ?? [];
   const isUnion = room > 0 && required.length === 0 && clauses.length > 0;
+  const isFiltered = clauses.length > 1 && clauses.flat().length <= room && scope.system.length === 0;
   return {
     ...bounds,
     tenant: scope.tenant,
@@ -92,17 +98,28 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
     among: Math.max(1, required.length),
     order,
     limit: wantsEvents && !isUnion ? Math.min(PAGE_EVENTS_DEFAULT, request.limit, request.budget) : 0,
-    match: clauses.length > 1 && clauses.flat().length <= room ? clauses : undefined,
+    match: isFiltered ? clauses : undefined,
   };
 }
 
-async function chainSource(session: Session, request: SearchRequest, scope: Scope, heads: Heads): Promise<Source> {
+async function chainSource(
+  session: Session,
+  request: SearchRequest,
+  scope: Scope,
+  heads: Heads,
+): Promise<Source> {
   const { tenant, chain, system } = scope;
   const { pinned, snapshot } = heads.first;
   const [own, inherited] = await Promise.all([heads.rules(OWN_RULES), heads.rules(DEFAULT_RULES)]);
   const owner = { tenant, history: effectiveHistory(own, inherited) };
   const length = (one: ChainSelector) => heads.length(one);
-  const planned = plan(request, { history: owner.history, last: snapshot.version, scope: chain, system, length });
+  const planned = plan(request, {
+    history: owner.history,
+    last: snapshot.version,
+    scope: chain,
+    system,
+    length,
+  });
   const sizes = await mapConcurrently(planned.steps, (step) => sizeOf(heads, step, chain));
   const steps = planned.steps.filter((_, i) => sizes[i]! > 0);
   const clauses = steps.every(({ isExact }) => isExact) ? planned.clauses : undefined;
@@ -125,7 +142,10 @@ async function chainSource(session: Session, request: SearchRequest, scope: Scop
       }
     },
     count: clauses && clauses.flat().length <= 1 ? createCounter(heads, request, clauses[0]?.[0]) : undefined,
-    equivalent: clauses && (() => labelProof(session, request, clauses, heads)),
+    equivalent:
+      clauses && (request.bounds.from ?? 0) <= snapshot.version
+        ? () => labelProof(session, request, clauses, heads)
+        : undefined,
   };
 }
 
@@ -156,7 +176,11 @@ async function sizeOf(heads: Heads, step: Step, scope: ChainSelector): Promise<n
   return Math.min(size, interval.to - interval.from + 1);
 }
 
-async function* readChain(heads: Heads, step: Step, chain: ChainSelector): AsyncGenerator<ChainPage, unknown> {
+async function* readChain(
+  heads: Heads,
+  step: Step,
+  chain: ChainSelector,
+): AsyncGenerator<ChainPage, unknown> {
   const { first, query } = heads;
   // The pages of all chains are in memory together.
   const limit = Math.ceil(PAGE_EVENTS_MAX / step.chains.length);

@@ -49,7 +49,9 @@ export class Heads {
   }
 
   static async prove(session: Session, query: ChainQuery, signal: AbortSignal | undefined): Promise<Heads> {
-    const { result, ...recorded } = await runQuery(session, chainPage(query, queryContext(session)), { signal });
+    const { result, ...recorded } = await runQuery(session, chainPage(query, queryContext(session)), {
+      signal,
+    });
     return new Heads(session, query, { ...result, ...recorded }, signal);
   }
 
@@ -113,8 +115,12 @@ export class Heads {
   }
 }
 
-function* chainPages(first: ChainQuery | undefined, limit: number, context: QueryContext): Query<void, VerifiedChain> {
-  for (let query = first; query; ) {
+function* chainPages(
+  first: ChainQuery | undefined,
+  limit: number,
+  context: QueryContext,
+): Query<void, VerifiedChain> {
+  for (let query = first; query;) {
     const page: VerifiedChain = yield* chainPage(query, context);
     yield { page };
     query = page.next && { ...page.next, limit };

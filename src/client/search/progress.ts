@@ -2,8 +2,9 @@
 import { checkFromError } from '../../base/verdict.ts';
 import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { explainEmpty, fasterForms } from '../../search/explain.ts';
-import { conclude, describeInterval, passed, type Check, type Requirements } from '../../verify/checks.ts';
+import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
+import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
 import { type SearchRequest, type Source } from './source.ts';
 
@@ -18,9 +19,13 @@ const UNKNOWN_CAUSES = [
   ['present', 'truncated or invalid'],
 ] as const;
 
+type Requirements = Pick<Session, 'trust' | 'maxAgeMs' | 'allowIncomplete'>;
+
 export class Progress {
   matches = 0;
   read = 0;
+  /** The first version to search. */
+  from: number;
   /** Every version up to this one, in the order of the search, is evaluated. */
   reached: number | undefined;
   /** What a saved file proves. */
@@ -36,16 +41,20 @@ export class Progress {
   constructor(requirements: Requirements, request: SearchRequest) {
     this.#requirements = requirements;
     this.request = request;
+    this.from = request.bounds.from ?? 0;
   }
 
   /** A search that follows the log has one source for each poll. */
   begin(source: Source): void {
     this.#source = source;
     this.#total = this.read + source.total;
+    this.report();
   }
 
+  /** Throws for a withheld payload, before the search passes it. */
   countPayload(event: VerifiedEvent): void {
     if (event.status) countPayload(this.payloads, event.status, labelsOf(event));
+    if (event.status === 'withheld') requireComplete(this.#requirements, [countsCheck(this.payloads)]);
   }
 
   advance(version: number): void {
@@ -66,7 +75,7 @@ export class Progress {
     this.request.onProgress?.(this.status);
   }
 
-  get mustStop(): boolean {
+  mustStop(): boolean {
     const { limit, budget, signal } = this.request;
     return this.matches >= limit || this.read >= budget || signal?.aborted === true;
   }
@@ -100,7 +109,7 @@ export class Progress {
   }
 
   get #interval() {
-    const { from = 0, to = Infinity } = this.request.bounds;
+    const [{ from }, { to = Infinity }] = [this, this.request.bounds];
     const last = this.#source?.pinned.signedSnapshot.snapshot.version ?? -1;
     return { from, to: Math.max(from - 1, Math.min(to, last)) };
   }
@@ -111,7 +120,10 @@ export class Progress {
     const [since, until] = [bounds.since, bounds.until].map((at) => (at === undefined ? at : new Date(at)));
     if (!this.#source) return { ...bounds, since, until };
     const { searched } = this;
-    const rest = { ...this.#interval, ...(order === 'asc' ? { from: searched.to + 1 } : { to: searched.from - 1 }) };
+    const rest = {
+      ...this.#interval,
+      ...(order === 'asc' ? { from: searched.to + 1 } : { to: searched.from - 1 }),
+    };
     return rest.from > rest.to ? undefined : { ...rest, since, until };
   }
 
@@ -119,10 +131,13 @@ export class Progress {
     const { matches, request } = this;
     const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
-    const parts = [`${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`];
+    const parts = [
+      `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`,
+    ];
     for (const [status, cause] of UNKNOWN_CAUSES) {
       const count = this.unknown[status];
-      if (count > 0) parts.push(`${count} ${cause} ${count === 1 ? 'event' : 'events'} could not be searched`);
+      if (count > 0)
+        parts.push(`${count} ${cause} ${count === 1 ? 'event' : 'events'} could not be searched`);
     }
     if (this.saved === 'completeness') parts.push('the file proves completeness');
     if (this.saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');

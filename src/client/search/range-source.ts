@@ -12,7 +12,7 @@ import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
 import { labelClauses } from '../../search/plan.ts';
-import { effectiveHistory, rulesAt, UNKNOWN_HISTORY } from '../../search/rule-history.ts';
+import { effectiveHistory, rulesAt } from '../../search/rule-history.ts';
 import { rangeQuery, timeQuery } from '../../verify/queries/range.ts';
 import { queryContext, runPages, runQuery } from '../run-query.ts';
 import { type Session } from '../session.ts';
@@ -23,14 +23,15 @@ import { type Owner, type SearchRequest, type Source } from './source.ts';
 const TENANTS_CACHED_MAX = 100_000;
 
 /** The name of a tenant is deleted with the payload. */
-const UNKNOWN_OWNER: Owner = { tenant: undefined, history: UNKNOWN_HISTORY };
+const UNKNOWN_OWNER: Owner = { tenant: undefined, history: [], isUnknown: true };
 
 /** `heads` are those of the default tenant. */
 export async function rangeSource(session: Session, request: SearchRequest, heads: Heads): Promise<Source> {
   const { bounds, time, order, signal, kinds } = request;
   const { pinned, snapshot } = heads.first;
   const context = { ...queryContext(session), snapshot };
-  const versionAt = async (at: number) => (await runQuery(session, timeQuery(at, context), { pinned, signal })).result;
+  const versionAt = async (at: number) =>
+    (await runQuery(session, timeQuery(at, context), { pinned, signal })).result;
   const { since, until } = bounds;
   const from = Math.max(bounds.from ?? 0, since === undefined ? 0 : await versionAt(since));
   // Any tenant may have a date rule, so `until` bounds only log time.
@@ -45,7 +46,9 @@ export async function rangeSource(session: Session, request: SearchRequest, head
       const owners = await ownersOf(page.events);
       const ownerOf = (event: VerifiedEvent) => {
         const name = tenantNameOf(event);
-        return name !== undefined || isDefaultTenant(headerOf(event).tenantId) ? owners.get(name)! : UNKNOWN_OWNER;
+        return name !== undefined || isDefaultTenant(headerOf(event).tenantId)
+          ? owners.get(name)!
+          : UNKNOWN_OWNER;
       };
       for (const event of page.events) checkEvent(context.hash, event, ownerOf(event));
       yield {
@@ -63,12 +66,25 @@ export async function rangeSource(session: Session, request: SearchRequest, head
 
   const total = Math.max(0, to - from + 1);
   const equivalent = request.system && selectsRange(request) && total > 0 ? rangeProof : undefined;
-  return { pinned, scope: 'all tenants', isScopeEmpty: false, checks: [], owner: undefined, total, pages, equivalent };
+  return {
+    pinned,
+    scope: 'all tenants',
+    isScopeEmpty: false,
+    checks: [],
+    owner: undefined,
+    total,
+    pages,
+    equivalent,
+  };
 }
 
 /** True if the request excludes no event between its first and last version. */
 export function selectsRange({ query, bounds: { since, until }, time, limit }: SearchRequest): boolean {
-  return labelClauses(query)?.length === 0 && limit === Infinity && (time === 'log' || (since ?? until) === undefined);
+  return (
+    labelClauses(query)?.length === 0 &&
+    limit === Infinity &&
+    (time === 'log' || (since ?? until) === undefined)
+  );
 }
 
 function tenantNameOf(event: VerifiedEvent): string | undefined {
@@ -82,7 +98,9 @@ function createOwnerLookup(session: Session, heads: Heads, signal: AbortSignal |
     if (name === undefined) return { tenant: undefined, history: await heads.rules(OWN_RULES) };
     const tenant = await session.resolveTenant(name);
     const later = await Heads.prove(session, { tenant, chains: [OWN_RULES], limit: 0 }, signal);
-    const own = (await later.rules(OWN_RULES)).filter(({ version }) => version <= heads.first.snapshot.version);
+    const own = (await later.rules(OWN_RULES)).filter(
+      ({ version }) => version <= heads.first.snapshot.version,
+    );
     return { tenant, history: effectiveHistory(own, (await ownerOf(undefined)).history) };
   }
   const ownerOf = (name: string | undefined) => cache.peekOrLoad(name, () => load(name));
@@ -97,14 +115,18 @@ function checkEvent(hash: Hash, event: VerifiedEvent, { tenant, history }: Owner
   if (!payload || (kind !== KIND.client && kind !== KIND.rules)) return;
   const header = headerOf(event);
   if (!equalBytes(header.tenantId, tenantIdOf(tenant)))
-    throw new QedError('log-invalid', `the tenant of version ${version} is not derived from the tenant secret`);
+    throw new QedError(
+      'log-invalid',
+      `the tenant of version ${version} is not derived from the tenant secret`,
+    );
   if (kind === KIND.rules) {
     if (history.some((change) => change.version === version)) return;
     throw new QedError('log-invalid', `the rules of version ${version} are missing from their chain`);
   }
   // The names are verified already, so they need not be hashed again.
   const digestOf = (label: string) =>
-    header.derived[labels.indexOf(label) - header.given.length]?.labelDigest ?? labelDigest(hash, label, tenant);
+    header.derived[labels.indexOf(label) - header.given.length]?.labelDigest ??
+    labelDigest(hash, label, tenant);
   if (!followsRules(header, payload, rulesAt(history, version), digestOf))
     throw new QedError('log-invalid', `the derived labels of version ${version} do not follow its rules`);
 }

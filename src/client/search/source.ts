@@ -27,6 +27,8 @@ export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant'
 export interface Owner {
   readonly tenant: Tenant | undefined;
   readonly history: RuleHistory;
+  /** True if neither is known. */
+  readonly isUnknown?: boolean;
 }
 
 export interface SourcePage extends EventPage {

@@ -68,7 +68,10 @@ export function followsRules(
   const range = parseWriter(writer)?.range;
   if (range === undefined && rules.length === 0) return derived.length === 0;
   const due = deriveLabels({ rules, payload, given: given.map((link) => link.labelDigest), range }, digestOf);
-  return due.length === derived.length && due.every((label, i) => equalBytes(label.labelDigest, derived[i]!.labelDigest));
+  return (
+    due.length === derived.length &&
+    due.every((label, i) => equalBytes(label.labelDigest, derived[i]!.labelDigest))
+  );
 }
 
 const compiled = new WeakMap<readonly LabelRule[], CompiledPointers>();

@@ -37,6 +37,19 @@ export interface PageProof {
 
 export const END_OF_MATCHES = { matches: [], history: [] };
 
+const GROUP_BYTES = 1024 * 1024;
+
+/** The events of merged pages can exceed the size of one line. */
+export function* splitMatches(matches: readonly ListedEntry[]): Generator<readonly ListedEntry[], void> {
+  let [start, bytes] = [0, 0];
+  for (const [i, { payload }] of matches.entries()) {
+    bytes += payload?.length ?? 0;
+    if (bytes < GROUP_BYTES && i + 1 < Math.min(matches.length, start + LIST_ENTRIES_MAX)) continue;
+    yield matches.slice(start, i + 1);
+    [start, bytes] = [i + 1, 0];
+  }
+}
+
 /** The response to save for some events of the pages. It reveals nothing about the others. */
 export function formatMatches(
   hash: Hash,

@@ -1,0 +1,73 @@
+// Evaluates a query on the events of any source.
+import { Lru } from '../../base/lru.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { labelDigest } from '../../protocol/labels.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { matcher } from '../../search/evaluate.ts';
+import { SearchedEvent } from '../../search/event.ts';
+import { NO_RULES, rulesAt } from '../../search/rule-history.ts';
+import { type Progress } from './progress.ts';
+import { type Owner, type Source, type SourcePage } from './source.ts';
+
+export interface Hit {
+  readonly event: VerifiedEvent;
+  readonly searched: SearchedEvent;
+}
+
+export interface HitPage extends Pick<SourcePage, 'proofs'> {
+  /** Evaluated on demand, so that the progress never passes a match that the caller lacks. */
+  readonly hits: Iterable<Hit>;
+}
+
+const LABELS_CACHED_MAX = 1_024;
+
+export async function* evaluatePages(
+  source: Source,
+  progress: Progress,
+  hash: Hash,
+): AsyncGenerator<HitPage, void> {
+  const matches = matcher(progress.request);
+  const open = createOpener(hash);
+
+  function* hitsOf({ events, ownerOf }: SourcePage): Generator<Hit, void> {
+    for (const event of events) {
+      if (progress.mustStop()) return;
+      const owner = ownerOf(event);
+      if (owner) progress.countPayload(event);
+      const searched = owner && open(event, owner);
+      const result = searched ? matches(searched) : false;
+      progress.advance(event.version);
+      if (result === undefined) progress.unknown[event.status ?? 'withheld']++;
+      if (!searched || result !== true) continue;
+      progress.matches++;
+      yield { event, searched };
+    }
+  }
+
+  if (progress.mustStop()) return;
+  for await (const page of source.pages()) {
+    yield { hits: hitsOf(page), proofs: page.proofs };
+    progress.report();
+    if (progress.mustStop()) return;
+  }
+  progress.finish();
+  progress.report();
+}
+
+function createOpener(hash: Hash) {
+  const digesters = new WeakMap<Owner, (label: string) => Uint8Array>();
+  return (event: VerifiedEvent, owner: Owner): SearchedEvent => {
+    const { tenant, history, isUnknown = false } = owner;
+    let digestOf = digesters.get(owner);
+    if (!digestOf && !isUnknown) {
+      const digests = new Lru<string, Uint8Array>(LABELS_CACHED_MAX);
+      digestOf = (label) => digests.peekOrLoad(label, () => labelDigest(hash, label, tenant));
+      digesters.set(owner, digestOf);
+    }
+    if (event.kind !== KIND.client)
+      return new SearchedEvent(event, { rules: NO_RULES, current: NO_RULES, digestOf });
+    const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
+    return new SearchedEvent(event, { rules, current, digestOf, isRulesUnknown: isUnknown });
+  };
+}

@@ -1,0 +1,56 @@
+// Counts and histograms. Chain positions give them without reading events, where that is exact.
+import { type Hash } from '../../crypto/hash.ts';
+import { hasDateRule } from '../../search/event.ts';
+import { bucketWidth, type Histogram } from '../../search/folds.ts';
+import { evaluatePages, type Hit } from './evaluate-pages.ts';
+import { mapConcurrently } from './merge.ts';
+import { type Progress } from './progress.ts';
+import { type SearchRequest, type Source } from './source.ts';
+
+/** Reading this many events costs about as much as one request. */
+const EVENTS_PER_REQUEST = 20;
+
+export const timeOfHit = ({ event, searched }: Hit, { time }: SearchRequest): number =>
+  time === 'log' ? event.time : searched.time();
+
+export async function forEachHit(
+  source: Source,
+  progress: Progress,
+  hash: Hash,
+  visit?: (hit: Hit) => void,
+): Promise<void> {
+  for await (const { hits } of evaluatePages(source, progress, hash)) for (const hit of hits) visit?.(hit);
+}
+
+export async function countMatches(source: Source, progress: Progress, hash: Hash): Promise<void> {
+  if (!source.count || progress.request.limit !== Infinity) return forEachHit(source, progress, hash);
+  progress.matches = (await source.count()).count;
+  progress.finish();
+}
+
+export async function fillHistogram(
+  source: Source,
+  progress: Progress,
+  hash: Hash,
+  histogram: Histogram,
+  bucketsMax: number,
+): Promise<void> {
+  const { request } = progress;
+  const isDated = request.time === 'event' && source.owner?.history.some(({ rules }) => hasDateRule(rules));
+  const count = isDated || request.limit !== Infinity ? undefined : source.count;
+  const all = await count?.();
+  if (!count || !all || all.count <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
+    return forEachHit(source, progress, hash, (hit) => histogram.add(timeOfHit(hit, request)));
+  const [first = 0, last = 0] = all.times;
+  const width = bucketWidth(first, last, bucketsMax);
+  const ranges = [];
+  for (let start = first - (first % width); start <= last; start += width)
+    ranges.push({ since: Math.max(start, first), until: Math.min(start + width - 1, last) });
+  // The outermost events determine the width, so each bucket adds both of its own.
+  for (const { count: size, times } of await mapConcurrently(ranges, count)) {
+    if (size > 0) histogram.add(times[0]!);
+    if (size > 1) histogram.add(times[1]!, size - 1);
+  }
+  progress.matches = all.count;
+  progress.finish();
+}

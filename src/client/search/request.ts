@@ -1,0 +1,54 @@
+// Validates the arguments of a search.
+import { QedError } from '../../base/errors.ts';
+import { isSize } from '../../crypto/encoding.ts';
+import { checkVersion } from '../../protocol/arguments.ts';
+import { KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
+import { parseQuery, termsOf } from '../../search/parse.ts';
+import { parseTime } from '../../search/time.ts';
+import { clausesOf } from '../../verify/queries/label-run.ts';
+import { checkInterval, timeOf } from '../list.ts';
+import { type SearchOptions } from './api.ts';
+import { type SearchRequest } from './source.ts';
+
+const SYSTEM_KINDS = Object.values(KIND).filter((kind) => kind !== KIND.client);
+
+export function readRequest(text: string, options: SearchOptions, now: number): SearchRequest {
+  const { tenant, system, time = 'event', order = 'desc', signal, onProgress } = options;
+  // JavaScript callers are not type-checked.
+  if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
+  const query = parseQuery(text);
+  const labels = termsOf(query).flatMap((term) =>
+    term.type === 'label' ? clausesOf(term.label).flat() : [],
+  );
+  const isNamed = (kind: number) => labels.some((label) => kindOfChainName(label) === kind);
+  return {
+    text,
+    query,
+    bounds: readBounds(options, now),
+    time,
+    order,
+    tenant,
+    system: system ?? false,
+    kinds: SYSTEM_KINDS.filter((kind) => system ?? isNamed(kind)),
+    limit: readMaximum('limit', options.limit),
+    budget: readMaximum('budget', options.budget),
+    signal,
+    onProgress,
+  };
+}
+
+function readBounds(options: SearchOptions, now: number): SearchRequest['bounds'] {
+  const { from, to } = options;
+  for (const version of [from, to]) checkVersion(version ?? 0);
+  const [since, until] = (['since', 'until'] as const).map((name) =>
+    options[name] === undefined ? undefined : new Date(parseTime(options[name], name, now)),
+  );
+  checkInterval(from ?? 0, to);
+  checkInterval(since ?? 0, until);
+  return { from, to, since: since && timeOf(since), until: until && timeOf(until) };
+}
+
+function readMaximum(name: string, value = Infinity): number {
+  if (value === Infinity || isSize(value)) return value;
+  throw new QedError('bad-request', `search: the ${name} must be a non-negative integer`);
+}

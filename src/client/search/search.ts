@@ -1,0 +1,202 @@
+// Searches a live log: pins a snapshot, reads a proven superset of the matches and evaluates it.
+import { QedError } from '../../base/errors.ts';
+import { isSize } from '../../crypto/encoding.ts';
+import { Histogram, ValueCounter } from '../../search/folds.ts';
+import { requireComplete } from '../../verify/checks.ts';
+import { asLogged } from '../../verify/logged-event.ts';
+import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
+import { listPath } from '../../verify/queries/range.ts';
+import { isAborted, reportRetryable, startVersion, WAIT_S } from '../list.ts';
+import { proofLines, type SavedPart } from '../save.ts';
+import { deadline, get, type Session } from '../session.ts';
+import { type Match, type Search, type SearchOptions } from './api.ts';
+import { isWholeLog, openSource } from './chain-source.ts';
+import { evaluatePages } from './evaluate-pages.ts';
+import { countMatches, fillHistogram, forEachHit, timeOfHit } from './folds.ts';
+import { Progress } from './progress.ts';
+import { selectsRange } from './range-source.ts';
+import { readRequest } from './request.ts';
+import { type Source } from './source.ts';
+
+const BUCKETS_DEFAULT = 60;
+const BUCKETS_MAX = 1_000;
+const POLL_MS = 1_000;
+
+export function search(session: Session, text: string, options: SearchOptions): Search {
+  const { hash } = session.primitives;
+  const request = readRequest(text, options, session.now());
+  if (options.tenant === null && session.tenant !== undefined)
+    throw new QedError('bad-request', 'cannot search the default tenant: the client has a named tenant');
+  let latest = new Progress(session, request);
+  const start = (changed?: SearchOptions) =>
+    (latest = new Progress(
+      session,
+      changed ? readRequest(text, { ...options, ...changed }, session.now()) : request,
+    ));
+  return {
+    [Symbol.asyncIterator]: () => streamMatches(session, start()),
+    get status() {
+      return latest.status;
+    },
+    async count() {
+      const progress = start();
+      await fold(session, progress, (source) => countMatches(source, progress, hash));
+      return progress.matches;
+    },
+    async countBy(field) {
+      const [progress, counter] = [start(), new ValueCounter()];
+      await fold(session, progress, (source) =>
+        forEachHit(source, progress, hash, ({ searched }) => counter.add(searched.values(field))),
+      );
+      return counter.result();
+    },
+    async histogram(bucketsMax = BUCKETS_DEFAULT) {
+      if (!isSize(bucketsMax - 2) || bucketsMax > BUCKETS_MAX)
+        throw new QedError('bad-request', `a histogram needs 2 to ${BUCKETS_MAX} buckets`);
+      const [progress, histogram] = [start(), new Histogram(bucketsMax)];
+      await fold(session, progress, (source) => fillHistogram(source, progress, hash, histogram, bucketsMax));
+      return histogram.result();
+    },
+    save() {
+      // Only a range, with its system events, proves that it has the events of all tenants.
+      const isRange = isWholeLog(session, request) && selectsRange(request) && options.system !== false;
+      return proofLines(
+        session,
+        savedParts(session, start(isRange ? { system: true, order: 'asc' } : undefined)),
+      );
+    },
+    follow: (onError) => follow(session, start({ order: 'asc' }), onError),
+  };
+}
+
+async function open(session: Session, progress: Progress, wantsEvents: boolean): Promise<Source> {
+  const source = await openSource(session, progress.request, wantsEvents);
+  progress.begin(source);
+  requireComplete(session, source.checks);
+  return source;
+}
+
+/** Rethrows the error, unless cancellation has caused it. */
+function rethrow(progress: Progress, error: unknown): void {
+  const isFinding = error instanceof QedError && error.kind === 'verification';
+  if (isAborted(progress.request.signal) && !isFinding) return;
+  progress.fail(error);
+  throw error;
+}
+
+async function fold(
+  session: Session,
+  progress: Progress,
+  work: (source: Source) => Promise<void>,
+): Promise<void> {
+  try {
+    await work(await open(session, progress, false));
+  } catch (error) {
+    rethrow(progress, error);
+  }
+}
+
+async function* streamMatches(session: Session, progress: Progress): AsyncGenerator<Match, void> {
+  try {
+    yield* matchesOf(session, await open(session, progress, true), progress);
+  } catch (error) {
+    rethrow(progress, error);
+  }
+}
+
+async function* matchesOf(
+  { trust, primitives }: Session,
+  source: Source,
+  progress: Progress,
+): AsyncGenerator<Match, void> {
+  for await (const { hits } of evaluatePages(source, progress, primitives.hash))
+    for (const hit of hits)
+      yield Object.assign(asLogged(hit.event, trust !== undefined), {
+        eventTime: timeOfHit(hit, progress.request),
+      });
+}
+
+/** Cancellation throws, because it leaves the file unusable. */
+async function* savedParts(session: Session, progress: Progress): AsyncGenerator<SavedPart, void> {
+  try {
+    const source = await open(session, progress, false);
+    const { budget, limit } = progress.request;
+    const proof = source.total <= budget && limit > 0 && source.equivalent?.();
+    if (!proof) return yield* inclusionParts(session, source, progress);
+    for await (const page of proof) {
+      for (const event of page.events) {
+        progress.countPayload(event);
+        progress.advance(event.version);
+        progress.matches++;
+      }
+      yield page;
+      progress.report();
+    }
+    if (progress.matches < limit) progress.finish();
+    progress.saved = 'completeness';
+  } catch (error) {
+    progress.fail(error);
+    throw error;
+  }
+}
+
+async function* inclusionParts({ primitives: { hash } }: Session, source: Source, progress: Progress) {
+  const { pinned } = source;
+  const size = pinned.signedSnapshot.snapshot.version + 1;
+  const request = { query: progress.request.text, order: progress.request.order };
+  const part = (response: object): SavedPart => ({
+    kind: 'matches',
+    request,
+    pinned,
+    inputs: [{ response }],
+  });
+  for await (const { hits, proofs } of evaluatePages(source, progress, hash)) {
+    const events = Array.from(hits, ({ event }) => event);
+    for (const group of splitMatches(events)) yield part(formatMatches(hash, group, proofs(), size));
+  }
+  yield part(END_OF_MATCHES);
+  progress.saved = 'inclusion';
+}
+
+async function* follow(
+  session: Session,
+  progress: Progress,
+  onError: ((error: QedError) => void) | undefined,
+): AsyncGenerator<Match, void> {
+  const { request } = progress;
+  const { bounds, signal } = request;
+  let isPlaced = (bounds.from ?? bounds.since) !== undefined;
+  const isOver = () => progress.mustStop() || progress.searched.to >= (bounds.to ?? Infinity);
+
+  async function* poll(): AsyncGenerator<Match, void> {
+    try {
+      if (!isPlaced) progress.from = await startVersion(session, undefined);
+      isPlaced = true;
+      if (isOver()) return;
+      const rest = { ...request, bounds: { ...bounds, from: progress.searched.to + 1 } };
+      const source = await openSource(session, rest, true);
+      progress.begin(source);
+      // Without a confirmed tenant key, nothing counts as searched.
+      if (source.checks.length === 0) yield* matchesOf(session, source, progress);
+      if (!isOver()) await waitForEvents(session, progress);
+    } catch (error) {
+      reportRetryable(error, isAborted(signal) ? undefined : onError);
+      await session.sleep(POLL_MS, signal);
+    }
+  }
+
+  try {
+    while (!isOver()) yield* poll();
+  } catch (error) {
+    rethrow(progress, error);
+  }
+}
+
+/** The response is only a signal. For one tenant, it would also come for the events of others. */
+async function waitForEvents(session: Session, { request, searched }: Progress): Promise<void> {
+  const { signal } = request;
+  if (!isWholeLog(session, request)) return session.sleep(POLL_MS, signal);
+  const path = `${listPath({ from: searched.to + 1, limit: 1, detail: 'entries' })}&wait=${WAIT_S}`;
+  const waitMs = WAIT_S * 1000;
+  await session.caller.callJson({ ...get(path), waitMs, signal }, deadline(session) + waitMs);
+}

@@ -1,0 +1,57 @@
+// Advice on empty results and long scans. Across tenants, there is no single rule history.
+import { hasDateRule } from './event.ts';
+import { fieldTerm, termsOf } from './parse.ts';
+import { indexedTerms, type PlanRequest } from './plan.ts';
+import { type RuleHistory } from './rule-history.ts';
+
+export function explainEmpty(
+  { query, bounds, time }: PlanRequest,
+  history: RuleHistory | undefined,
+): readonly string[] {
+  const terms = termsOf(query);
+  const fields = new Set(terms.flatMap((term) => ('field' in term ? term.field : [])));
+  const hints = [...fields].map((field) => describeField(field, history));
+  const exact = terms.find((term) => term.type === 'equals');
+  if (exact) {
+    const { field, value } = exact;
+    const wildcard = /^[\w.@/-]+$/.test(field + value) ? `${field}:*${value}*` : 'a wildcard';
+    const text = JSON.stringify(`${field}:${value}`);
+    hints.push(
+      `${fieldTerm(field, value)} needs the exact value. Try ${wildcard} for a part in any case, or ${text} for text.`,
+    );
+  }
+  const isUndated = history?.every(({ rules }) => !hasDateRule(rules));
+  if (isUndated && time === 'event' && (bounds.since ?? bounds.until) !== undefined)
+    hints.push('There is no date rule named "date", so the time of an event is when it was logged.');
+  return hints;
+}
+
+function describeField(field: string, history: RuleHistory | undefined): string {
+  const start = `${JSON.stringify(field)} was read as`;
+  if (field.startsWith('.')) return `${start} a path.`;
+  if (!history)
+    return `${start} a label, and as each tenant's rule or else a path. Use .${field} for only the path.`;
+  const pointers = pointersOf(field, history);
+  if (pointers.length === 0) return `${start} a label and as a path, because no rule has that name.`;
+  return `${start} a label and by its rule: ${pointers.join(', ')}. Use .${field} for the path.`;
+}
+
+function pointersOf(field: string, history: RuleHistory): readonly string[] {
+  const named = history.flatMap(({ rules }) => rules).filter(({ name }) => name === field);
+  return [...new Set(named.map(({ pointer }) => JSON.stringify(pointer)))];
+}
+
+/** Each completes "To read fewer events,". */
+export function fasterForms(
+  { query, bounds }: PlanRequest,
+  history: RuleHistory | undefined,
+): readonly string[] {
+  const given =
+    history &&
+    indexedTerms(query).find(({ name }) => name !== undefined && pointersOf(name, history).length === 0);
+  return [
+    ...(history ? [] : ['select a tenant']),
+    ...(bounds.since === undefined ? ['set a start time with "since"'] : []),
+    ...(given ? [`search for label:${JSON.stringify(given.label)} if writers give that label`] : []),
+  ];
+}

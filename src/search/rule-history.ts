@@ -1,0 +1,22 @@
+// The label rules of one tenant over time.
+import { type LabelRule } from '../protocol/label-rules/rule.ts';
+
+/** Applies to the events after `version`. */
+export interface RuleChange {
+  readonly version: number;
+  readonly rules: readonly LabelRule[];
+}
+
+/** In log order, up to the snapshot. */
+export type RuleHistory = readonly RuleChange[];
+
+export const NO_RULES: readonly LabelRule[] = [];
+
+/** A tenant inherits the default tenant's rules until it has its own. */
+export function effectiveHistory(own: RuleHistory, inherited: RuleHistory): RuleHistory {
+  return [...inherited.filter(({ version }) => version < (own[0]?.version ?? Infinity)), ...own];
+}
+
+export function rulesAt(history: RuleHistory, version: number): readonly LabelRule[] {
+  return history.findLast((change) => change.version < version)?.rules ?? NO_RULES;
+}
