@@ -1,8 +1,30 @@
 // Reads queries and times from the command line, so that a mistake is reported before connecting.
+import { QedError, usage } from '../../src/base/errors.ts';
+import { parseQuery, QueryError } from '../../src/search/parse.ts';
+import { parseTime } from '../../src/search/time.ts';
+
+/** Characters shown on each side of a mistake. A wrapped line would misplace the caret. */
+const CONTEXT = 36;
+
 export function readQuery(text: string): string {
-  return text;
+  try {
+    parseQuery(text);
+    return text;
+  } catch (cause) {
+    if (!(cause instanceof QueryError)) throw cause;
+    const start = Math.max(0, cause.position - CONTEXT);
+    const excerpt = text.slice(start, start + 2 * CONTEXT).replaceAll(/\p{Control}/gu, ' ');
+    const caret = `${' '.repeat(cause.position - start)}^`;
+    throw usage(cause.message, { cause, hint: [excerpt, caret, cause.hint].join('\n     ') });
+  }
 }
 
-export function readTime(text: string, _flag: string, _now: number, _side = 'since'): Date {
-  return new Date(text);
+/** As `until`, a day means its last moment. */
+export function readTime(text: string, flag: string, now: number, side: 'since' | 'until' = 'since'): Date {
+  try {
+    return new Date(parseTime(text, side, now));
+  } catch (cause) {
+    if (!(cause instanceof QedError)) throw cause;
+    throw usage(`${flag}: ${cause.message}`, { cause, hint: cause.hint });
+  }
 }
