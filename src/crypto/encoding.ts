@@ -90,17 +90,23 @@ export function decodeBase64Prefix(digits: Uint8Array): { bytes: Uint8Array; rea
   return { bytes: out.subarray(0, length + last.length), read: last.length > 0 ? read + 4 : read };
 }
 
+/** The value of two digits that are read as a little-endian u16, or -1. */
+let base64Pairs: Int16Array | undefined;
+
+function createBase64Pairs(): Int16Array {
+  const pairs = new Int16Array(2 ** 16).fill(-1);
+  for (let value = 0; value < 64 * 64; value++)
+    pairs[base64Digits[value >> 6]! | (base64Digits[value & 63]! << 8)] = value;
+  return pairs;
+}
+
 /** Returns the offset of the first group of four that is not all digits, or `end`. */
 function decodeGroups(digits: DataView, start: number, end: number, out: DataView): number {
-  const values = base64Values;
+  const pairs = (base64Pairs ??= createBase64Pairs());
   let at = start;
   for (let to = (start >> 2) * 3; at < end; at += 4, to += 3) {
     const group = digits.getInt32(at, true);
-    const bits =
-      (values[group & 255]! << 18) |
-      (values[(group >> 8) & 255]! << 12) |
-      (values[(group >> 16) & 255]! << 6) |
-      values[group >>> 24]!;
+    const bits = (pairs[group & 0xffff]! << 12) | pairs[group >>> 16]!;
     if (bits < 0) break;
     out.setInt32(to, bits << 8);
   }

@@ -1,6 +1,7 @@
 // Runs the offline verifier from file:// in a real browser, on honest and doctored files.
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { editPages, readableText } from '../reference/compact.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { type ExportOptions } from '../../src/client/export.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
@@ -88,12 +89,12 @@ describeInBrowser((browserPath) => {
           const odd = await replacement.save();
           await choose(odd);
           await expectTitle('Verified: 1 event');
-          const bytes = Buffer.from(odd).toString('latin1');
+          const bytes = Buffer.from(readableText(odd)).toString('latin1');
           await choose(Buffer.from(bytes.replaceAll('\xef\xbf\xbd', '\xe9'), 'latin1'));
           await expectTitle(FAILED);
 
           const doctored = [
-            honest.replace('pays 10', 'pays 11'),
+            editPages(honest, (text) => text.replace('pays 10', 'pays 11')),
             honest + linesOf(honest)[1]!,
             honest.slice(0, honest.indexOf('\n') + 1),
             honest.replace('"labels":[["alice"],["pay"]]', '"labels":[["pay"]]'),
@@ -107,7 +108,7 @@ describeInBrowser((browserPath) => {
           const saved = await limited.save();
           await choose(saved);
           expect(await expectTitle('Verified: 1 event')).toMatch(/Only the newest 1[^]*<img src=x/);
-          const [header, line] = linesOf(saved);
+          const [header, line] = linesOf(readableText(saved));
           const { response } = JSON.parse(line!) as { response: { events: object[] } };
           response.events = [
             { ...response.events[0], event: undefined, labels: undefined, tenant: undefined },

@@ -63,7 +63,7 @@ function encodings(log: ReferenceLog) {
 /** A verifier that hashes each name once per page must still check it for every event. */
 function repeatedNames() {
   const log = sampleLog();
-  log.append(['a', 'b'].map((label) => ({ payload: '', labels: [label], tenant: 'acme' })));
+  log.append(['b', 'c'].map((label) => ({ payload: '', labels: ['a', label], tenant: 'acme' })));
   const second = (why: string, code: Outcome, change: object) =>
     make(
       why,
@@ -73,7 +73,8 @@ function repeatedNames() {
     );
   return [
     second('empty payloads', null, {}),
-    second('the label of the previous event', 'header-mismatch', { labels: ['a'] }),
+    second('the label of the previous event', 'header-mismatch', { labels: ['a', 'b'] }),
+    second('another name for a repeated label', 'header-mismatch', { labels: ['other', 'c'] }),
     second('the previous tenant with another key', 'header-mismatch', {
       tenant: { name: 'acme', key: tenantKey('other') },
     }),

@@ -165,11 +165,20 @@ export function checkEntries(
     throw new QedError('history-mismatch', `the entries do not match the signed root of size ${size}`);
 }
 
-/** The events of a page share most tenants and many labels, so each is hashed only once. */
+interface VerifiedLabel {
+  readonly label: string;
+  readonly tenant: Tenant | undefined;
+  readonly digest: Uint8Array;
+}
+
+const LABEL_SLOTS = 1024;
+
+/** The events of a page share most tenants and many labels, which need not be hashed again. */
 class VerifiedNames {
   readonly #hash: Hash;
   readonly #tenants = new Map<string, Tenant>();
-  readonly #labels = new Map<string, { readonly tenant: Tenant | undefined; readonly digest: Uint8Array }>();
+  /** Indexed by bits of the digest. A Map of names would cost as much as it saves. */
+  readonly #labels = new Array<VerifiedLabel | undefined>(LABEL_SLOTS);
 
   constructor(hash: Hash) {
     this.#hash = hash;
@@ -184,16 +193,18 @@ class VerifiedNames {
   }
 
   hasDigest(label: string, tenant: Tenant | undefined, digest: Uint8Array): boolean {
-    const known = this.#labels.get(label);
-    if (known && known.tenant === tenant) return equalBytes(known.digest, digest);
+    const slot = (256 * digest[0]! + digest[1]!) % LABEL_SLOTS;
+    const known = this.#labels[slot];
+    if (known && known.tenant === tenant && equalBytes(known.digest, digest) && known.label === label)
+      return true;
     if (!hasLabelDigest(this.#hash, label, tenant, digest)) return false;
-    this.#labels.set(label, { tenant, digest });
+    this.#labels[slot] = { label, tenant, digest };
     return true;
   }
 }
 
 /** Verifies whichever of header, payload and names the event has against its entry. */
-export function openEvent(hash: Hash, event: ListedEntry, names = new VerifiedNames(hash)): OpenedEvent {
+function openEvent(hash: Hash, event: ListedEntry, names: VerifiedNames): OpenedEvent {
   const { version, header, payload, labels, tenant, erasedBy } = event;
   if (!payload && (labels || tenant)) throw malformed(`version ${version}`, 'has names without a payload');
   if (!header) {

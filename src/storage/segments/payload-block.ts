@@ -58,7 +58,7 @@ export function encodePayloads(rows: readonly StoredPayload[]): Uint8Array {
 export type RowOf = (version: number) => StoredPayload;
 
 /** Decodes rows on demand, because a page of a sparse chain needs only one row of each block. */
-export function decodePayloads(bytes: Uint8Array, versions: readonly number[]): RowOf {
+export function decodePayloads(bytes: Uint8Array, versions: readonly number[], isSparse = true): RowOf {
   const reader = readerOf(bytes);
   const ends: number[] = [];
   const starts = versions.map(() => {
@@ -66,7 +66,7 @@ export function decodePayloads(bytes: Uint8Array, versions: readonly number[]): 
     ends.push(bytes.length - reader.remaining);
     return start;
   });
-  const namesAt = parseNames(decodeUtf8(reader.rest()) ?? 'null', versions.length);
+  const namesAt = parseNames(decodeUtf8(reader.rest()) ?? 'null', versions.length, isSparse);
   return (version) => {
     const i = versions.indexOf(version);
     const names = namesAt(i);
@@ -80,9 +80,9 @@ export function decodePayloads(bytes: Uint8Array, versions: readonly number[]): 
   };
 }
 
-function parseNames(json: string, count: number): (index: number) => unknown {
+function parseNames(json: string, count: number, isSparse: boolean): (index: number) => unknown {
   // The separator cannot overlap itself, so a name that contains it always adds a part.
-  const parts = json.slice(2, -2).split('],[');
+  const parts = isSparse ? json.slice(2, -2).split('],[') : [];
   if (json.startsWith('[[') && parts.length === count) return (i): unknown => JSON.parse(`[${parts[i]}]`);
   const all: unknown = JSON.parse(json);
   return (i): unknown => (Array.isArray(all) ? all[i] : undefined);

@@ -123,9 +123,9 @@ export class PayloadFiles {
   }
 
   /** Call in the same tick as `find`: the file is then read before a removal can delete it. */
-  read(block: Block): RowOf {
+  read(block: Block, isSparse: boolean): RowOf {
     const body = readBlock(this.#files, nameOf(block.file), block, block.versions[0]!);
-    return decodePayloads(this.#files.decompress(body), block.versions);
+    return decodePayloads(this.#files.decompress(body), block.versions, isSparse);
   }
 
   async write(rows: Iterable<NewPayload>): Promise<Written> {

@@ -102,7 +102,7 @@ export class Payloads implements PayloadSegments {
     const load = (version: number): StoredPayload | undefined => {
       const found = this.#find(version);
       if (!found || !('file' in found)) return found && copyOf(found);
-      return blocks.peekOrLoad(found, () => this.#files.read(found))(version);
+      return blocks.peekOrLoad(found, () => this.#files.read(found, isSparse))(version);
     };
     const results: (StoredPayload | undefined)[] = [];
     let bytes = 0;

@@ -66,7 +66,7 @@ export function isExpectedTenant(found: Tenant | undefined, expected: Expected['
 /** The digest under which the expected event is logged. */
 export function expectedDigest(hash: Hash, { eventDigest, tenant }: Expected): Uint8Array | undefined {
   if (!eventDigest) return undefined;
-  if (typeof tenant !== 'string') return blind(hash, eventDigest, tenant);
+  if (typeof tenant !== 'string') return blind(hash, eventDigest, tenant && tenantFromKey(hash, tenant));
   throw new QedError(
     'tenant-key-missing',
     "cannot verify the membership of a tenant's event without the tenant key",
