@@ -1,6 +1,7 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { editPages } from '../../testutils/reference/compact.ts';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import {
   API_KEY,
@@ -94,7 +95,13 @@ it('imports an export with its tenants and given labels', () =>
     const text = await exportOf(source);
     await withMemoryServer(async (log) => {
       expect(
-        (await client(log, 'import --format export', Buffer.from(text.replace('lines', 'limes')))).exitCode,
+        (
+          await client(
+            log,
+            'import --format export',
+            Buffer.from(editPages(text, (page) => page.replace('lines', 'limes'))),
+          )
+        ).exitCode,
       ).toBe(1);
       expect((await client(log, 'import --format export --tenant globex', gzipSync(text))).err).toContain(
         'of the tenant acme',

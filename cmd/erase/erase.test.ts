@@ -4,6 +4,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { readableText } from '../../testutils/reference/compact.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { fieldOf, fieldsOf } from '../../src/base/json.ts';
 import { type Client } from '../../src/client/client.ts';
@@ -93,7 +94,7 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
     const { exitCode, out } = await erase();
     expect(out).toContain(`(versions ${young}) not erased: minimum age`);
     expect([exitCode, await verify()]).toEqual([2, ['erased']]);
-    expect(readFileSync(file, 'utf8')).not.toContain('too young');
+    expect(readableText(readFileSync(file, 'utf8'))).not.toContain('too young');
   }));
 
 it('prints one JSON document and exits with 2 if the proof cannot be written', () =>
@@ -154,7 +155,7 @@ it('does not report an unindexed event as erased if its payload is only withheld
       apiKey: 'admin',
       async transport(...request) {
         const response = await inject(...request);
-        const json: unknown = JSON.parse(Buffer.from(response.bytes).toString());
+        const json: unknown = JSON.parse(readableText(Buffer.from(response.bytes).toString()));
         return { ...response, bytes: Buffer.from(JSON.stringify(json, withhold)) };
       },
     });

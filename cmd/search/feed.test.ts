@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
+import { readableText } from '../../testutils/reference/compact.ts';
 import { httpRequest } from '../../src/base/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/index-node.ts';
@@ -89,7 +90,7 @@ it('moves the cursor past events that do not match, and keeps its time bound', (
 
 const withholding: Transport = async (...request) => {
   const response = await fetchTransport()(...request);
-  const text = Buffer.from(response.bytes).toString();
+  const text = readableText(Buffer.from(response.bytes).toString());
   const json: unknown = JSON.parse(text, (_, value: unknown) =>
     String(fieldsOf(value)['event']).includes('event-2')
       ? { ...fieldsOf(value), event: undefined, labels: undefined, tenant: undefined }
@@ -138,7 +139,13 @@ it('rejects an export with invalid UTF-8 in place of a replacement character', (
     await qed('add --event \ufffd');
     await qed(`search --save ${path}`);
     expect(await qed(`verify ${path} --vkey ${vkey}`)).toMatchObject({ exitCode: 0 });
-    writeFileSync(path, readFileSync(path, 'latin1').replace('\xef\xbf\xbd', '\xe9'), 'latin1');
+    writeFileSync(
+      path,
+      Buffer.from(readableText(readFileSync(path, 'utf8')))
+        .toString('latin1')
+        .replace('\xef\xbf\xbd', '\xe9'),
+      'latin1',
+    );
     expect((await qed(`verify ${path} --vkey ${vkey}`)).err).toContain('not UTF-8');
   }));
 
