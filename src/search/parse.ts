@@ -235,12 +235,19 @@ function phraseOf(text: string): string {
   return `"${text.replace(/["\\]/g, '\\$&')}"`;
 }
 
-export function fieldTerm(field: string, value: string): string {
+/** Without a field, the value is a whole label. */
+export function fieldTerm(field: string | undefined, value: string): string {
+  if (field === undefined) return `label:${quote(value)}`;
   return `${/:|^(?:label|_exists_)$/.test(field) ? phraseOf(field) : quote(field)}:${quote(value)}`;
 }
 
 /** Narrows a valid query to the events with this value, or to those without it. */
-export function addFilter(text: string, field: string, value: string, isExcluded = false): string {
+export function addFilter(
+  text: string,
+  field: string | undefined,
+  value: string,
+  isExcluded = false,
+): string {
   const operand = parseQuery(text).type === 'or' ? `(${text})` : text;
   return `${operand} ${isExcluded ? '-' : ''}${fieldTerm(field, value)}`.trimStart();
 }

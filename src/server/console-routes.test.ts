@@ -64,7 +64,7 @@ it('allows embedded images only in the API viewer, and no framing of it', () =>
       const [page, docs] = [await policyOf('/'), await policyOf('/docs')];
       expect(page).toContain("img-src 'self';");
       expect(page).toContain('frame-ancestors https://app.example;');
-      expect(page).toContain("require-trusted-types-for 'script'; trusted-types 'none'");
+      expect(page).toContain("require-trusted-types-for 'script'; trusted-types search-worker");
       expect(docs).toBe(page.replace("img-src 'self'", '$& data:').replace('https://app.example', "'none'"));
     });
   }));

@@ -46,7 +46,7 @@ export const POLICY = [
   "form-action 'none'",
   "frame-ancestors 'none'",
   "require-trusted-types-for 'script'",
-  "trusted-types 'none'",
+  'trusted-types search-worker',
 ];
 
 /** The style sheet of Swagger UI embeds its icons. */

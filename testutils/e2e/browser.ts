@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { delimiter, join } from 'node:path';
 import { chromium, type Browser, type Page } from 'playwright-core';
+import { compact, readable } from '../reference/compact.ts';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
 const DISABLED_FEATURES = [
@@ -85,13 +86,28 @@ function serve(files: Readonly<Record<string, string>>): Promise<{ server: Serve
   });
 }
 
-/** Removes payloads, and the names stored with them, from the matching responses. */
-export async function withholdPayloads(page: Page, url: string | RegExp): Promise<void> {
-  await page.route(url, async (route) => {
+/** The routes that return events. */
+export const EVENT_ROUTES = /\/(?:events[/?]|proofs\/label)/;
+
+export type Row = Record<string, unknown> & { version: number };
+
+/** Replaces each event of each page that the node returns. */
+export async function editEvents(page: Page, edit: (row: Row) => Row[]): Promise<void> {
+  await page.route(EVENT_ROUTES, async (route) => {
     const response = await route.fetch();
-    const json: unknown = JSON.parse(await response.text(), (name, value: unknown) =>
-      name === 'event' || name === 'labels' || name === 'tenant' ? undefined : value,
+    const json: unknown = JSON.parse(
+      JSON.stringify(readable(await response.json())),
+      (name, value: unknown) =>
+        (name === 'events' || name === 'entries') && Array.isArray(value)
+          ? (value as Row[]).flatMap(edit)
+          : value,
     );
-    await route.fulfill({ response, json });
+    await route.fulfill({ status: response.status(), json: compact(json) });
   });
+}
+
+/** Removes the payload of a client event, and the names stored with it. */
+export function withhold(row: Row): Row[] {
+  const { event: _event, labels: _labels, tenant: _tenant, ...rest } = row;
+  return [row['kind'] === 0 ? rest : row];
 }

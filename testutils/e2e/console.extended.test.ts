@@ -5,7 +5,7 @@ import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
 import { addSignatures } from '../../src/crypto/note.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
-import { startBrowser, withholdPayloads } from './browser.ts';
+import { startBrowser, editEvents, withhold } from './browser.ts';
 import {
   describeInBrowser,
   findA11yViolations,
@@ -109,7 +109,7 @@ function inBrowser(browserPath: string): void {
       await page.getByLabel(/^Labels/).fill('actor:alice, test');
       await page.getByRole('button', { name: 'Add permanently' }).click();
       await waitForVerdict(page, 'verified', /^1 event, all verified/);
-      await page.getByRole('button', { name: 'alice', exact: true }).waitFor();
+      await page.getByRole('cell', { name: 'alice' }).first().waitFor();
       await client.add({ user: 'bob', action: 'login' });
 
       await lookUp(page, 'Event', 'alice pays bob 10');
@@ -161,7 +161,9 @@ function inBrowser(browserPath: string): void {
       const { version, eventDigest } = await client.add('one', { tenant: 'acme' });
       await page.goto(`${url}/#/sign-in`);
       await signIn(page, API_KEY);
-      await waitForVerdict(page, 'verified', /^0 events/);
+      await waitForVerdict(page, 'verified', /^1 event, .* in all tenants/);
+      await page.goto(`${url}/#/?tenant=`);
+      await waitForText(page, 'No events yet');
       await page.goto(`${url}/#/?tenant=acme`);
       await waitForVerdict(page, 'verified', /^1 event/);
       await lookUp(page, 'Version', String(version));
@@ -191,14 +193,14 @@ function inBrowser(browserPath: string): void {
       await waitForText(page, /^Erased Reason: requested by its subject/);
       expect(await page.getByText('a secret').count()).toBe(0);
       await page.getByRole('link', { name: 'Administration' }).click();
-      await waitForVerdict(page, 'verified', /^0 events for qed:credential/);
+      await waitForVerdict(page, 'verified', /^0 events for label:qed:credential/);
       for (const type of await page.locator('.types button').all()) {
         await type.click();
         await type.and(page.locator('[aria-pressed=true]')).waitFor();
-        await waitForVerdict(page, 'verified', /for qed:/);
+        await waitForVerdict(page, 'verified', /for label:qed:/);
       }
       await page.getByRole('button', { name: 'Erasures' }).click();
-      await waitForVerdict(page, 'verified', /^1 event for qed:erasure/);
+      await waitForVerdict(page, 'verified', /^1 event for label:qed:erasure/);
       await page.locator('.open').click();
       await waitForText(page, 'Administrative: erasure');
       expect(errors).toEqual([]);
@@ -213,14 +215,14 @@ function inBrowser(browserPath: string): void {
         body: JSON.stringify({ lifetimeMs, minimumAgeMs: 0, hold: false }),
       });
       await client.add('one', { labels: ['user:alice'] });
-      await withholdPayloads(page, /\/(?:events[/?]|proofs\/label)/);
+      await editEvents(page, withhold);
       await page.goto(url);
       await waitForVerdict(page, 'incomplete', /the log withheld payloads/);
       await lookUp(page, 'Version', '1');
       await page.locator('.look-up').getByText('Verification is incomplete').waitFor();
       expect(await page.locator('.note.good').count()).toBe(0);
-      await page.clock.setSystemTime(Date.now() + 2 * lifetimeMs);
-      await page.goto(url);
+      await page.workers()[0]!.evaluate(`void (Date.now = () => ${Date.now() + 2 * lifetimeMs})`);
+      await page.getByRole('link', { name: 'Events' }).click();
       await waitForVerdict(page, 'verified', /^1 event/);
       await waitForText(page, /^Expired/);
     }));
@@ -401,7 +403,7 @@ function inBrowser(browserPath: string): void {
       await page.getByText('Show the proof').click();
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [
-        ['Administration', 'No events match'],
+        ['Administration', /^No events/],
         ['Nodes', 'API key required'],
         ['Trust', 'What you can trust'],
       ] as const) {

@@ -4,7 +4,7 @@ import { createClient } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
 import { demoEvents } from '../../cmd/demo/events.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
-import { withholdPayloads, withPageAt } from './browser.ts';
+import { editEvents, withhold, withPageAt } from './browser.ts';
 import { describeInBrowser, findA11yViolations, waitForText, builtConsole } from './pages.ts';
 
 const [START, HOUR] = [Date.UTC(2026, 2, 1), 3_600_000];
@@ -92,15 +92,15 @@ describeInBrowser((browserPath) => {
         expect(await findA11yViolations(page)).toEqual([]);
         await page.keyboard.press('Enter');
         await page.waitForURL(/since=2026-03-01T01:00:00.000Z&until=2026-03-01T02:29:59.999Z/);
-        await page.locator('[role=slider][aria-valuemax="44"]:focus').waitFor();
+        await page.locator('[role=slider][aria-valuemax="89"]:focus').waitFor();
         const { x, y, width } = (await bars.boundingBox())!;
-        await page.mouse.move(x + width / 2, y + 10);
+        await page.mouse.move(x + width / 2 + 2, y + 10);
         await page.mouse.down();
         await page.mouse.move(x + 1, y + 10);
         await page.mouse.up();
         await page.waitForURL(/since=2026-03-01T01:00:00.000Z&until=2026-03-01T01:45:59.999Z/);
 
-        await open('event=299');
+        await open('tenant=&event=299');
         const [, proof] = await download('Download proof');
         expect(await verifyFile(proof, {}, client.trust!)).toMatchObject({
           verified: true,
@@ -119,7 +119,7 @@ describeInBrowser((browserPath) => {
         const [name, text] = await download('Verifiable file');
         expect(name).toBe('events.qed.ndjson');
         expect((await verifyFile([text], {}, client.trust!)).verified).toBe(true);
-        await waitForText(page, 'Exported 301 events, none missing');
+        await waitForText(page, 'Exported 301 events');
         expect(await findA11yViolations(page)).toEqual([]);
         await press('Printable report');
         await waitForText(page, '301 events, verified, none missing');
@@ -129,7 +129,7 @@ describeInBrowser((browserPath) => {
 
         let downloads = 0;
         page.on('download', () => downloads++);
-        await withholdPayloads(page, '**/proofs/label');
+        await editEvents(page, withhold);
         await open('until=2026-03-01T01:00:00Z&event=1');
         await panel.getByText('Payload withheld').waitFor();
         await panel.getByText('Verification is incomplete').waitFor();
@@ -139,24 +139,15 @@ describeInBrowser((browserPath) => {
         await waitForText(page, 'This export is incomplete');
         expect(await findA11yViolations(page)).toEqual([]);
         expect((await download('Save it, marked as incomplete'))[0]).toBe('INCOMPLETE-events.csv');
-        await page.route('**/proofs/label', async (route) => {
-          const json = (await (await route.fetch()).json()) as { events: unknown[] };
-          await route.fulfill({ json: { ...json, events: json.events.slice(1) } });
-        });
+        await editEvents(page, (row) => (row.version === 1 ? [] : [row]));
         await press('CSV');
         await waitForText(page, 'Verification failed');
         expect(downloads).toBe(1);
         await page.unrouteAll({ behavior: 'ignoreErrors' });
 
         // The node has not purged this payload yet, but it has expired by the browser's clock.
-        await page.route('**/proofs/label', async (route) => {
-          const json = (await (await route.fetch()).json()) as { events: { version: number }[] };
-          const events = json.events.map((one) =>
-            one.version === expired.version ? { ...one, event: undefined, labels: undefined } : one,
-          );
-          await route.fulfill({ json: { ...json, events } });
-        });
-        await open(`event=${expired.version}`);
+        await editEvents(page, (row) => (row.version === expired.version ? withhold(row) : [row]));
+        await open(`tenant=&event=${expired.version}`);
         await panel.getByText('local:default, who set the retention policy').waitFor();
         expect(await panel.innerText()).toMatch(/Payload expired[^]*When\s+2026-03-02 23:00:00 UTC/);
         await page.unrouteAll({ behavior: 'ignoreErrors' });
@@ -166,10 +157,10 @@ describeInBrowser((browserPath) => {
         await page.goto('about:blank');
         await page.goto((await client.createViewerToken({ tenant: 'acme', label: 'actor:alice' })).link);
         await waitForText(page, 'Events per second, peak 1');
-        await page.getByText('in a tenant').click();
+        await page.locator('.rows').getByText('in a tenant').click();
         await panel.locator('.detail-badge').waitFor();
         await press('Export');
-        expect((await download('Verifiable file'))[0]).toBe('events-acme-actor-alice.qed.ndjson');
+        expect((await download('Verifiable file'))[0]).toBe('events-acme.qed.ndjson');
       });
     }, options);
   });

@@ -12,7 +12,7 @@ import { singleKey } from '../../src/http/auth.ts';
 import { demoEvents } from '../../cmd/demo/events.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { API_KEY, NOW, withTestServer, type TestServer } from '../fixtures/test-server.ts';
-import { startBrowser } from './browser.ts';
+import { editEvents, EVENT_ROUTES, startBrowser, withhold, type Row } from './browser.ts';
 import {
   builtConsole,
   collectPageErrors,
@@ -27,23 +27,22 @@ const EVENTS = Array.from({ length: 600 }, (_, i) => generate(NOW + 1_000 * i));
 const countOf = (...wanted: string[]): number =>
   EVENTS.filter(({ labels }) => wanted.every((label) => labels.includes(label))).length;
 
-type Row = Record<string, unknown> & { version: number };
 const ATTACKS: readonly (readonly [name: string, status: string, edit: (row: Row) => Row[]])[] = [
   ['drops', 'failed', () => []],
   ['alters', 'failed', (row) => [{ ...row, event: 'forged' }]],
-  ['withholds', 'incomplete', ({ event: _event, labels: _labels, tenant: _tenant, ...row }) => [row]],
+  ['withholds', 'incomplete', withhold],
 ];
 
 /** Edits the row with this version in every response. */
 function intercept(page: Page, version: number, edit: (row: Row) => Row[]) {
-  return page.route('**/proofs/label', async (route) => {
-    const json = (await (await route.fetch()).json()) as { events: Row[] };
-    const events = json.events.flatMap((row) => (row.version === version ? edit(row) : [row]));
-    await route.fulfill({ json: { ...json, events } });
-  });
+  return editEvents(page, (row) => (row.version === version ? edit(row) : [row]));
 }
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).first().click();
+async function search(page: Page, text: string): Promise<void> {
+  await page.getByRole('combobox').fill(text);
+  await page.keyboard.press('Enter');
+}
 const scrollTo = (page: Page, top: number) =>
   page.evaluate(`document.querySelector('.rows').scrollTop = ${top}`);
 const versionsOf = (page: Page) =>
@@ -111,9 +110,9 @@ describeInBrowser((browserPath) => {
     await page.close();
   });
 
-  async function openSignedIn(fields = ''): Promise<void> {
+  async function openSignedIn(fields = 'tenant='): Promise<void> {
     await page.addInitScript(`sessionStorage.setItem('qed.api-key', '${API_KEY}')`);
-    await page.goto(fields === '' ? log.url : `${log.url}/#/?${fields}`);
+    await page.goto(`${log.url}/#/?${fields}`);
   }
 
   /** Returns the version of the last event. */
@@ -132,13 +131,13 @@ describeInBrowser((browserPath) => {
     await openSignedIn();
     let key = '';
     const interactions = [
-      () => page.getByRole('combobox', { name: 'Search labels' }).fill('benjamin'),
+      () => page.getByRole('combobox', { name: 'Search events' }).fill('benjamin'),
       async () => {
-        await page.getByRole('option', { name: 'actor:benjamin' }).click();
+        await page.getByRole('option', { name: 'actor:benjamin', exact: true }).click();
         await waitForVerdict(page, 'verified', RegExp(`^${countOf('actor:benjamin')} events for actor:benj`));
       },
       async () => {
-        await press(page, /^iam$/);
+        await press(page, 'Include service:iam');
         await waitForVerdict(page, 'verified', RegExp(`^${count} events .* service:iam, all verified, none`));
         expect(await versionsOf(page)).toHaveLength(count);
       },
@@ -173,43 +172,47 @@ describeInBrowser((browserPath) => {
     };
     const focusedRow = (version: number) => page.locator(`[data-version="${version}"] .open:focus`).waitFor();
     await openSignedIn();
-    await waitForVerdict(page, 'verified', /^600 events, the newest 50 verified, none missing up to .* UTC$/);
-    await page.locator('.histogram:not(.histogram-blank)').waitFor();
+    await waitForVerdict(
+      page,
+      'verified',
+      /^600 events, the newest 500 verified, none missing in .* up to .* UTC$/,
+    );
+    await page.locator('.histogram').waitFor();
+    await page.getByRole('checkbox').last().focus();
     while ((await page.locator('.open:focus').count()) === 0) await keys('Tab');
     await focusedRow(599);
     await keys('ArrowDown');
     await focusedRow(598);
     await keys('End');
-    await focusedRow(550);
-    await waitForVerdict(page, 'verified', /the newest 250 verified/);
+    await focusedRow(100);
+    await waitForVerdict(page, 'verified', /all verified/);
     await keys('ArrowDown');
-    await focusedRow(549);
+    await focusedRow(99);
     await keys('Enter');
     await page.locator('.detail-badge').waitFor();
     await page.locator('#detail-title:focus').waitFor();
     expect(await findA11yViolations(page)).toEqual([]);
     await keys('Escape');
-    await focusedRow(549);
+    await focusedRow(99);
 
     await keys('/');
     await page.keyboard.type('priy');
     await page.getByRole('option', { name: 'actor:priya' }).waitFor();
     expect(await findA11yViolations(page)).toEqual([]);
-    await keys('Enter');
-    await page.getByRole('button', { name: 'Remove actor:priya' }).waitFor();
-    await page.keyboard.type('actor:yuki');
+    await keys('ArrowDown', 'Enter');
+    await waitForVerdict(page, 'verified', /for actor:priya,/);
+    await page.keyboard.type(' or actor:yuki');
     await keys('Enter');
     const either = RegExp(`for actor:priya or actor:yuki`);
     await waitForVerdict(page, 'verified', either);
 
     await press(page, 'What this relies on');
     await waitForText(page, 'Not checked: witness quorum');
-    await press(page, 'Columns');
+    await press(page, 'All time');
     await page.getByLabel('Local time').click();
     await waitForVerdict(page, 'verified', /UTC\+09:00$/);
-    await page.getByLabel('JSON field').fill('/actor/email');
-    await keys('Enter');
-    await page.getByRole('columnheader', { name: '/actor/email' }).waitFor();
+    await page.getByLabel('Column actor.email').click();
+    await page.getByRole('columnheader', { name: 'actor.email' }).waitFor();
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
     await page.reload();
     await waitForVerdict(page, 'verified', either);
@@ -219,7 +222,7 @@ describeInBrowser((browserPath) => {
     await press(page, 'All time');
     await page.getByLabel('To (Asia/Tokyo)').fill('2020-01-01T09:00');
     await press(page, 'Apply');
-    await waitForVerdict(page, 'verified', /^0 events .* up to 2020-01-01 09:00:00/);
+    await waitForVerdict(page, 'verified', /^0 events .* range by event time$/);
     expect(page.url()).toContain('until=2020-01-01T00:00:00.999Z');
     await page.goto(`${log.url}/#/?event=3`);
     await page.getByRole('heading', { name: 'Event 3' }).waitFor();
@@ -235,14 +238,15 @@ describeInBrowser((browserPath) => {
     await openSignedIn();
     await waitForVerdict(page, 'verified', /^600 events/);
     const release = new AbortController();
-    await page.route('**/proofs/label', (route) =>
-      sleep(60_000, release.signal).then(() => route.continue()),
-    );
+    await page.route(EVENT_ROUTES, (route) => sleep(60_000, release.signal).then(() => route.continue()));
     await press(page, /^Tenant/);
     await press(page, 'umbrella');
-    await waitForVerdict(page, 'pending', /^Verifying/);
+    await waitForVerdict(page, 'pending', /^No result yet/);
     expect(await versionsOf(page)).toEqual([]);
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
+    await press(page, 'Stop');
+    await waitForText(page, 'Paused');
+    await press(page, 'Continue');
     release.abort();
     await waitForVerdict(page, 'verified', /^3 events/);
   });
@@ -256,21 +260,21 @@ describeInBrowser((browserPath) => {
     }
 
     it('shows no success on the first page, on a later page, or in live tail', async () => {
-      const last = await fill(name, 400);
+      const last = await fill(name, 1_100);
       await intercept(page, last - 5, edit);
       await openSignedIn(`tenant=${name}`);
       await expectNoSuccess();
       expect(await findA11yViolations(page)).toEqual([]);
 
       await page.unrouteAll({ behavior: 'ignoreErrors' });
-      await intercept(page, last - 150, edit);
       await press(page, 'Refresh');
-      await waitForVerdict(page, 'verified', /^400 events, the newest 50/);
+      await waitForVerdict(page, 'verified', /^1,100 events, the newest 500/);
+      await intercept(page, last - 600, edit);
       await scrollTo(page, 1e6);
       await expectNoSuccess();
       if (status === 'incomplete') {
         // An honest page does not restore the success.
-        await scrollUntil(page, 1e6, last - 399);
+        await scrollUntil(page, 1e6, last - 1_099);
         await expectNoSuccess();
       }
 
@@ -278,9 +282,9 @@ describeInBrowser((browserPath) => {
       await intercept(page, last + 2, edit);
       await press(page, 'Refresh');
       await press(page, 'Live');
-      await waitForVerdict(page, 'verified', /^400 events/);
+      await waitForVerdict(page, 'verified', /^1,100 events/);
       await client.add('honest', { tenant: name });
-      await waitForVerdict(page, 'verified', /^401 events, the newest 51/);
+      await waitForVerdict(page, 'verified', /^1,101 events, the newest 501/);
       expect((await versionsOf(page))[0]).toBe(last + 1);
       await client.add('attacked', { tenant: name });
       await expectNoSuccess();
@@ -289,7 +293,6 @@ describeInBrowser((browserPath) => {
     it('withdraws the success if only the detail panel or an export is affected', async () => {
       await openSignedIn();
       await waitForVerdict(page, 'verified', /^600 events/);
-      await page.locator('.histogram:not(.histogram-blank)').waitFor();
       await intercept(page, 598, edit);
       await press(page, 'open event 598');
       await expectNoSuccess();
@@ -297,32 +300,52 @@ describeInBrowser((browserPath) => {
       await page.unrouteAll({ behavior: 'ignoreErrors' });
       await page.goto('about:blank');
       await openSignedIn();
-      await page.locator('.histogram:not(.histogram-blank)').waitFor();
-      await intercept(page, 100, edit);
       await waitForVerdict(page, 'verified', /^600 events/);
+      await intercept(page, 100, edit);
       await press(page, 'Export');
       await press(page, /^CSV/);
       await expectNoSuccess();
     });
   });
 
-  it('says what an empty result does not prove, and offers similar labels', async () => {
-    await openSignedIn('label=Benjamin+iam');
-    await waitForVerdict(page, 'verified', /^0 events .* only exact labels were searched, not payloads$/);
-    await page.getByRole('button', { name: 'service:iam' }).waitFor();
-    expect(await findA11yViolations(page, ['light'])).toEqual([]);
-    await press(page, 'actor:benjamin');
-    await waitForVerdict(
-      page,
-      'verified',
-      RegExp(`^${countOf('actor:benjamin')} events for actor:benjamin,`),
-    );
+  it('marks text, counts and excludes values, and shows surrounding events', async () => {
+    await openSignedIn();
+    await press(page, 'Count all 600');
+    await waitForText(page, 'Counted in 600 events');
+    const top = page.locator('.top-values li', { hasText: 'benjamin' });
+    expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:benjamin')));
+
+    await search(page, 'DENIED or (');
+    await page.locator('.invalid-query mark').waitFor();
+    expect(await page.locator('.verdict-line, .rows').count()).toBe(0);
+    await search(page, 'DENIED or nonexistent');
+    const denied = countOf('outcome:denied');
+    await waitForVerdict(page, 'verified', RegExp(`^${denied} events`));
+    expect(await page.locator('.rows mark').first().innerText()).toBe('denied');
+    await press(page, 'Exclude actor:benjamin');
+    const others = denied - countOf('outcome:denied', 'actor:benjamin');
+    await waitForVerdict(page, 'verified', RegExp(`^${others} events .* -actor:benjamin,`));
+
+    const version = (await versionsOf(page))[5]!;
+    await press(page, `open event ${version}`);
+    await press(page, 'Surrounding events');
+    await page.locator('.surrounding button').nth(10).click();
+    await page.locator('#detail-title', { hasText: `Event ${version - 5}` }).waitFor();
+    expect(errors).toEqual([]);
+  });
+
+  it('shows a new tenant no warning, and then its first event', async () => {
+    await page.goto((await client.createViewerToken({ tenant: 'new' })).link);
+    await page.getByRole('heading', { name: 'No events yet' }).waitFor();
+    expect(await page.locator('[role=alert], [data-status=verified]').count()).toBe(0);
+    await client.add('first', { tenant: 'new' });
+    await waitForVerdict(page, 'verified', /^1 event/);
   });
 
   it('keeps the fields of a link after a question mark in a label', async () => {
     await client.add('request', { tenant: 'links', labels: ['url:/a?b=c'] });
-    await openSignedIn('label=url:/a?b=c&tenant=links');
-    await waitForVerdict(page, 'verified', /^1 event for url:\/a\?b=c,/);
+    await openSignedIn('q=url:"/a?b=c"&tenant=links');
+    await waitForVerdict(page, 'verified', /^1 event for url:"\/a\?b=c",/);
   });
 
   it('shows no operator page in a frame, even if the tab is signed in', async () => {
@@ -346,15 +369,16 @@ describeInBrowser((browserPath) => {
     expect(await page.locator('tbody td').allInnerTexts()).not.toContainEqual(
       expect.stringContaining('\u202e'),
     );
-    await press(page, 'javascript:isOpen');
+    await press(page, 'Include __proto__:javascript:isOpen');
     await waitForVerdict(page, 'verified', /^2 events for __proto__/);
-    await page.getByRole('combobox', { name: 'Search labels' }).fill('onerror');
-    await page.getByRole('option', { name: `${markup}:` }).click();
-    await waitForVerdict(page, 'verified', /^2 events for .* and <img/);
+    await page.getByRole('combobox', { name: 'Search events' }).fill('onerror');
+    await page
+      .getByRole('option', { name: /^label:.*img/ })
+      .first()
+      .click();
+    await waitForVerdict(page, 'verified', /^2 events for .*<img/);
     await page.locator('.open').last().click();
     await page.locator('.detail-badge').waitFor();
-    await press(page, 'Columns');
-    await page.getByLabel('JSON field').waitFor();
     expect(await page.locator('main :is(img, script)').count()).toBe(0);
     expect(await page.evaluate('globalThis.isOpen')).toBeUndefined();
     expect(errors).toEqual([]);
@@ -386,8 +410,7 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(page, 'verified', /^3 events/);
     expect(page.url()).toBe(`${log.url}/`);
     expect(await page.locator('nav, a, button:has-text("Tenant")').count()).toBe(0);
-    await page.getByRole('combobox').fill('bob');
-    await page.keyboard.press('Enter');
+    await search(page, 'actor:bob');
     await waitForVerdict(page, 'verified', /^1 event for actor:bob/);
     await page.reload();
     await waitForVerdict(page, 'verified', /^1 event for actor:bob/);
@@ -395,12 +418,9 @@ describeInBrowser((browserPath) => {
     expect(await page.evaluate('Object.keys(localStorage)')).toEqual([`qed.viewer-head ${log.vkey}`]);
 
     await page.goto((await client.createViewerToken({ tenant, label: 'actor:ann' })).link);
-    await waitForVerdict(page, 'verified', /^2 events for actor:ann, .*label rules were not checked$/);
-    await press(page, /^Export$/);
-    await press(page, /^CSV/);
-    expect(await page.locator('.export .note strong').innerText()).toMatch(/label rules were not checked$/);
-    await page.keyboard.press('Escape');
-    expect(await page.getByRole('combobox').count()).toBe(0);
+    await waitForVerdict(page, 'verified', /^2 events, .* in label actor:ann of tenant acme/);
+    await search(page, 'two OR three');
+    await waitForVerdict(page, 'verified', /^1 event for two OR three/);
     await press(page, /open event/);
     await page.locator('.detail-badge').waitFor();
     expect(errors).toEqual([]);

@@ -86,7 +86,7 @@ await withTestServer(
     const browser = await startBrowser(browserPath);
     const page = await browser.newPage({ viewport: { width: 1360, height: 860 } });
     await page.addInitScript(`sessionStorage.setItem('qed.api-key', '${API_KEY}')`);
-    await page.goto(`${url}/#/?tenant=acme&label=actor:benjamin`);
+    await page.goto(`${url}/#/?tenant=acme&q=actor:benjamin`);
     await page.getByText('Drag to zoom').waitFor();
     await picture(page, 'console', { y: 0, height: 860 });
     await page.locator('.open').nth(2).click();

@@ -4,12 +4,14 @@ import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { type Info } from '../../client/responses.ts';
-import { createClient, type Client } from '../../client/client.ts';
+import { createClient, type Client, type ClientOptions } from '../../client/client.ts';
 import { QedError } from '../../base/errors.ts';
 import { chooseKey, createHeadStore, type PinnedKey, type BrowserStorage } from './trust.ts';
+import { type HeadStore } from '../../client/verified-head.ts';
 
 export interface LogConnection {
   readonly client: Client;
+  readonly clientOptions: ClientOptions & { readonly headStore: HeadStore };
   readonly info: Info;
   /** Whether the node stores payloads in addition to digests. */
   readonly storesPayloads: boolean;
@@ -48,17 +50,18 @@ export async function connect({
   const pinnedKey = chooseKey(storage, info.vkey, now());
   const storesPayloads = info.all['keepsEvents'] === true;
   const trust = parseTrust(pinnedKey.text);
-  const client = createClient({
+  const clientOptions = {
     ...shared,
     ...(apiKey === '' ? {} : { apiKey }),
-    trust,
+    trust: pinnedKey.text,
     allowIncomplete: true,
     headStore: createHeadStore(storage, trust, onLost),
     sendEvents: storesPayloads,
     onEvidence,
-  });
+  };
   return {
-    client,
+    client: createClient(clientOptions),
+    clientOptions,
     info,
     storesPayloads,
     pinnedKey,

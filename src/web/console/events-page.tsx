@@ -1,4 +1,5 @@
 // The explorer as an operator sees it: for client events, or for administrative events.
+import { useMemo } from 'preact/hooks';
 import { hasTenant } from '../../verify/queries/label-run.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { Explorer } from '../explorer/explorer.tsx';
@@ -8,6 +9,7 @@ import { EmptyLog } from './empty-log.tsx';
 import { useHead } from './hooks.tsx';
 import { LogState } from './log-state.tsx';
 import { SignIn } from './sign-in.tsx';
+import { createJobRunner } from '../explorer/worker/worker.tsx';
 
 /** Each type has its own chain and proof, so one is shown at a time. */
 const ADMINISTRATIVE = [
@@ -33,16 +35,20 @@ interface EventsPageProps {
 
 export function EventsPage({ log, page, fields, evidence, hasKey, onApiKey, onRestart }: EventsPageProps) {
   const head = useHead(log.client, log.info.version === null);
+  const runJob = useMemo(() => createJobRunner(log.clientOptions), [log]);
   const { newest } = head;
   const parsed = parseView(fields);
   const linkTo = (next: View): string => new URL(`#/${page}?${formatView(next)}`, location.href).href;
   const navigate = (next: View): void => location.assign(linkTo(next));
   const [type] =
-    ADMINISTRATIVE.find(([label]) => label === parsed.query.clauses[0]?.[0]) ?? ADMINISTRATIVE[0];
-  const ofType = (label: string): View => ({ ...parsed, query: { ...parsed.query, clauses: [[label]] } });
+    ADMINISTRATIVE.find(([label]) => `label:${label}` === parsed.query.text) ?? ADMINISTRATIVE[0];
+  const ofType = (label: string): View => ({ ...parsed, query: { ...parsed.query, text: `label:${label}` } });
   // Some types exist once per log, not once per tenant.
   const isPerTenant = page === '' || hasTenant([[type]]);
   const view = page === '' ? parsed : ofType(type);
+  const chosen = log.client.tenant ?? view.query.tenant;
+  // Across tenants, administrative events would need a scan of the whole log.
+  const tenant = page === '' ? chosen : (chosen ?? null);
   const types = (
     <div class="types" role="group" aria-label="Type of administrative event">
       {ADMINISTRATIVE.map(([label, title]) => (
@@ -65,7 +71,11 @@ export function EventsPage({ log, page, fields, evidence, hasKey, onApiKey, onRe
         client={log.client}
         head={head}
         hasEvidence={evidence !== undefined}
-        view={isPerTenant ? view : { ...view, query: { ...view.query, tenant: undefined } }}
+        runJob={runJob}
+        view={{
+          ...view,
+          query: { ...view.query, tenant: isPerTenant ? tenant : (log.client.tenant ?? null) },
+        }}
         onNavigate={navigate}
         linkTo={linkTo}
         onRestart={onRestart}

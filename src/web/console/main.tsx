@@ -15,6 +15,7 @@ import { formatOnDate } from './format.ts';
 import { pinKey, type PinnedKey } from './trust.ts';
 import { TrustPage } from './trust-page.tsx';
 import { takeViewerLink, UnusableLink, Viewer } from './viewer.tsx';
+import { serveJobs } from '../explorer/worker/worker.tsx';
 
 const API_KEY = 'qed.api-key';
 const RETRY_MS = 2_000;
@@ -185,6 +186,10 @@ function renderPage(): void {
   else if (parent !== window) render(<UnusableLink reason="is not a viewer link" />, root);
   else render(<Console />, root);
 }
-// Opening a link in the same tab changes only the fragment.
-addEventListener('popstate', renderPage);
-renderPage();
+
+if (typeof document === 'undefined') serveJobs();
+else {
+  // Opening a link in the same tab changes only the fragment.
+  addEventListener('popstate', renderPage);
+  renderPage();
+}

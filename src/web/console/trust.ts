@@ -97,7 +97,10 @@ export function createHeadStore(
   name = HEAD,
 ): HeadStore {
   const vkeys = keysOf(trust).map(formatVkey);
+  /** Without browser storage, the page and its worker must still share one head. */
+  let unsaved: unknown;
   function read(): unknown {
+    if (unsaved !== undefined) return unsaved;
     try {
       const { vkeys: stored, head } = fieldsOf(JSON.parse(storage.getItem(name) ?? ''));
       return Array.isArray(stored) && vkeys.some((vkey) => stored.includes(vkey)) ? head : undefined;
@@ -116,8 +119,9 @@ export function createHeadStore(
       checkUnchanged(read(), previous);
       try {
         storage.setItem(name, JSON.stringify({ vkeys, head }));
+        unsaved = undefined;
       } catch {
-        // Best effort: see `chooseKey`.
+        unsaved = head;
       }
     },
   };

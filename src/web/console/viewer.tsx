@@ -15,6 +15,8 @@ import { Contradiction, LostHistory } from './components.tsx';
 import { parseRoute, useHead } from './hooks.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { createHeadStore, enteredKey, type BrowserStorage } from './trust.ts';
+import { type RunJob } from '../explorer/worker/jobs.ts';
+import { createJobRunner } from '../explorer/worker/worker.tsx';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
@@ -88,10 +90,10 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
   const [tokens, setTokens] = useState(0);
   const renewal = useMemo(() => createRenewal(base, link.token), []);
   const entered = useMemo(() => enteredKey(storage), []);
-  const client = useMemo(() => {
+  const connection = useMemo(() => {
     try {
-      const trust = parseTrust(entered?.text ?? link.vkey);
-      return createClient({
+      const trust = entered?.text ?? link.vkey;
+      const options = {
         endpoints: [base],
         discover: false,
         apiKey: link.token,
@@ -101,16 +103,18 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
         // The key of a link must not replace the console's head.
         headStore: createHeadStore(
           storage,
-          trust,
+          parseTrust(trust),
           setLost,
           entered ? undefined : `qed.viewer-head ${link.vkey}`,
         ),
         onEvidence: setEvidence,
-      });
+      };
+      return { client: createClient(options), runJob: createJobRunner(options) };
     } catch {
       return undefined;
     }
   }, []);
+  const client = connection?.client;
   useEffect(() => {
     document.title = 'Audit trail';
     const stop = new AbortController();
@@ -123,17 +127,18 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
         <h1 class="name">
           <img src="console.svg" alt="" width="22" height="22" /> Audit trail
           {client?.tenant !== undefined && ` of ${client.tenant}`}
+          {link.label !== undefined && <bdi class="badge system">{revealControls(link.label)}</bdi>}
         </h1>
         <span class="quiet long">{client?.trust?.log.name}</span>
       </header>
       <main id="content" class="full">
         {evidence && <Contradiction evidence={evidence} />}
         {lost !== undefined && <LostHistory head={lost} />}
-        {client ? (
+        {connection ? (
           <Trail
             key={attempt}
-            client={client}
-            link={link}
+            {...connection}
+            label={link.label}
             keySource={entered ? 'your Trust settings' : 'the link'}
             tokens={tokens}
             hasEvidence={evidence !== undefined}
@@ -149,7 +154,8 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
 
 interface TrailProps {
   readonly client: Client;
-  readonly link: ViewerLink;
+  readonly runJob: RunJob;
+  readonly label: string | undefined;
   readonly keySource: string;
   /** The number of renewals. */
   readonly tokens: number;
@@ -157,7 +163,7 @@ interface TrailProps {
   readonly onRestart: () => void;
 }
 
-function Trail({ client, link: { label }, keySource, tokens, hasEvidence, onRestart }: TrailProps) {
+function Trail({ client, runJob, label, keySource, tokens, hasEvidence, onRestart }: TrailProps) {
   const head = useHead(client);
   const [view, setView] = useState(() => parseView(parseRoute(location.hash).query));
   function navigate(next: View): void {
@@ -165,23 +171,16 @@ function Trail({ client, link: { label }, keySource, tokens, hasEvidence, onRest
     history.replaceState(history.state, '', `#/?${formatView(next)}`);
     setView(next);
   }
-  const clauses = label === undefined ? view.query.clauses : [[label]];
   return (
     <Explorer
       client={client}
       head={head}
       hasEvidence={hasEvidence}
-      view={{ ...view, query: { ...view.query, clauses, tenant: client.tenant } }}
+      view={{ ...view, query: { ...view.query, tenant: client.tenant ?? null, label } }}
+      runJob={runJob}
       onNavigate={navigate}
       onRestart={onRestart}
       canSwitchTenant={false}
-      fixedFilter={
-        label === undefined ? undefined : (
-          <p class="search">
-            Events with the label <bdi class="chip">{revealControls(label)}</bdi>
-          </p>
-        )
-      }
       basis={
         <p class="long">
           The log key comes from {keySource}: <code>{client.trust && formatVkey(client.trust.log)}</code>

@@ -1,6 +1,6 @@
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { cellOf, defaultColumns, fieldColumns, titleOf, UNNAMED } from './columns.ts';
+import { cellOf, defaultColumns, summarizeFields, titleOf } from './columns.ts';
 
 const rowOf = (text: string, ...labels: string[]) =>
   ({ text, event: encodeUtf8(text), labels: labels as readonly string[] }) as LoggedEvent;
@@ -10,21 +10,22 @@ it('chooses the actor first, then the most frequent labels', () => {
   expect(defaultColumns(rows)).toEqual(['actor', 'ip', 'rare']);
 });
 
-it('reads labels and fields, and never mistakes one for the other', () => {
-  const row = rowOf('{"a/b":[{"id":9007199254740993},{"id":"x"}]}', 'arn:aws:s3', 'plain', '/a~1b/*/id:fake');
-  expect(fieldColumns([row, rowOf('text')])).toEqual(['/a~1b/*/id']);
-  expect(cellOf(row, '/a~1b/*/id')).toEqual([{ text: '9007199254740993' }, { text: 'x' }]);
-  expect(cellOf(row, 'arn')).toEqual([{ label: 'arn:aws:s3', text: 'aws:s3' }]);
-  expect(cellOf(row, UNNAMED).map(({ text }) => text)).toEqual(['plain', '/a~1b/*/id:fake']);
-  expect(cellOf(rowOf('{"a":1} trailing'), '/a')).toEqual([]);
+it('reads labels and paths, and counts a value once per event', () => {
+  const row = rowOf('{"a":[{"id":9007199254740993},{"id":"x"},{"id":"x"}]}', 'arn:aws:s3', 'plain');
+  expect(['a.id', 'arn', 'label'].map((name) => cellOf(row, name))).toEqual([
+    ['9007199254740993', 'x'],
+    ['aws:s3'],
+    ['plain'],
+  ]);
+  const [top] = summarizeFields([row, rowOf('{"a":{"id":"x"}}'), rowOf('{"a":{"id":"x"}} trailing')]);
+  expect(top).toMatchObject({ name: 'a.id', events: 2, values: [{ value: 'x', count: 2 }, { count: 1 }] });
 });
 
 it('does not let a label imitate a column that the log fills', () => {
-  expect(['writer', 'Time (UTC)', '\u202eretirW', 'event-type', UNNAMED].map(titleOf)).toEqual([
-    'writer (label)',
-    'Time (UTC) (label)',
+  expect(['writer', 'Time (UTC)', '\u202eretirW', 'event-type'].map(titleOf)).toEqual([
+    'writer (field)',
+    'Time (UTC) (field)',
     '\\u202eretirW',
     'event-type',
-    'labels',
   ]);
 });

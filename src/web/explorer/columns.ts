@@ -1,103 +1,99 @@
-// Table columns. A column is a label name such as `actor`, or a JSON pointer such as `/user/ip`.
-import { type LoggedEvent } from '../../verify/logged-event.ts';
+// The fields of loaded events, and the table columns made of them. A field has the values of the
+// labels of that name, or else those at its dotted path.
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
-import { decodeJson } from '../../crypto/encoding.ts';
-import { compilePointers, scanJson } from '../../protocol/label-rules/scanner.ts';
+import { type ValueCounts } from '../../client/search/api.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { revealControls } from './detail/payload-tokens.ts';
-import { nameOf } from './query.ts';
+import { type Field } from './fields/message.ts';
+import { fieldsOf } from '../../search/display.ts';
 
-/** The column of the labels without a name. No name contains a colon. */
-export const UNNAMED = ':';
-const LEADING = ['actor', 'user', 'action', 'service'];
-const DEFAULT_COLUMNS = 4;
-const SAMPLE_ROWS = 200;
-const CHOICES_MAX = 100;
-const VALUES_MAX = 8;
-const [WIDTH_MIN, WIDTH_MAX] = [10, 26];
+export const SAMPLE_ROWS = 500;
+const TOP_VALUES = 5;
+const DEFAULT_COLUMNS = 3;
+const [WIDTH_MIN, WIDTH_MAX] = [10, 24];
 /** Titles of the columns that the log fills, in the table and in exports. */
-const BUILT_IN = /^\s*(version|time|writer|event|payload|digest)(\s|$)/i;
+const BUILT_IN = /^\s*(version|time|writer|message|payload|digest)(\s|$)/i;
+/** Who, what and the result, as common audit formats name them. */
+const ROLES = [
+  ['actor', 'actor.name', 'actor.id', 'user', 'user.name', 'user.username', 'userIdentity.arn'],
+  ['action', 'event.action', 'eventName', 'verb', 'method'],
+  ['outcome', 'event.outcome', 'errorCode', 'responseStatus.code', 'status', 'level'],
+];
 
-const isField = (column: string): boolean => column.startsWith('/');
+/** Writers choose field names, so a name must not pass as a built-in column. */
+export const titleOf = (column: string): string =>
+  revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
 
-/** Writers choose label names, so a name must not pass as a built-in column. */
-export function titleOf(column: string): string {
-  if (column === UNNAMED) return 'labels';
-  return revealControls(BUILT_IN.test(column) ? `${column} (label)` : column);
+/** The name `label` stands for whole labels, so a member of that name is written as a path. */
+export function payloadFields({ event }: LoggedEvent): readonly Field[] {
+  return fieldsOf({ event }).map(([name, value]) => ({ name: name === 'label' ? '.label' : name, value }));
 }
 
-function columnOf(label: string): string {
-  const name = nameOf(label);
-  return name === '' || isField(name) ? UNNAMED : name;
+export function labelField(label: string): Field {
+  const [, name = 'label', value = label] = /^(?!label:)(\w[\w.-]*):(.*)$/s.exec(label) ?? [];
+  return { name, value };
 }
 
-/** Who and what come first, then the most frequent names. */
-export function labelColumns(rows: readonly LoggedEvent[]): readonly string[] {
-  const counts = new Map<string, number>();
-  for (const { labels = [] } of rows.slice(0, SAMPLE_ROWS))
-    for (const name of new Set(labels.map(columnOf))) counts.set(name, (counts.get(name) ?? 0) + 1);
-  const others = [...counts.keys()].filter((name) => !LEADING.includes(name));
-  others.sort((a, b) => counts.get(b)! - counts.get(a)!);
-  return [...LEADING.filter((name) => counts.has(name)), ...others].slice(0, CHOICES_MAX);
+const labelFields = ({ labels = [] }: LoggedEvent): readonly Field[] => labels.map(labelField);
+
+function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<string>> {
+  const values = new Map<string, Set<string>>();
+  const labels = labelFields(event);
+  const labelled = new Set(labels.map(({ name }) => name));
+  for (const { name, value } of [...labels, ...payloadFields(event).filter((one) => !labelled.has(one.name))])
+    values.set(name, (values.get(name) ?? new Set<string>()).add(value));
+  return values;
 }
 
-export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] {
-  return labelColumns(rows)
-    .filter((name) => name !== 'date' && name !== 'qed')
-    .slice(0, DEFAULT_COLUMNS);
+export const cellOf = (event: LoggedEvent, column: string): readonly string[] => [
+  ...(valuesOf(event).get(column) ?? []),
+];
+
+/** An empty cell would claim that the event has no such label. */
+export const isUnknown = (event: LoggedEvent, column: string): boolean =>
+  lacksLabels(event) && cellOf(event, column).length === 0;
+
+/** The cell as text, for exports. */
+export function textOf(event: LoggedEvent, column: string): string {
+  return isUnknown(event, column) ? '(label names missing)' : cellOf(event, column).join(', ');
 }
 
-/** Pointers to the values in some of the payloads, as suggestions. */
-export function fieldColumns(rows: readonly LoggedEvent[]): readonly string[] {
-  const pointers = new Set<string>();
-  function visit(value: unknown, pointer: string, depth: number): void {
-    if (pointers.size >= CHOICES_MAX || value === null || depth > 4) return;
-    if (Array.isArray(value)) visit(value[0] ?? null, `${pointer}/*`, depth + 1);
-    else if (typeof value === 'object') {
-      for (const [name, field] of Object.entries(value))
-        visit(field, `${pointer}/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`, depth + 1);
-    } else if (pointer !== '') pointers.add(pointer);
+export interface FieldSummary extends Pick<ValueCounts, 'values'> {
+  readonly name: string;
+  /** The number of sampled events that have the field. */
+  readonly events: number;
+}
+
+/** The most frequent fields first. */
+export function summarizeFields(rows: readonly LoggedEvent[]): readonly FieldSummary[] {
+  const fields = new Map<string, { events: number; readonly counts: Map<string, number> }>();
+  for (const row of rows.slice(0, SAMPLE_ROWS)) {
+    for (const [name, values] of valuesOf(row)) {
+      const field = fields.get(name) ?? { events: 0, counts: new Map<string, number>() };
+      fields.set(name, field);
+      field.events++;
+      for (const value of values) field.counts.set(value, (field.counts.get(value) ?? 0) + 1);
+    }
   }
-  for (const { text = '' } of rows.slice(0, 20)) visit(decodeJson(text), '', 0);
-  return [...pointers].sort();
+  const summaries = [...fields].map(([name, { events, counts }]) => {
+    const top = [...counts].sort((a, b) => b[1] - a[1]).slice(0, TOP_VALUES);
+    return { name, events, values: top.map(([value, count]) => ({ value, count })) };
+  });
+  return summaries.sort((a, b) => b.events - a.events || (a.name < b.name ? -1 : 1));
+}
+
+/** A field for each role, then the most frequent labels. */
+export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] {
+  const names = summarizeFields(rows).map(({ name }) => name);
+  const labelled = new Set(rows.flatMap(labelFields).map(({ name }) => name));
+  const roles = ROLES.flatMap((role) => role.find((name) => names.includes(name)) ?? []);
+  const labels = names.filter((name) => labelled.has(name) && name !== 'date' && name !== 'qed');
+  return [...new Set([...roles, ...labels])].slice(0, DEFAULT_COLUMNS);
 }
 
 /** The number of characters that fits the title and most values. */
 export function widthOf(rows: readonly LoggedEvent[], column: string): number {
-  const lengths = rows.slice(0, SAMPLE_ROWS).map((row) => cellOf(row, column)[0]?.text.length ?? 0);
+  const lengths = rows.slice(0, 100).flatMap((row) => cellOf(row, column)[0]?.length ?? []);
   const typical = lengths.sort((a, b) => a - b)[Math.floor(0.9 * lengths.length)] ?? 0;
   return Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, typical, titleOf(column).length));
-}
-
-export interface CellValue {
-  readonly text: string;
-  /** The label that filters by this value. Fields are not indexed, so they have none. */
-  readonly label?: string;
-}
-
-/** The cell as text, for exports. */
-export function textOf(event: LoggedEvent, column: string): string {
-  if (isUnknown(event, column)) return '(label names missing)';
-  return cellOf(event, column)
-    .map(({ text }) => text)
-    .join(', ');
-}
-
-/** An empty cell would claim that the event has no such label. */
-export const isUnknown = (event: LoggedEvent, column: string): boolean =>
-  lacksLabels(event) && !isField(column);
-
-/** Fields are read by the scanner of the label rules, so both show the same value. */
-export function cellOf({ labels = [], event }: LoggedEvent, column: string): readonly CellValue[] {
-  if (!isField(column)) {
-    return labels
-      .filter((label) => columnOf(label) === column)
-      .map((label) => ({ label, text: (column !== UNNAMED && label.slice(column.length + 1)) || label }));
-  }
-  const values: CellValue[] = [];
-  const isJson =
-    event !== undefined &&
-    scanJson(event, compilePointers([column]), (_, text) => {
-      if (values.length < VALUES_MAX) values.push({ text });
-    });
-  return isJson ? values : [];
 }

@@ -1,12 +1,10 @@
-// The explorer's menus: tenant, time range and columns.
+// The explorer's menus: tenant and time range.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Client } from '../../client/client.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { fieldOf } from '../console/components.tsx';
 import { useQuery } from '../console/hooks.tsx';
-import { fieldColumns, labelColumns, titleOf } from './columns.ts';
-import { COLUMNS_MAX, type ExplorerQuery } from './query.ts';
+import { type ExplorerQuery, type Scope } from './query.ts';
 import { describeRange, formatTimestamp, parseTimestamp, zoneName } from './time.ts';
 
 interface MenuProps {
@@ -46,11 +44,11 @@ const onSubmit = (handle: (form: HTMLFormElement) => void) => (submitted: Submit
 
 interface TenantProps {
   readonly client: Client;
-  readonly onChange: (tenant: string | undefined) => void;
+  readonly onChange: (tenant: Scope) => void;
 }
 
 /** Unverified, like all suggestions. Renders nothing if there is none. */
-export function TenantChoices({ client, text = '', onChange }: TenantProps & { readonly text?: string }) {
+function TenantChoices({ client, text, onChange }: TenantProps & { readonly text: string }) {
   const { value: tenants = [] } = useQuery(() => client.suggestTenants(text, { limit: 10 }), [client, text]);
   return (
     <>
@@ -63,22 +61,18 @@ export function TenantChoices({ client, text = '', onChange }: TenantProps & { r
   );
 }
 
-export function TenantMenu({
-  client,
-  tenant,
-  onChange,
-}: TenantProps & { readonly tenant?: string | undefined }) {
+export function TenantMenu({ client, tenant, onChange }: TenantProps & { readonly tenant: Scope }) {
   const [text, setText] = useState('');
   return (
     <Menu
       title={
         <>
-          <span class="quiet">Tenant</span> {tenant ?? '(default)'}
+          <span class="quiet">Tenant</span> {tenant === undefined ? '(all)' : (tenant ?? '(default)')}
         </>
       }
     >
       {(close) => {
-        function choose(name: string | undefined): void {
+        function choose(name: Scope): void {
           setText('');
           close();
           onChange(name);
@@ -92,6 +86,9 @@ export function TenantMenu({
               onInput={({ currentTarget }) => setText(currentTarget.value)}
             />
             <button type="button" class="item quiet" onClick={() => choose(undefined)}>
+              All tenants
+            </button>
+            <button type="button" class="item quiet" onClick={() => choose(null)}>
               Default tenant
             </button>
             <TenantChoices client={client} text={text} onChange={choose} />
@@ -115,17 +112,25 @@ const PRESETS = [
 interface TimeProps {
   readonly query: ExplorerQuery;
   readonly utc: boolean;
-  readonly onChange: (since: number | undefined, until: number | undefined) => void;
+  readonly onChange: (change: Partial<ExplorerQuery>) => void;
+  readonly onZone: (utc: boolean) => void;
 }
 
-export function TimeMenu({ query, utc, onChange }: TimeProps) {
+export function TimeMenu({ query, utc, onChange, onZone }: TimeProps) {
   const bound = (name: 'since' | 'until', title: string) => {
     const time = query[name];
     const value = time === undefined ? '' : formatTimestamp(time, utc).replace(' ', 'T');
     return (
       <label>
         {title} ({zoneName(utc)})
-        <input type="datetime-local" name={name} step={1} min="1970-01-02T00:00" defaultValue={value} />
+        <input
+          key={value}
+          type="datetime-local"
+          name={name}
+          step={1}
+          min="1970-01-02T00:00"
+          defaultValue={value}
+        />
       </label>
     );
   };
@@ -134,7 +139,7 @@ export function TimeMenu({ query, utc, onChange }: TimeProps) {
       {(close) => {
         function choose(since: number | undefined, until?: number): void {
           close();
-          onChange(since, until);
+          onChange({ since, until });
         }
         function apply(form: HTMLFormElement): void {
           const [since, until] = ['since', 'until'].map((name) => parseTimestamp(fieldOf(form, name), utc));
@@ -158,72 +163,25 @@ export function TimeMenu({ query, utc, onChange }: TimeProps) {
             <button type="submit" class="primary">
               Apply
             </button>
-            <p class="quiet">The range applies to the time at which the log received an event.</p>
+            <label class="item">
+              <input type="checkbox" checked={!utc} onChange={() => onZone(!utc)} />
+              Local time ({zoneName(false)})
+            </label>
+            <label class="item">
+              <input
+                type="checkbox"
+                checked={query.time === 'log'}
+                onChange={() => onChange({ time: query.time === 'log' ? 'event' : 'log' })}
+              />
+              Use log time
+            </label>
+            <p class="quiet">
+              Event time comes from the label rule <code>date</code>, if there is one. Writers can backdate
+              it, but not log time.
+            </p>
           </form>
         );
       }}
-    </Menu>
-  );
-}
-
-interface ColumnProps {
-  readonly rows: readonly LoggedEvent[];
-  readonly columns: readonly string[];
-  readonly utc: boolean;
-  readonly onChange: (change: { readonly columns: readonly string[] } | { readonly utc: boolean }) => void;
-}
-
-export function ColumnMenu({ rows, columns, utc, onChange }: ColumnProps) {
-  const isFull = columns.length >= COLUMNS_MAX;
-  const toggle = (column: string) =>
-    onChange({
-      columns: columns.includes(column) ? columns.filter((one) => one !== column) : [...columns, column],
-    });
-  function addField(form: HTMLFormElement): void {
-    const pointer = fieldOf(form, 'pointer');
-    if (!columns.includes(pointer)) toggle(pointer);
-    form.reset();
-  }
-  return (
-    <Menu title="Columns">
-      {() => (
-        <form onSubmit={onSubmit(addField)}>
-          <label class="item">
-            <input type="checkbox" checked={!utc} onChange={() => onChange({ utc: !utc })} />
-            Local time ({zoneName(false)})
-          </label>
-          {[...new Set([...labelColumns(rows), ...columns])].map((column) => (
-            <label key={column} class="item">
-              <input
-                type="checkbox"
-                checked={columns.includes(column)}
-                disabled={isFull && !columns.includes(column)}
-                onChange={() => toggle(column)}
-              />
-              {titleOf(column)}
-            </label>
-          ))}
-          <label>
-            JSON field
-            <input
-              name="pointer"
-              list="fields"
-              required
-              pattern="/.*"
-              placeholder="/user/ip"
-              autoComplete="off"
-            />
-          </label>
-          <datalist id="fields">
-            {fieldColumns(rows).map((pointer) => (
-              <option key={pointer} value={pointer} />
-            ))}
-          </datalist>
-          <button type="submit" disabled={isFull}>
-            Add column
-          </button>
-        </form>
-      )}
     </Menu>
   );
 }

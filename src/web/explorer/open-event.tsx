@@ -1,15 +1,16 @@
 // The detail panel for the version in the URL, which need not be among the loaded rows.
 import { type ComponentProps } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { type Match } from '../../client/search/api.ts';
 import { ErrorNotice, Note } from '../console/components.tsx';
 import { formatNumber } from '../console/format.ts';
 import { useQuery } from '../console/hooks.tsx';
 import { DetailPanel } from './detail/detail-panel.tsx';
+import { searchVersion } from './detail/event-proof.ts';
 
 interface OpenEventProps extends Omit<ComponentProps<typeof DetailPanel>, 'event'> {
   readonly version: number;
-  readonly rows: readonly LoggedEvent[];
+  readonly rows: readonly Match[];
 }
 
 export function OpenEvent({ version, rows, ...panel }: OpenEventProps) {
@@ -17,8 +18,7 @@ export function OpenEvent({ version, rows, ...panel }: OpenEventProps) {
   const row = useMemo(() => rows.find((one) => one.version === version), []);
   const { value: event = row, error } = useQuery(async () => {
     if (row) return row;
-    const options = { tenant: query.tenant, since: version, until: version };
-    for await (const found of client.find(query.clauses, options)) return found;
+    for await (const found of searchVersion(client, query, version)) return found;
     return null;
   }, []);
   const close = (
@@ -35,7 +35,7 @@ export function OpenEvent({ version, rows, ...panel }: OpenEventProps) {
       {!event && (
         <Note
           tone="plain"
-          title={`Event ${formatNumber(version)} ${event === null ? 'is not in this result' : 'is not loaded'}`}
+          title={`Event ${formatNumber(version)} ${event === null ? 'is not in this scope' : 'is not loaded'}`}
         >
           {close}
         </Note>

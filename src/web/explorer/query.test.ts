@@ -1,11 +1,12 @@
-import { addLabel, formatView, parseView, removeLabel, requireLabel, type View } from './query.ts';
+import { formatView, parseView, type View } from './query.ts';
 
 const parse = (text: string): View => parseView(new URLSearchParams(text));
 
-it('restores a view from its URL, whatever the labels contain', () => {
+it('restores a view from its URL, whatever the query contains', () => {
   const view: View = {
     query: {
-      clauses: [['a:b&or=c', 'd e+%3A'], ['?#/é']],
+      text: 'a:b&q=c d+%3A ?#/é',
+      time: 'log',
       tenant: 'x=y',
       since: 0,
       until: 1_770_000_000_123,
@@ -20,16 +21,10 @@ it('restores a view from its URL, whatever the labels contain', () => {
 });
 
 it('ignores malformed fields', () => {
-  expect(parse('label=&tenant=&since=never&until=1960-01-01&event=-1')).toEqual(parse(''));
-  expect(parse('or=a').query.clauses).toEqual([['a']]);
+  expect(parse('time=other&since=never&until=1960-01-01&event=-1')).toEqual(parse(''));
 });
 
-it('combines typed labels by name, and narrows by clicked ones', () => {
-  const clauses = ['actor:a', 'x', 'actor:b', 'y', 'actor:a'].reduce(addLabel, []);
-  expect(clauses).toEqual([['actor:a', 'actor:b'], ['x'], ['y']]);
-  expect(requireLabel(clauses, 'actor:b')).toEqual([['actor:b'], ['x'], ['y']]);
-  expect(requireLabel([['tag:a']], 'tag:b')).toEqual([['tag:a'], ['tag:b']]);
-  expect(removeLabel(removeLabel(clauses, 'x'), 'actor:a')).toEqual([['actor:b'], ['y']]);
-  expect(addLabel(clauses, 'qed:erasure')).toEqual([['qed:erasure']]);
-  expect(addLabel([['qed:erasure']], 'qed:rules')).toEqual([['qed:rules']]);
+it.each([undefined, null])('distinguishes all tenants from the default one (%s)', (tenant) => {
+  const view = parse('');
+  expect(parse(formatView({ ...view, query: { ...view.query, tenant } })).query.tenant).toBe(tenant);
 });

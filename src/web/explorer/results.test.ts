@@ -1,12 +1,13 @@
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { ALL_EVENTS } from './query.ts';
-import { addPage, pageOptions, type Direction, type Results } from './results.ts';
+import { addPage, hasOlder, pageRequest, type Results, type Step } from './results.ts';
 import { summarize } from './summary.ts';
+import { type Match, type SearchStatus } from '../../client/search/api.ts';
+import { countTimes } from './histogram/buckets.ts';
 
-const LIMITS = { firstPage: 3, page: 4, pageBytes: 60, rows: 10, bytes: 150 };
+const LIMITS = { step: 12, page: 4, pageBytes: 60, rows: 10, bytes: 150 };
 const VERIFIED: ClientVerdict = { status: 'verified', checks: [], notChecked: [] };
 const WITHHELD: ClientVerdict = {
   status: 'incomplete',
@@ -15,54 +16,73 @@ const WITHHELD: ClientVerdict = {
 };
 
 const eventAt = (i: number, bytes = 1) =>
-  ({ version: 2 * i, time: 1_000 * i, event: new Uint8Array(bytes) }) as LoggedEvent;
+  ({ version: 2 * i, eventTime: 1_000 * i, event: new Uint8Array(bytes) }) as Match;
 const logOf = (length: number) => Array.from({ length }, (_, i) => eventAt(i));
 
-/** Without `isCounted`, the count is known only after a full scan, as for several labels. */
+/** Simulates one step on a log whose even versions match. */
 function load(
-  log: readonly LoggedEvent[],
+  log: readonly Match[],
   before: Results | undefined,
-  direction: Direction,
-  { isCounted = true, verdict = VERIFIED } = {},
+  step: Step,
+  { unknown = 0, verdict = VERIFIED } = {},
 ): Results {
-  const options = pageOptions(ALL_EVENTS, before?.rows ?? [], direction, LIMITS);
-  const { since = 0, until = Infinity, order, limit = 0 } = options;
-  const matches = log.filter(({ version }) => version >= Number(since) && version <= Number(until));
-  const events = (order === 'asc' ? matches : matches.reverse()).slice(0, limit);
-  const count = isCounted || matches.length < limit ? matches.length : undefined;
-  return addPage(before, { events, count, verdict, headTime: log.at(-1)?.time ?? 0 }, direction, LIMITS);
+  const { options } = pageRequest(ALL_EVENTS, before, step, LIMITS);
+  const { from = 0, to = 2 * log.length - 1, order, limit, budget = Infinity } = options;
+  const found: Match[] = [];
+  let read = 0;
+  for (; read <= to - from && read < budget && found.length !== limit; read++) {
+    const match = log[(order === 'asc' ? from + read : to - read) / 2];
+    if (match) found.push(match);
+  }
+  const [searched, rest] =
+    order === 'asc'
+      ? [
+          { from, to: from + read - 1 },
+          { from: from + read, to },
+        ]
+      : [
+          { from: to - read + 1, to },
+          { from, to: to - read },
+        ];
+  const next = rest.from <= rest.to ? rest : undefined;
+  const status = { matches: found.length, unknown, read, searched, next, verdict } as SearchStatus;
+  const times = countTimes(found.map(({ eventTime }) => eventTime));
+  return addPage(before, { events: limit === undefined ? [] : found, times, status }, step, 5_000, LIMITS);
 }
 
 it.each([1, 2])('holds a bounded window without gaps while the log grows (seed %i)', (seed) => {
   const random = seededRandom(seed);
-  const log = logOf(random.below(40));
-  const isCounted = seed % 2 === 0;
-  let results = load(log, undefined, 'older', { isCounted });
-  let newest = log.length;
+  const log = logOf(100);
+  let results = load(log, undefined, 'scan');
   for (let step = 0; step < 500; step++) {
     if (random.chance(0.1))
       for (let i = random.below(9); i > 0; i--) log.push(eventAt(log.length, random.below(40)));
-    const direction = random.chance(Math.floor(step / 50) % 2 === 0 ? 0.8 : 0.2) ? 'older' : 'newer';
-    results = load(log, results, direction, { isCounted });
-    const { rows, skipped, count, hasOlder, upTo } = results;
-    if (rows.length === 0) continue;
-    newest = Math.max(newest, rows[0]!.version / 2 + 1);
-    const known = log.slice(0, newest).reverse();
-    expect(rows.map(({ version }) => version)).toEqual(
-      known.slice(skipped, skipped + rows.length).map(({ version }) => version),
-    );
+    if (results.scan.next && random.chance(0.1)) results = load(log, results, 'scan');
+    else if (random.chance(0.1)) results = load(log, results, 'live');
+    else if (Math.floor(step / 50) % 2 === 1) results = load(log, results, 'newer');
+    else if (hasOlder(results)) results = load(log, results, 'older');
+    const { rows, skipped, count, from, to, times } = results;
+    const known = log
+      .map(({ version }) => version)
+      .filter((version) => version >= from && version <= to)
+      .reverse();
+    expect(rows.map(({ version }) => version)).toEqual(known.slice(skipped, skipped + rows.length));
     expect(rows.length).toBeLessThanOrEqual(LIMITS.rows);
     expect(rows.reduce((sum, { event }) => sum + event!.length, 0)).toBeLessThanOrEqual(LIMITS.bytes);
-    if (isCounted || count !== undefined) expect(count).toBe(newest);
-    if (!hasOlder) expect(rows.at(-1)!.version).toBe(0);
-    expect(upTo).toBeLessThan(log[newest]?.time ?? Infinity);
+    expect([count, times.buckets.reduce((sum, bucket) => sum + bucket.count, 0)]).toEqual([
+      known.length,
+      known.length,
+    ]);
+    expect(hasOlder(results)).toBe(rows.at(-1)!.version !== known.at(-1));
   }
+  expect(results.from).toBe(0);
 });
 
 it('stays incomplete after the page that caused it is evicted', () => {
   const log = logOf(40);
-  let results = load(log, undefined, 'older', { verdict: WITHHELD });
-  while (results.hasOlder) results = load(log, results, 'older');
+  let results = load(log, undefined, 'scan', { verdict: WITHHELD });
+  while (results.scan.next) results = load(log, results, 'scan');
+  while (hasOlder(results)) results = load(log, results, 'older');
   expect(results.skipped).toBe(30);
   expect(summarize(ALL_EVENTS, results, undefined, true, 0)).toMatchObject({
     status: 'incomplete',
@@ -70,24 +90,13 @@ it('stays incomplete after the page that caused it is evicted', () => {
   });
 });
 
-it('still reports unsearched events after a page whose interval has none', () => {
-  const first = load(logOf(9), undefined, 'older', { verdict: { ...VERIFIED, unparsed: 2 } });
-  for (const direction of ['older', 'newer'] as const) {
-    const { text } = summarize(ALL_EVENTS, load(logOf(9), first, direction), undefined, true, 0);
-    expect(text).toContain('2 non-JSON events not searched');
-  }
-});
-
 it('claims only what is proven', () => {
-  const query = { ...ALL_EVENTS, clauses: [['a'], ['b']], until: 5_000 };
-  const results = load(logOf(9), undefined, 'older', {
-    isCounted: false,
-    verdict: { ...VERIFIED, unparsed: 2 },
-  });
+  const query = { ...ALL_EVENTS, text: 'a b', until: 5_000 };
+  const results = load(logOf(20), load(logOf(20), undefined, 'scan', { unknown: 2 }), 'scan');
   expect(summarize(query, results, undefined, true, 0)).toEqual({
     status: 'verified',
-    title: 'At least 3 events for a and b',
-    text: 'the newest 3 verified, none missing up to 00:00:05 UTC, at least 2 non-JSON events not searched',
+    title: 'At least 10 events for a b',
+    text: 'the newest 4 verified, none missing in all tenants from version 20 up to 00:00:05 UTC, range by event time, 2 events with missing data could not be searched',
   });
   expect(summarize(query, results, new QedError('unreachable', ''), true, 0).status).toBe('incomplete');
   expect(summarize(query, results, new QedError('log-invalid', ''), true, 0).status).toBe('failed');

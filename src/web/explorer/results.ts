@@ -1,135 +1,189 @@
-// The rows that the explorer holds: a bounded window without gaps over a result of any size.
-// Every page is a `client.find` call, which proves that it has all matches of its interval.
-import { type ClientVerdict } from '../../verify/checks.ts';
+// A search in progress: the totals of the versions searched so far, and a bounded window of rows
+// without gaps. Each step is a `client.search` call, which proves all matches of its versions.
 import { type Client } from '../../client/client.ts';
-import { type FindOptions } from '../../client/find.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { findOptionsOf, type ExplorerQuery } from './query.ts';
+import {
+  type Match,
+  type SearchOptions,
+  type SearchStatus,
+  type TimeCounts,
+} from '../../client/search/api.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
+import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
+import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 
-const LIMITS = {
-  /** Small, so that the first rows appear quickly. */
-  firstPage: 50,
-  page: 200,
+export const LIMITS = {
+  /** The events that one step of a scan reads. The page is updated after each. */
+  step: 10_000,
+  page: 500,
   pageBytes: 8 * 2 ** 20,
   rows: 10_000,
   bytes: 64 * 2 ** 20,
 };
 
-export type Direction = 'older' | 'newer';
+/** `scan` and `live` search further versions. `older` and `newer` move the window. */
+export type Step = 'scan' | 'live' | 'older' | 'newer';
 
 export interface Results {
   /** Newest first. */
-  readonly rows: readonly LoggedEvent[];
+  readonly rows: readonly Match[];
   /** The position of `rows[0]` relative to the first row of the first page. */
   readonly start: number;
   /** The number of newer matches that were evicted. */
   readonly skipped: number;
-  /** The number of matches, once it is proven. */
-  readonly count: number | undefined;
-  readonly hasOlder: boolean;
-  /** True if the last request for newer rows did not reach the end of the log. */
+  /** No match from this version on is older than the rows. */
+  readonly rowsFrom: number;
+  /** The versions that the totals cover. */
+  readonly from: number;
+  readonly to: number;
+  readonly count: number;
+  readonly unknown: number;
+  readonly times: TimeCounts;
+  /** The events that the scan has read. */
+  readonly read: number;
+  /** The status of the scan's latest step. Totals are lower bounds while it has a `next`. */
+  readonly scan: SearchStatus;
+  /** True if the last `live` step did not reach the end of the log. */
   readonly isBehind: boolean;
-  /** No match up to this time is newer than the rows that were read. */
+  /** No event that was logged before this time is after `to`. */
   readonly upTo: number;
-  /** A lower bound on the events that label rules could not read. A later page covers fewer. */
-  readonly unparsed: number;
-  /** That of the first page that was not verified, or else that of the latest page. */
+  /** That of the first step that was not verified, or else that of the latest one with rows. */
   readonly verdict: ClientVerdict;
+}
+
+export interface PageRequest {
+  readonly text: string;
+  /** Without a limit, the matches are only counted. */
+  readonly options: SearchOptions;
 }
 
 export interface Page {
   /** In the order of the request. */
-  readonly events: readonly LoggedEvent[];
-  /** The number of matches in the requested interval, if it is proven. */
-  readonly count: number | undefined;
-  readonly verdict: ClientVerdict;
-  /** The time of a snapshot that was verified before the request. */
-  readonly headTime: number;
+  readonly events: readonly Match[];
+  readonly times: TimeCounts;
+  readonly status: SearchStatus;
 }
 
-const sizeOf = ({ event }: LoggedEvent): number => event?.length ?? 0;
+const sizeOf = ({ event }: Match): number => event?.length ?? 0;
 
-/**
- * A page starts at the adjacent row and repeats it. Its label rules are then checked across the
- * boundary, so a rule change between two pages cannot go unnoticed.
- */
-export function pageOptions(
+export const hasOlder = ({ rows, skipped, count, rowsFrom, from }: Results): boolean =>
+  rowsFrom > from && skipped + rows.length < count;
+
+export function pageRequest(
   query: ExplorerQuery,
-  rows: readonly LoggedEvent[],
-  direction: Direction,
+  results: Results | undefined,
+  step: Step,
   limits = LIMITS,
-): FindOptions {
-  const options = findOptionsOf(query);
-  const edge = direction === 'older' ? rows.slice(-limits.firstPage) : rows.slice(0, limits.firstPage);
-  if (edge.length === 0) return { ...options, limit: limits.firstPage };
-  const fitting = Math.floor(limits.pageBytes / Math.max(1, ...edge.map(sizeOf)));
-  const limit = 1 + Math.max(1, Math.min(limits.page, fitting));
-  return direction === 'older'
-    ? { ...options, limit, until: edge.at(-1)!.version }
-    : { ...options, limit, since: edge[0]!.version, order: 'asc' };
+): PageRequest {
+  const { page: limit, step: budget } = limits;
+  function bounds(): SearchOptions {
+    if (!results) return { limit, budget };
+    const { rows, rowsFrom, from, to, count, scan } = results;
+    switch (step) {
+      case 'scan':
+        return { ...scan.next, budget, limit: count < limit && !hasOlder(results) ? limit : undefined };
+      case 'live':
+        return { from: to + 1, order: 'asc', limit, budget };
+      case 'older':
+        return { from, to: rowsFrom - 1, limit, budget };
+      case 'newer':
+        return { from: rows[0]!.version + 1, to, order: 'asc', limit };
+    }
+  }
+  return { text: query.text, options: { ...searchOptionsOf(query), ...bounds() } };
 }
 
 export async function readPage(
-  client: Pick<Client, 'find'>,
-  query: ExplorerQuery,
-  options: FindOptions,
-  headTime: number,
+  client: Client,
+  { text, options }: PageRequest,
+  control: Pick<SearchOptions, 'signal' | 'onProgress'> = {},
 ): Promise<Page> {
-  const found = client.find(query.clauses, options);
-  const events: LoggedEvent[] = [];
-  for await (const event of found) events.push(event);
-  return { events, count: found.count, verdict: found.verdict, headTime };
+  const search = client.search(text, { ...options, ...control });
+  if (options.limit === undefined)
+    return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
+  const events: Match[] = [];
+  let bytes = 0;
+  for await (const event of search) {
+    events.push(event);
+    bytes += sizeOf(event);
+    if (bytes > LIMITS.pageBytes) break;
+  }
+  return { events, times: countTimes(events.map(({ eventTime }) => eventTime)), status: search.status };
 }
 
+/** `headTime` is the time of a snapshot that was verified before the request. */
 export function addPage(
   before: Results | undefined,
   page: Page,
-  direction: Direction,
+  step: Step,
+  headTime: number,
   limits = LIMITS,
 ): Results {
-  const { events, count, headTime } = page;
-  const hasMore = count !== events.length;
-  const verdict = before && before.verdict.status !== 'verified' ? before.verdict : page.verdict;
-  const unparsed = Math.max(before?.unparsed ?? 0, page.verdict.unparsed ?? 0);
-  if (!before || before.rows.length === 0) {
-    const position = { start: 0, skipped: 0, isBehind: false };
-    return { ...position, rows: events, count, hasOlder: hasMore, upTo: headTime, unparsed, verdict };
+  const { events, times, status } = page;
+  const { matches, unknown, read, searched, next } = status;
+  if (!before) {
+    const window = { rows: events, start: 0, skipped: 0, rowsFrom: searched.from };
+    const totals = { ...searched, count: matches, unknown, times, read };
+    return { ...window, ...totals, scan: status, isBehind: false, upTo: headTime, verdict: status.verdict };
   }
-  if (direction === 'older') {
-    const fresh = events.filter(({ version }) => version < before.rows.at(-1)!.version);
-    const all = [...before.rows, ...fresh];
-    const evicted = all.length - fitting(all.toReversed(), limits);
+  const isCountOnly = events.length < matches;
+  const results = isCountOnly && status.verified ? before : addVerdict(before, status.verdict);
+  if (step === 'older') return append(results, page, limits);
+  if (step === 'newer') {
+    const skipped = next ? Math.max(0, before.skipped - events.length) : 0;
+    return { ...prepend(results, page, limits), skipped };
+  }
+  const totals = {
+    count: before.count + matches,
+    unknown: before.unknown + unknown,
+    times: mergeTimes(before.times, times),
+  };
+  if (step === 'scan') {
     return {
-      ...before,
-      rows: all.slice(evicted),
-      start: before.start + evicted,
-      skipped: before.skipped + evicted,
-      count: count === undefined ? before.count : before.skipped + all.length + count - events.length,
-      hasOlder: hasMore,
-      unparsed,
-      verdict,
+      ...(isCountOnly || hasOlder(before) ? results : append(results, page, limits)),
+      ...totals,
+      from: Math.min(before.from, searched.from),
+      read: before.read + read,
+      scan: status,
     };
   }
-  const fresh = events.filter(({ version }) => version > before.rows[0]!.version).reverse();
-  const all = [...fresh, ...before.rows];
-  const rows = all.slice(0, fitting(all, limits));
-  const added = Math.max(0, fresh.length - before.skipped);
   return {
-    rows,
-    start: before.start - fresh.length,
-    skipped: hasMore ? before.skipped + added - fresh.length : 0,
-    count: before.count === undefined ? undefined : before.count + added,
-    hasOlder: before.hasOlder || rows.length < all.length,
-    isBehind: hasMore,
-    // Later events can have the same time as the newest row.
-    upTo: Math.max(before.upTo, hasMore ? rows[0]!.time - 1 : headTime),
-    unparsed,
-    verdict,
+    ...(before.skipped > 0
+      ? { ...results, skipped: before.skipped + matches }
+      : prepend(results, page, limits)),
+    ...totals,
+    to: Math.max(before.to, searched.to),
+    isBehind: next !== undefined,
+    upTo: next ? before.upTo : headTime,
   };
 }
 
+/** A later success never replaces a gap. */
+export function addVerdict(results: Results, verdict: ClientVerdict): Results {
+  return results.verdict.status === 'verified' ? { ...results, verdict } : results;
+}
+
+function append(results: Results, { events, status }: Page, limits: typeof LIMITS): Results {
+  const all = [...results.rows, ...events];
+  const evicted = all.length - fitting(all.toReversed(), limits);
+  return {
+    ...results,
+    rows: all.slice(evicted),
+    start: results.start + evicted,
+    skipped: results.skipped + evicted,
+    rowsFrom: status.searched.from,
+  };
+}
+
+function prepend(results: Results, { events }: Page, limits: typeof LIMITS): Results {
+  if (events.length === 0) return results;
+  const all = [...events.toReversed(), ...results.rows];
+  const rows = all.slice(0, fitting(all, limits));
+  const rowsFrom = rows.length < all.length ? rows.at(-1)!.version : results.rowsFrom;
+  return { ...results, rows, start: results.start - events.length, rowsFrom };
+}
+
 /** How many rows from the start are within the limits. */
-function fitting(rows: readonly LoggedEvent[], limits: typeof LIMITS): number {
+function fitting(rows: readonly Match[], limits: typeof LIMITS): number {
   let bytes = 0;
   const over = rows.findIndex((row, i) => i >= limits.rows || (bytes += sizeOf(row)) > limits.bytes);
   return over < 0 ? rows.length : over;

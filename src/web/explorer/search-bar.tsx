@@ -1,52 +1,50 @@
-// The search bar: label chips and a combobox. Suggestions are unverified hints from the server.
-import { useEffect, useRef, useState } from 'preact/hooks';
+// The search bar. It completes the last word with unverified suggestions, and explains the syntax.
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Client } from '../../client/client.ts';
-import { type Clauses } from '../../verify/queries/label-run.ts';
+import { sentence } from '../console/components.tsx';
+import { type FieldSummary } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
-import { addLabel, nameOf, removeLabel, type ExplorerQuery } from './query.ts';
+import { completions, lastWord } from './query-text.ts';
+import { type ExplorerQuery } from './query.ts';
+import { type QueryError } from '../../search/parse.ts';
 
-const SUGGESTIONS = 10;
 const DEBOUNCE_MS = 120;
-
-/** Text in the form name:value is taken literally. A bare word is first taken as a search. */
-function choicesOf(text: string, suggested: readonly string[]): readonly string[] {
-  if (text === '') return suggested;
-  const isLiteral = (nameOf(text) !== '' && !text.endsWith(':')) || suggested.includes(text);
-  return [...new Set(isLiteral ? [text, ...suggested] : [...suggested, text])];
-}
+const SYNTAX = [
+  ['denied  "not authorized"', 'Text anywhere in the event'],
+  ['user.name:alice', 'A field with exactly this value'],
+  ['action:*delete*  error:*', 'A pattern, or any value'],
+  ['status:>=400', 'A number'],
+  ['(a OR b) -c', 'Either term, and not another'],
+] as const;
 
 interface SearchBarProps {
   readonly client: Client;
   readonly query: ExplorerQuery;
-  readonly onChange: (clauses: Clauses) => void;
+  readonly fields: readonly FieldSummary[];
+  readonly problem: QueryError | undefined;
+  readonly onSubmit: (text: string) => void;
 }
 
-export function SearchBar({ client, query: { clauses, tenant }, onChange }: SearchBarProps) {
+export function SearchBar({ client, query: { text, tenant }, fields, problem, onSubmit }: SearchBarProps) {
   const input = useRef<HTMLInputElement>(null);
-  const [typed, setTyped] = useState('');
+  const [typed, setTyped] = useState(text);
   const [isOpen, setOpen] = useState(false);
-  const [loaded, setLoaded] = useState<{ text: string; labels: readonly string[] }>();
-  const [moved, setMoved] = useState<number>();
-  const text = typed.trim();
-
-  // The search works without suggestions, so their errors are not reported.
-  const suggest = (part: string): Promise<readonly string[]> =>
-    client.suggestLabels(part, { tenant, limit: SUGGESTIONS }).then(
-      (labels) => labels.filter((label) => !clauses.flat().includes(label)),
-      () => [],
-    );
+  const [labels, setLabels] = useState<readonly string[]>([]);
+  const [active, setActive] = useState<string>();
+  useLayoutEffect(() => setTyped(text), [text]);
+  useEffect(() => problem && input.current?.setSelectionRange(problem.position, problem.position), [problem]);
+  const word = isOpen ? lastWord(typed) : '';
+  const choices = completions(word, fields, labels);
+  const index = choices.indexOf(active ?? '');
 
   useEffect(() => {
-    if (!isOpen) return undefined;
-    let isCurrent = true;
+    if (word === '') return undefined;
     const timer = setTimeout(() => {
-      void suggest(text).then((labels) => isCurrent && setLoaded({ text, labels }));
+      // The search works without suggestions, so their errors are not reported.
+      client.suggestLabels(word, { tenant: tenant ?? undefined }).then(setLabels, () => undefined);
     }, DEBOUNCE_MS);
-    return () => {
-      isCurrent = false;
-      clearTimeout(timer);
-    };
-  }, [text, isOpen, tenant]);
+    return () => clearTimeout(timer);
+  }, [word, tenant]);
 
   useEffect(() => {
     function focusOnSlash(key: KeyboardEvent): void {
@@ -58,107 +56,112 @@ export function SearchBar({ client, query: { clauses, tenant }, onChange }: Sear
     return () => removeEventListener('keydown', focusOnSlash);
   }, []);
 
-  const choices = isOpen && loaded ? choicesOf(loaded.text, loaded.labels) : [];
-  const active = moved ?? (text !== '' && loaded?.text === text ? 0 : -1);
-
-  function close(): void {
+  function edit(next: string): void {
+    setTyped(next);
+    setActive(undefined);
+    setOpen(true);
+  }
+  function submit(next = input.current!.value): void {
     setOpen(false);
-    setLoaded(undefined);
-    setMoved(undefined);
+    onSubmit(next.trim());
   }
-  function choose(label: string | undefined): void {
-    if (label === undefined) return;
-    setTyped('');
-    close();
-    onChange(addLabel(clauses, label));
-  }
-  async function submit(): Promise<void> {
-    const current = input.current!.value.trim();
-    if (moved !== undefined) choose(choices[moved]);
-    else if (current !== '')
-      choose(choicesOf(current, loaded?.text === current ? loaded.labels : await suggest(current))[0]);
+  function choose(choice: string): void {
+    const next = typed.slice(0, -word.length) + choice;
+    edit(next);
+    if (!choice.endsWith(':')) submit(next);
   }
   function onKeyDown(key: KeyboardEvent): void {
-    const last = clauses.at(-1)?.at(-1);
     if (key.isComposing) return;
-    if (key.key === 'Enter') void submit();
-    else if (key.key === 'Escape') close();
-    else if (key.key === 'Backspace' && typed === '' && last !== undefined && !key.repeat)
-      onChange(removeLabel(clauses, last));
+    if (key.key === 'Enter' && index >= 0) choose(choices[index]!);
+    else if (key.key === 'Enter') submit();
+    else if (key.key === 'Escape') setOpen(false);
     else if (key.key === 'ArrowDown' || key.key === 'ArrowUp') {
       key.preventDefault();
       setOpen(true);
-      const next = key.key === 'ArrowDown' ? active + 1 : Math.max(active, 0) - 1 + choices.length;
-      if (choices.length > 0) setMoved(next % choices.length);
+      setActive(choices.at(key.key === 'ArrowDown' ? index + 1 : Math.max(index, 0) - 1));
     }
   }
 
   return (
     <div class="search" role="search">
-      {clauses.map((labels) => (
-        <span class="clause" key={labels.join('\n')}>
-          {labels.map((label, i) => (
-            <>
-              {i > 0 && <span class="quiet">or</span>}
-              <span class="chip">
-                <bdi title={label}>{revealControls(label)}</bdi>
-                <button
-                  type="button"
-                  aria-label={`Remove ${label}`}
-                  onClick={() => {
-                    onChange(removeLabel(clauses, label));
-                    input.current?.focus();
-                  }}
-                >
-                  ×
-                </button>
-              </span>
-            </>
-          ))}
-        </span>
-      ))}
       <input
         ref={input}
         role="combobox"
-        aria-label="Search labels"
+        aria-label="Search events"
         aria-autocomplete="list"
         aria-expanded={choices.length > 0}
         aria-controls="suggestions"
-        aria-activedescendant={choices[active] === undefined ? undefined : `suggestion-${active}`}
-        placeholder={
-          clauses.length === 0 ? 'Search by actor, action, resource or other label' : 'Add a filter'
-        }
+        aria-activedescendant={index < 0 ? undefined : `suggestion-${index}`}
+        aria-invalid={problem !== undefined && typed === text}
+        placeholder="Search any text, or field:value"
         autoComplete="off"
         autoCapitalize="off"
         spellcheck={false}
         value={typed}
-        onInput={({ currentTarget }) => {
-          setTyped(currentTarget.value);
-          setMoved(undefined);
-          setOpen(true);
-        }}
+        onInput={({ currentTarget }) => edit(currentTarget.value)}
         onClick={() => setOpen(true)}
-        onBlur={close}
+        onBlur={() => setOpen(false)}
         onKeyDown={onKeyDown}
       />
+      <button type="button" class="primary" onClick={() => submit()}>
+        Search
+      </button>
+      {isOpen && typed === '' && (
+        <div class="popover">
+          <Syntax />
+        </div>
+      )}
       {/* Preventing the default keeps the focus in the input until the click arrives. */}
       <div class="popover" hidden={choices.length === 0} onMouseDown={(press) => press.preventDefault()}>
         <ul id="suggestions" role="listbox" aria-label="Suggestions">
-          {choices.map((label, i) => (
+          {choices.map((choice, i) => (
             <li
-              key={label}
+              key={choice}
               id={`suggestion-${i}`}
               role="option"
-              aria-selected={i === active}
-              onClick={() => choose(label)}
+              aria-selected={i === index}
+              onClick={() => choose(choice)}
             >
-              <bdi>{revealControls(label)}</bdi>
-              {!loaded?.labels.includes(label) && <span class="quiet">exact label</span>}
+              <bdi>{revealControls(choice)}</bdi>
             </li>
           ))}
         </ul>
         <p class="quiet">Suggestions are not verified and may be incomplete. Results are verified.</p>
       </div>
+    </div>
+  );
+}
+
+function Syntax() {
+  return (
+    <dl class="syntax">
+      {SYNTAX.map(([example, meaning]) => (
+        <>
+          <dt>
+            <code>{example}</code>
+          </dt>
+          <dd>{meaning}</dd>
+        </>
+      ))}
+    </dl>
+  );
+}
+
+export function InvalidQuery({ text, problem }: { readonly text: string; readonly problem: QueryError }) {
+  const { position, message, hint } = problem;
+  const [char = ' '] = text.slice(position);
+  return (
+    <div class="invalid-query">
+      <div role="alert">
+        <strong>{sentence(message)}</strong>
+        <pre>
+          {revealControls(text.slice(0, position))}
+          <mark>{revealControls(char)}</mark>
+          {revealControls(text.slice(position + char.length))}
+        </pre>
+        <p>{hint}</p>
+      </div>
+      <Syntax />
     </div>
   );
 }

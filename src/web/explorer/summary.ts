@@ -1,13 +1,11 @@
 // The words of the verdict line. The status comes from the client's verdict or from its error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
-import { isRulesUnchecked, RULES_UNCHECKED } from '../../verify/queries/label-run.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { formatInstant } from './instant.ts';
-import { describeClauses, isSystem, type ExplorerQuery } from './query.ts';
+import { describeScope, hasRange, type ExplorerQuery } from './query.ts';
 import { type Results } from './results.ts';
 
 export interface Summary {
@@ -16,12 +14,17 @@ export interface Summary {
   readonly text: string;
 }
 
+const QUERY_CHARS = 60;
+
 /** What "none missing" does not cover. */
-export function limitsOf({ checks, unparsed = 0 }: ClientVerdict): readonly string[] {
-  return [
-    ...(unparsed > 0 ? [`at least ${formatCount(unparsed, 'non-JSON event')} not searched`] : []),
-    ...(checks.some(isRulesUnchecked) ? [RULES_UNCHECKED] : []),
-  ];
+export function limitsOf(unknown: number): readonly string[] {
+  return unknown > 0 ? [`${formatCount(unknown, 'event')} with missing data could not be searched`] : [];
+}
+
+/** The scope has no events, and at most its tenant key is unconfirmed. */
+export function isUnused({ scan, count, verdict }: Results): boolean {
+  const open = verdict.checks.filter(({ status }) => status !== 'verified');
+  return scan.isScopeEmpty && count === 0 && open.every(({ name }) => name === 'tenant');
 }
 
 export function summarize(
@@ -38,34 +41,48 @@ export function summarize(
       ? { status, title: 'Verification failed', text: reason }
       : { status, title: INCOMPLETE, text: reason };
   }
-  if (!results) return { status: 'pending', title: 'Verifying', text: describeClauses(query.clauses) };
-  const { rows, skipped, count, upTo, unparsed, verdict } = results;
+  const text = revealControls(
+    query.text.length > QUERY_CHARS ? `${query.text.slice(0, QUERY_CHARS)}…` : query.text,
+  );
+  const scope = revealControls(describeScope(query));
+  if (!results)
+    return { status: 'pending', title: 'No result yet', text: `${text || 'all events'} in ${scope}` };
+  const { rows, skipped, count, unknown, from, upTo, scan, verdict } = results;
+  if (isUnused(results) && verdict.status !== 'verified')
+    return {
+      status: 'pending',
+      title: 'No events yet',
+      text: `the first event will confirm the key of ${scope}`,
+    };
   if (verdict.status !== 'verified') {
     const reasons = verdict.checks
       .filter(({ status }) => status !== 'verified')
       .map(({ code, message }) => (code === 'payload-withheld' ? 'the log withheld payloads' : message));
     return { status: verdict.status, title: INCOMPLETE, text: reasons.join('; ') };
   }
-  const total =
-    count === undefined
-      ? `At least ${formatCount(skipped + rows.length, 'event')}`
-      : formatCount(count, 'event');
-  const subject = query.clauses.length === 0 ? '' : ` for ${revealControls(describeClauses(query.clauses))}`;
+  if (scan.next && count === 0) {
+    const searched = `${scope} searched back to version ${formatNumber(from)}`;
+    return {
+      status: 'pending',
+      title: 'No matches so far',
+      text: [searched, ...limitsOf(unknown)].join(', '),
+    };
+  }
+  const title = `${scan.next ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
   const part =
     skipped > 0
       ? `rows ${formatNumber(skipped + 1)} to ${formatNumber(skipped + rows.length)}`
       : `the newest ${formatNumber(rows.length)}`;
-  const end = formatInstant(Math.min(upTo, query.until ?? upTo), utc);
+  const end = formatInstant(upTo, utc);
   const today = formatInstant(now, utc).slice(0, 'YYYY-MM-DD '.length);
-  // An empty result does not prove that no payload mentions the text.
-  const isLabelAbsent = rows.length === 0 && !query.clauses.flat().every(isSystem);
+  const start = scan.next ? ` from version ${formatNumber(from)}` : '';
   const unnamed = rows.filter(lacksLabels).length;
   const parts = [
     ...(rows.length === 0 ? [] : [`${rows.length === count ? 'all' : part} verified`]),
-    `none missing up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
-    ...limitsOf({ ...verdict, unparsed }),
+    `none missing in ${scope}${start} up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
+    ...(hasRange(query) ? [`range by ${query.time} time`] : []),
+    ...limitsOf(unknown),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
-    ...(isLabelAbsent ? ['only exact labels were searched, not payloads'] : []),
   ];
-  return { status: 'verified', title: total + subject, text: parts.join(', ') };
+  return { status: 'verified', title, text: parts.join(', ') };
 }

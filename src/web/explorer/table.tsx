@@ -1,18 +1,19 @@
 // The result table. All rows have one height, and only those near the viewport are in the DOM.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
-import { Content } from '../console/content.tsx';
 import { cellOf, isUnknown, titleOf, widthOf } from './columns.ts';
-import { revealControls } from './detail/payload-tokens.ts';
-import { type Direction, type Results } from './results.ts';
+import { hasOlder, type Results, type Step } from './results.ts';
 import { formatTimestamp, zoneName } from './time.ts';
+import { type Match } from '../../client/search/api.ts';
+import { MessageLine } from './fields/message-line.tsx';
+import { Value } from './fields/value.tsx';
 
 const OVERSCAN_ROWS = 8;
 /** The next page is requested when the viewport is this close to the end of the rows. */
 const PREFETCH_ROWS = 10;
 const VALUE_CHARS = 200;
-const MISSING: Partial<Record<LoggedEvent['payload'], string>> = {
+const VALUES_MAX = 2;
+const MISSING: Partial<Record<Match['payload'], string>> = {
   erased: 'Erased',
   expired: 'Expired',
   withheld: 'Withheld',
@@ -22,18 +23,16 @@ interface RowActions {
   readonly columns: readonly string[];
   readonly utc: boolean;
   readonly onOpen: (version: number) => void;
-  /** Undefined if the credential allows no other query. */
-  readonly onFilter: ((label: string) => void) | undefined;
 }
 
 interface TableProps extends RowActions {
   readonly results: Results;
   readonly selected: number | undefined;
-  readonly onEdge: (direction: Direction) => void;
+  readonly onEdge: (step: Step) => void;
 }
 
 export function Table({ results, selected, onEdge, ...actions }: TableProps) {
-  const { rows, start, skipped, count, hasOlder } = results;
+  const { rows, start, skipped, count, scan } = results;
   const scroller = useRef<HTMLDivElement>(null);
   const [{ top, visible, rowHeight }, setViewport] = useState({ top: start, visible: 20, rowHeight: 36 });
   const [active, setActive] = useState<number>();
@@ -76,9 +75,9 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
 
   const first = Math.max(0, Math.min(top - start, rows.length - 1));
   useEffect(() => {
-    if (hasOlder && first + visible + PREFETCH_ROWS >= rows.length) onEdge('older');
+    if (hasOlder(results) && first + visible + PREFETCH_ROWS >= rows.length) onEdge('older');
     else if (skipped > 0 && first < PREFETCH_ROWS) onEdge('newer');
-  }, [results, first, visible]);
+  });
 
   const from = Math.max(0, first - OVERSCAN_ROWS);
   const near = rows.slice(from, first + visible + OVERSCAN_ROWS);
@@ -131,20 +130,20 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
   return (
     <div class="rows" ref={scroller} onScroll={measure}>
       <table
-        style={{ '--values': `${widths.reduce((sum, width) => sum + width + 2, 0)}ch` }}
+        style={{ '--values': `${widths.reduce((sum, width) => sum + width + 3, 0)}ch` }}
         aria-label="Events"
-        aria-rowcount={count === undefined ? -1 : count + 1}
+        aria-rowcount={scan.next ? -1 : count + 1}
       >
         <thead>
           <tr aria-rowindex={1}>
             <th class="time">Time ({zone})</th>
             {actions.columns.map((column, i) => (
-              <th key={column} class="value" title={titleOf(column)} style={{ width: `${widths[i]! + 2}ch` }}>
+              <th key={column} class="value" title={titleOf(column)} style={{ width: `${widths[i]! + 3}ch` }}>
                 {titleOf(column)}
               </th>
             ))}
-            <th class="writer">Writer</th>
-            <th class="payload">Event</th>
+
+            <th class="payload">Message</th>
           </tr>
         </thead>
         <tbody onKeyDown={onKeyDown}>
@@ -163,23 +162,23 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
           {spacer(rows.length - from - near.length)}
         </tbody>
       </table>
-      {hasOlder && <p class="more quiet">Older events load as you scroll</p>}
+      {hasOlder(results) && <p class="more quiet">Older events load as you scroll</p>}
     </div>
   );
 }
 
 interface RowProps extends RowActions {
-  readonly event: LoggedEvent;
+  readonly event: Match;
   readonly index: number;
   readonly isSelected: boolean;
   readonly tabIndex: number;
   readonly onFocus: (version: number) => void;
 }
 
-function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFilter, onFocus }: RowProps) {
-  const { version, time, writer, payload } = event;
+function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus }: RowProps) {
+  const { version, eventTime, payload } = event;
   const cells = useMemo(() => columns.map((column) => cellOf(event, column)), [event, columns.join('\n')]);
-  const timestamp = formatTimestamp(time, utc);
+  const timestamp = formatTimestamp(eventTime, utc);
   return (
     <tr
       data-version={version}
@@ -201,30 +200,18 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFilte
       </td>
       {cells.map((values, i) => (
         <td key={columns[i]} class="value" data-missing={i === 0 ? MISSING[payload] : undefined}>
-          {isUnknown(event, columns[i]!) && <span class="quiet">(unknown)</span>}
-          {values.map(({ text, label }) =>
-            label === undefined || !onFilter ? (
-              <bdi title={text.slice(0, VALUE_CHARS)}>{revealControls(text.slice(0, VALUE_CHARS))}</bdi>
-            ) : (
-              <button
-                type="button"
-                tabIndex={tabIndex}
-                title={`Filter by ${label}`}
-                onClick={(click) => {
-                  click.stopPropagation();
-                  onFilter(label);
-                }}
-              >
-                {revealControls(text)}
-              </button>
-            ),
-          )}
+          <div>
+            {isUnknown(event, columns[i]!) && <span class="quiet">(unknown)</span>}
+            {values.slice(0, VALUES_MAX).map((value) => (
+              <Value key={value} name={columns[i]!} value={value} chars={VALUE_CHARS} tabIndex={tabIndex} />
+            ))}
+            {values.length > VALUES_MAX && <span class="quiet">+{values.length - VALUES_MAX}</span>}
+          </div>
         </td>
       ))}
-      <td class="writer">{writer === '' ? 'no key' : writer}</td>
       <td class="payload">
         {lacksLabels(event) && <span class="badge">Label names missing</span>}
-        <Content event={event} />
+        <MessageLine event={event} columns={columns} />
       </td>
     </tr>
   );

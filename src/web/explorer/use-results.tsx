@@ -1,83 +1,120 @@
-// Loads the pages of a query, one request at a time.
+// Drives a search. The scan and the window of rows each have at most one step in flight.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { type QedError } from '../../base/errors.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
-import { type Client } from '../../client/client.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
 import { asQedError, useRetry } from '../console/hooks.tsx';
 import { defaultColumns } from './columns.ts';
 import { type ExplorerQuery } from './query.ts';
-import { addPage, pageOptions, readPage, type Direction, type Results } from './results.ts';
+import { addPage, addVerdict, pageRequest, type Results, type Step } from './results.ts';
+import { type Progress, type RunJob } from './worker/jobs.ts';
+import { isUnused } from './summary.ts';
+
+/** A scan first pauses after this many events. */
+const BUDGET = 50_000;
 
 interface Run {
   results?: Results | undefined;
   error?: QedError | undefined;
-  /** The direction of the request that is in flight or that failed. */
-  direction: Direction;
-  isBusy: boolean;
+  /** Of the scan's step in flight. */
+  progress?: Progress | undefined;
+  readonly inFlight: Map<'scan' | 'window', AbortController>;
+  /** The scan pauses once it has read this many events. */
+  budget: number;
   /** The version of the head before the last request for the newest rows. */
   seen: number;
   /** Chosen once, so that they do not move while the user scrolls. */
-  columns: readonly string[];
+  columns?: readonly string[];
 }
 
-/** A new `query` object starts a new run. A late response only changes the run that sent it. */
+export interface Scan {
+  readonly state: 'running' | 'paused' | 'done';
+  readonly read: number;
+  readonly total: number;
+}
+
+function scanOf({ results, progress, budget }: Run): Scan {
+  const read = results?.read ?? 0;
+  if (results && !results.scan.next) return { state: 'done', read, total: read };
+  const left = progress?.total ?? (results ? results.scan.total - results.scan.read : 0);
+  return {
+    state: read < budget ? 'running' : 'paused',
+    read: read + (progress?.read ?? 0),
+    total: read + left,
+  };
+}
+
+/** A new `query` object cancels the run and starts another. Nothing runs without a `head`. */
 export function useResults(
-  client: Client,
+  runJob: RunJob,
   query: ExplorerQuery,
   head: SnapshotFound | undefined,
   isLive: boolean,
 ) {
-  const run = useMemo<Run>(
-    () => ({ direction: 'older', isBusy: false, seen: -1, columns: [] }),
-    [client, query],
-  );
+  const run = useMemo<Run>(() => ({ inFlight: new Map(), budget: BUDGET, seen: -1 }), [runJob, query]);
+  useEffect(() => () => run.inFlight.forEach((stop) => stop.abort()), [run]);
   const [, setRenders] = useState(0);
-  const tries = useRetry(run.error);
-
-  async function load(direction: Direction): Promise<void> {
-    if (run.isBusy || !head) return;
-    const rows = run.results?.rows ?? [];
-    run.isBusy = true;
-    run.direction = direction;
-    try {
-      const page = await readPage(client, query, pageOptions(query, rows, direction), head.snapshot.time);
-      run.results = addPage(run.results, page, direction);
-      run.error = undefined;
-      if (direction === 'newer' || rows.length === 0) run.seen = head.snapshot.version;
-      if (run.columns.length === 0) run.columns = defaultColumns(run.results.rows);
-    } catch (caught) {
-      run.error = asQedError(caught);
-    }
-    run.isBusy = false;
+  function update(change: Partial<Run>): void {
+    Object.assign(run, change);
     setRenders((count) => count + 1);
   }
 
+  async function load(step: Step): Promise<void> {
+    const lane = step === 'scan' ? 'scan' : 'window';
+    if (run.inFlight.has(lane) || run.error || !head) return;
+    const stop = new AbortController();
+    run.inFlight.set(lane, stop);
+    // An unused scope is searched afresh, because its first event also changes the verdict.
+    const isFirst = !run.results || isUnused(run.results);
+    const before = () => (isFirst ? undefined : run.results);
+    try {
+      const page = await runJob('readPage', pageRequest(query, before(), step), {
+        signal: stop.signal,
+        onProgress: (progress) => step === 'scan' && update({ progress }),
+      });
+      // A step that was stopped before its first response has proven nothing.
+      if (stop.signal.aborted && page.status.read === 0) return;
+      if (step === 'live' || isFirst) run.seen = head.snapshot.version;
+      run.results = addPage(before(), page, step, head.snapshot.time);
+      if (run.results.rows.length > 0) run.columns ??= defaultColumns(run.results.rows);
+    } catch (caught) {
+      fail(asQedError(caught));
+    } finally {
+      run.inFlight.delete(lane);
+      update(step === 'scan' ? { progress: undefined } : {});
+    }
+  }
+  function fail(error: QedError): void {
+    if (run.error?.kind !== 'verification') run.error = error;
+  }
+
   useEffect(() => {
-    const { results, error, seen } = run;
-    if (error || !head) return;
-    if (!results) void load('older');
-    else if (isLive && results.skipped === 0 && (results.isBehind || head.snapshot.version > seen))
-      void load('newer');
+    const { results, seen } = run;
+    const hasGrown = head !== undefined && head.snapshot.version > seen;
+    const isWaiting = results !== undefined && isUnused(results);
+    if (scanOf(run).state === 'running' || (isWaiting && hasGrown)) void load('scan');
+    if (isLive && !isWaiting && results?.skipped === 0 && (results.isBehind || hasGrown)) void load('live');
   });
   // Only transient errors are retried. A failed verification stays until the user starts again.
+  const tries = useRetry(run.error);
   useEffect(() => {
-    if (run.error?.kind === 'unavailable') void load(run.direction);
+    if (run.error?.kind === 'unavailable') update({ error: undefined });
   }, [tries]);
 
   return {
     results: run.results,
     error: run.error,
-    columns: run.columns,
-    seen: run.seen,
+    columns: run.columns ?? [],
+    scan: scanOf(run),
+    onEdge: (step: Step): void => void load(step),
+    onStop: (): void => {
+      run.inFlight.get('scan')?.abort();
+      update({ budget: 0 });
+    },
+    onContinue: (): void => update({ budget: Infinity }),
     /** For the verdicts of other reads of this query, so that no success stays beside a gap. */
     onVerdict: (verdict: ClientVerdict): void => {
-      if (verdict.status === 'verified' || run.results?.verdict.status !== 'verified') return;
-      run.results = { ...run.results, verdict };
-      setRenders((count) => count + 1);
-    },
-    onEdge: (direction: Direction): void => {
-      if (!run.error) void load(direction);
+      if (verdict.status !== 'verified' && run.results) update({ results: addVerdict(run.results, verdict) });
     },
   };
 }

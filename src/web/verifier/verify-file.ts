@@ -95,6 +95,12 @@ function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summar
         title: `A signed snapshot of ${formatCount(proven.snapshot.version + 1, 'entry', 'entries')}`,
         detail: `The log signed it; its newest entry was logged at ${formatInstant(proven.snapshot.time, true)}.`,
       };
+    case 'matches':
+      return {
+        title: `${formatCount(proven.eventCount, 'event')}, unchanged; completeness is not proven`,
+        detail: 'These events are in the log. The file does not prove that they are the result of a query.',
+        events: proven.events,
+      };
     case 'label':
       if (proven.bounds.limit === 0)
         return { title: 'A count, without its events', detail: sentence(proven.statement.message) };

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { type Request } from 'playwright-core';
 import { pseudonym } from '../../../src/client/index.ts';
-import { findBrowser, withholdPayloads, withPageAt } from '../browser.ts';
+import { findBrowser, editEvents, withhold, withPageAt } from '../browser.ts';
 import { withProcesses } from '../harness/processes.ts';
 import { programPath } from '../harness/programs.ts';
 import { freePort } from '../../fixtures/temp.ts';
@@ -130,7 +130,7 @@ if (browser === undefined) {
 
         await page.goto(`${url!}/?user=carol`);
         await page.getByText(/all 4 events/).waitFor();
-        await withholdPayloads(page, '**/proofs/label');
+        await editEvents(page, withhold);
         await press('View my account', /^Not verified/);
         expect((await events())[0]).toMatch(/withheld/i);
 

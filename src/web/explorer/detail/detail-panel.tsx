@@ -1,8 +1,6 @@
 // One event in full: its payload, labels and proof.
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type ClientVerdict } from '../../../verify/checks.ts';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { type Client } from '../../../client/client.ts';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
@@ -10,22 +8,20 @@ import { Checks, ErrorNotice, saveAs } from '../../console/components.tsx';
 import { formatNumber, INCOMPLETE } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { formatInstant } from '../instant.ts';
-import { type ExplorerQuery } from '../query.ts';
 import { proveEvent, type EventProof } from './event-proof.ts';
 import { revealControls } from './payload-tokens.ts';
 import { Payload } from './payload.tsx';
 import { RootPath } from './root-path.tsx';
+import { Surrounding, type SurroundingProps } from './surrounding.tsx';
+import { payloadFields } from '../columns.ts';
+import { Value } from '../fields/value.tsx';
 
-interface Props {
+const FIELDS_MAX = 300;
+
+interface Props extends SurroundingProps {
   readonly client: Client;
-  readonly query: ExplorerQuery;
-  readonly event: LoggedEvent;
   /** Omit it where a link would not work, as in a viewer. */
   readonly permalink?: string | undefined;
-  readonly utc?: boolean | undefined;
-  /** Undefined if the user cannot change the query. */
-  readonly onFilter: ((label: string) => void) | undefined;
-  readonly onVerdict: (verdict: ClientVerdict) => void;
   readonly onClose: () => void;
 }
 
@@ -34,13 +30,18 @@ export function DetailPanel(props: Props) {
   return <Panel key={props.event.version} {...props} />;
 }
 
-function Panel({ client, query, event: row, permalink, utc = true, onFilter, onVerdict, onClose }: Props) {
+function Panel(props: Props) {
+  const { client, query, event: row, permalink, utc, onVerdict, onClose } = props;
   const { value, error } = useQuery(() => proveEvent(client, query, row), [client]);
   const proof = error ? undefined : value;
   useLayoutEffect(() => proof && onVerdict(proof.verdict), [proof]);
   const event = proof?.event ?? row;
   const { version, time, kind, writer, expiresAt = 0, labels = [], text } = event;
-  const tenant = query.tenant ?? client.tenant;
+  const tenant = query.tenant;
+  const fields = useMemo(() => payloadFields(event), [event]);
+  const tabs = [...(fields.length > 0 ? ['Fields'] : []), 'Payload', 'Surrounding events'];
+  const [chosen, setChosen] = useState('');
+  const tab = tabs.includes(chosen) ? chosen : tabs[0];
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => heading.current?.focus({ preventScroll: true }), []);
   return (
@@ -60,6 +61,7 @@ function Panel({ client, query, event: row, permalink, utc = true, onFilter, onV
       </div>
       {error && <ErrorNotice error={error} />}
       <dl class="detail-facts">
+        {row.eventTime !== time && <Fact name="Occurred" value={formatInstant(row.eventTime, utc, true)} />}
         <dt>Logged</dt>
         <dd>{formatInstant(time, utc, true)}</dd>
         {kind !== KIND.client && <Fact name="Type" value={`Administrative: ${kindName(kind) ?? kind}`} />}
@@ -95,21 +97,35 @@ function Panel({ client, query, event: row, permalink, utc = true, onFilter, onV
           <h3>Labels</h3>
           <div class="detail-labels">
             {labels.map((label) => (
-              <button
-                key={label}
-                type="button"
-                disabled={!onFilter}
-                title={onFilter && 'Filter by this label'}
-                onClick={() => onFilter?.(label)}
-              >
-                {revealControls(label)}
-              </button>
+              <Value key={label} name="label" value={label} />
             ))}
           </div>
         </>
       )}
-      <h3>Payload</h3>
-      <Payload client={client} tenant={tenant} event={event} utc={utc} />
+      <div class="detail-tabs" role="group" aria-label="View">
+        {tabs.map((name) => (
+          <button key={name} type="button" aria-pressed={name === tab} onClick={() => setChosen(name)}>
+            {name}
+          </button>
+        ))}
+      </div>
+      {tab === 'Fields' && (
+        <dl class="detail-fields">
+          {fields.slice(0, FIELDS_MAX).map((field, i) => (
+            <div key={i}>
+              <dt>{revealControls(field.name)}</dt>
+              <dd>
+                <Value {...field} />
+              </dd>
+            </div>
+          ))}
+        </dl>
+      )}
+      {tab === 'Fields' && fields.length > FIELDS_MAX && (
+        <p class="detail-small">The payload has more fields.</p>
+      )}
+      {tab === 'Payload' && <Payload client={client} tenant={tenant} event={event} utc={utc} />}
+      {tab === 'Surrounding events' && <Surrounding {...props} />}
       <h3>Proof</h3>
       {proof ? (
         <>

@@ -1,13 +1,14 @@
-// Fetches what the detail panel shows beyond a row. It uses only label queries, because tenant keys
-// and viewer tokens may not request other proofs.
+// Fetches what the detail panel shows beyond a row. It uses only queries, because tenant keys and
+// viewer tokens may not request other proofs.
 import { QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
-import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
 import { type Snapshot } from '../../../protocol/proofs/proof.ts';
 import { type ExplorerQuery } from '../query.ts';
+import { type Search } from '../../../client/search/api.ts';
+import { KIND, kindName, kindOfChainName } from '../../../protocol/entry-kinds.ts';
 
 export interface EventProof {
   /** The event as it is now. It may have been erased since the row was loaded. */
@@ -18,23 +19,32 @@ export interface EventProof {
   readonly text: string;
 }
 
+/** Ignores the query, unless it selects system events, which are outside the scope's chain. */
+export function searchVersion(
+  client: Client,
+  { text, tenant, time }: ExplorerQuery,
+  version: number,
+): Search {
+  const isSystem = kindOfChainName(text.replace(/^label:/, '')) !== undefined;
+  return client.search(isSystem ? text : '', { tenant, time, from: version, to: version });
+}
+
 export async function proveEvent(
   client: Client,
-  { clauses, tenant }: Pick<ExplorerQuery, 'clauses' | 'tenant'>,
-  row: LoggedEvent,
+  query: ExplorerQuery,
+  { version, kind }: LoggedEvent,
 ): Promise<EventProof> {
-  const { version, kind } = row;
-  const labels = kind === KIND.client ? clauses : `qed:${kindName(kind) ?? kind}`;
-  const found = client.find(labels, { tenant, since: version, until: version, keepProof: true });
+  const selector = kind === KIND.client ? '' : `label:qed:${kindName(kind) ?? kind}`;
+  const search = searchVersion(client, { ...query, text: selector }, version);
   let event: LoggedEvent | undefined;
-  for await (event of found);
-  // An unindexed event matches by its payload, and lacks the label.
-  if (!event && clauses.length > 0) return proveEvent(client, { clauses: [], tenant }, row);
+  for await (event of search);
   if (!event) throw new QedError('version-unknown', `the query has no event at version ${version}`);
-  const text = await found.save();
+  const read = search.status;
+  let text = '';
+  for await (const part of search.save()) text += part;
   const { content } = await verifyFile(text, { allowIncomplete: true }, client.trust!);
-  if (content.kind !== 'label') throw new QedError('bug', 'a query returned another kind of proof');
-  return { event, snapshot: content.snapshot, verdict: found.verdict, text };
+  if (!('snapshot' in content)) throw new QedError('bug', 'a search returned another kind of proof');
+  return { event, snapshot: content.snapshot, verdict: (read.verified ? search.status : read).verdict, text };
 }
 
 /** The retention event that determined the expiry: the tenant's own, or else the default one. */

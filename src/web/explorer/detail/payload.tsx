@@ -9,10 +9,12 @@ import { useQuery } from '../../console/hooks.tsx';
 import { formatInstant } from '../instant.ts';
 import { findRetention } from './event-proof.ts';
 import { formatJson, revealControls } from './payload-tokens.ts';
+import { Marked } from '../fields/value.tsx';
+import { type Scope } from '../query.ts';
 
 interface Props {
   readonly client: Client;
-  readonly tenant: string | undefined;
+  readonly tenant: Scope;
   readonly event: LoggedEvent;
   readonly utc: boolean;
 }
@@ -57,12 +59,18 @@ export function Payload(props: Props) {
       <pre class="detail-payload">
         {tokens?.map((token, i) => (
           <span key={i} class={`json-${token.kind}`}>
-            {revealControls(token.text)}
+            {token.kind === 'string' || token.kind === 'literal' ? (
+              <Marked value={token.text} />
+            ) : (
+              revealControls(token.text)
+            )}
           </span>
         )) ??
-          (text === undefined
-            ? encodeHex(bytes.subarray(0, HEX_BYTES_MAX)) + (bytes.length > HEX_BYTES_MAX ? '…' : '')
-            : revealControls(text))}
+          (text === undefined ? (
+            encodeHex(bytes.subarray(0, HEX_BYTES_MAX)) + (bytes.length > HEX_BYTES_MAX ? '…' : '')
+          ) : (
+            <Marked value={text} />
+          ))}
       </pre>
     </>
   );
@@ -70,7 +78,11 @@ export function Payload(props: Props) {
 
 function Expired({ client, tenant, event, utc }: Props) {
   const { value, error } = useQuery(
-    async () => ({ policy: await findRetention(client, tenant, event.version) }),
+    // The name of an event's tenant expires with its payload.
+    async () =>
+      tenant === undefined
+        ? undefined
+        : { policy: await findRetention(client, tenant ?? undefined, event.version) },
     [client, event.version],
   );
   if (error?.kind === 'verification') return <ErrorNotice error={error} />;
@@ -79,7 +91,7 @@ function Expired({ client, tenant, event, utc }: Props) {
     ? `The retention policy, which could not be read: ${error.message}`
     : value
       ? 'The default retention policy of the log'
-      : 'The retention policy…';
+      : 'The retention policy of its tenant';
   return (
     <Missing
       status="expired"

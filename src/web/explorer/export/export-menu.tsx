@@ -4,27 +4,16 @@ import { type QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { formatVkey } from '../../../crypto/vkey.ts';
-import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
+import { ErrorNotice, Note, saveAs, sentence } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { asQedError } from '../../console/hooks.tsx';
-import { type ExplorerQuery } from '../query.ts';
-import { limitsOf } from '../summary.ts';
-import {
-  exportCsv,
-  exportVerifiable,
-  gapsOf,
-  loadReport,
-  REPORT_EVENTS_MAX,
-  type ExportColumn,
-  type ExportFile,
-} from './exports.ts';
+import { gapsOf, REPORT_EVENTS_MAX, type ExportRequest, type ExportFile } from './exports.ts';
 import { showReport } from './report.tsx';
+import { type Progress, type RunJob } from '../worker/jobs.ts';
 
-interface Props {
+interface Props extends ExportRequest {
   readonly client: Client;
-  readonly query: ExplorerQuery;
-  /** Added to the CSV file and the report. */
-  readonly columns?: readonly ExportColumn[] | undefined;
+  readonly runJob: RunJob;
   readonly utc: boolean;
   readonly onVerdict: (verdict: ClientVerdict) => void;
 }
@@ -49,7 +38,7 @@ export function ExportMenu(props: Props) {
   return <Menu key={JSON.stringify(props.query)} {...props} />;
 }
 
-function Menu({ client, query, columns = [], utc, onVerdict }: Props) {
+function Menu({ client, runJob, query, columns, utc, onVerdict }: Props) {
   const [isOpen, setOpen] = useState(false);
   const [{ format, progress, file, error }, setState] = useState<State>({});
   const running = useRef<AbortController | undefined>(undefined);
@@ -69,25 +58,28 @@ function Menu({ client, query, columns = [], utc, onVerdict }: Props) {
   async function start(chosen: Format): Promise<void> {
     running.current?.abort();
     const { signal } = (running.current = new AbortController());
-    const onProgress = (events: number): void => {
-      if (!signal.aborted) setState({ progress: events });
+    const onProgress = ({ matches }: Progress): void => {
+      if (!signal.aborted) setState({ progress: matches });
     };
-    const job = { client, query, columns, signal, onProgress };
-    onProgress(0);
+    const [request, control] = [
+      { query, columns },
+      { signal, onProgress },
+    ];
+    setState({ progress: 0 });
     try {
       if (chosen === 'report') {
-        const report = await loadReport(job);
+        const report = await runJob('loadReport', request, control);
         signal.throwIfAborted();
-        onVerdict(report.verdict);
+        onVerdict(report.status.verdict);
         setState({});
         setOpen(false);
-        showReport({ ...job, ...report, utc }, focus);
+        showReport({ ...request, ...report, origin: client.trust?.log.name, utc }, focus);
         return;
       }
-      const result = await (chosen === 'csv' ? exportCsv : exportVerifiable)(job);
+      const result = await runJob(chosen === 'csv' ? 'exportCsv' : 'exportVerifiable', request, control);
       signal.throwIfAborted();
-      onVerdict(result.verdict);
-      if (result.verdict.status === 'verified') saveAs(result.name, result.parts);
+      onVerdict(result.status.verdict);
+      if (result.status.verdict.status === 'verified') saveAs(result.name, result.parts);
       setState({ format: chosen, file: result });
     } catch (caught) {
       if (signal.aborted) return;
@@ -143,7 +135,11 @@ function Menu({ client, query, columns = [], utc, onVerdict }: Props) {
 }
 
 function Result({
-  file: { name, parts, events, verdict },
+  file: {
+    name,
+    parts,
+    status: { matches, summary, verdict },
+  },
   client: { trust },
   isVerifiable,
 }: {
@@ -161,9 +157,9 @@ function Result({
       </Note>
     );
   }
-  const title = [`Exported ${formatCount(events, 'event')}, none missing`, ...limitsOf(verdict)].join(', ');
   return (
-    <Note tone="good" title={title}>
+    <Note tone="good" title={`Exported ${formatCount(matches, 'event')}`}>
+      <p>{sentence(summary)}</p>
       <p>{name}</p>
       {isVerifiable && trust && (
         <>

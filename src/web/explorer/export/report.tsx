@@ -7,11 +7,12 @@ import { revealControls } from '../detail/payload-tokens.ts';
 import { formatInstant } from '../instant.ts';
 import { describe } from '../query.ts';
 import { limitsOf } from '../summary.ts';
-import { gapsOf, type ExportJob, type Report } from './exports.ts';
+import { gapsOf, type ExportRequest, type Report } from './exports.ts';
+import { textOf, titleOf } from '../columns.ts';
 
 const PAYLOAD_CHARS_MAX = 300;
 
-type Props = Report & Pick<ExportJob, 'client' | 'query' | 'columns'> & { readonly utc: boolean };
+type Props = Report & ExportRequest & { readonly origin: string | undefined; readonly utc: boolean };
 
 export function showReport(props: Props, onClose: () => void): void {
   const root = document.createElement('div');
@@ -39,10 +40,12 @@ function describePayload({ text, payload, erasure, event }: LoggedEvent): string
 }
 
 function ReportPage(props: Props & { readonly onClose: () => void }) {
-  const { client, query, columns, events, isTruncated, verdict, utc, onClose } = props;
+  const { origin, query, columns, events, status, utc, onClose } = props;
+  const { verdict, unknown } = status;
+  const isTruncated = status.next !== undefined;
   const isVerified = verdict.status === 'verified';
   const count = formatCount(events.length, 'event');
-  const complete = [count, 'verified', 'none missing', ...limitsOf(verdict)].join(', ');
+  const complete = [count, 'verified', 'none missing', ...limitsOf(unknown)].join(', ');
   return (
     <main>
       <div class="report-actions">
@@ -61,14 +64,15 @@ function ReportPage(props: Props & { readonly onClose: () => void }) {
       )}
       {isTruncated && (
         <p class="report-warning">
-          This report has only the newest {count}. Older matches exist: narrow the query, or export a file.
+          This report has only the newest {count}. Older matches may exist: narrow the query, or export a
+          file.
         </p>
       )}
       <dl class="detail-facts">
         <dt>Log</dt>
-        <dd>{client.trust?.log.name}</dd>
+        <dd>{origin}</dd>
         <dt>Query</dt>
-        <dd>{describe({ ...query, tenant: query.tenant ?? client.tenant })}</dd>
+        <dd>{describe(query)}</dd>
         <dt>Result</dt>
         <dd>{isVerified && !isTruncated ? complete : `${count} listed`}</dd>
         <dt>Created</dt>
@@ -82,20 +86,18 @@ function ReportPage(props: Props & { readonly onClose: () => void }) {
       <table>
         <thead>
           <tr>
-            {['Version', 'Time', ...columns.map(({ title }) => title), 'Writer', 'Payload'].map(
-              (title, i) => (
-                <th key={i}>{title}</th>
-              ),
-            )}
+            {['Version', 'Time', ...columns.map(titleOf), 'Writer', 'Payload'].map((title, i) => (
+              <th key={i}>{title}</th>
+            ))}
           </tr>
         </thead>
         <tbody>
           {events.map((event) => (
             <tr key={event.version}>
               <td>{formatNumber(event.version)}</td>
-              <td>{formatInstant(event.time, utc)}</td>
-              {columns.map(({ valueOf }, i) => (
-                <td key={i}>{revealControls(valueOf(event) ?? '')}</td>
+              <td>{formatInstant(event.eventTime, utc)}</td>
+              {columns.map((column, i) => (
+                <td key={i}>{revealControls(textOf(event, column))}</td>
               ))}
               <td>{event.writer}</td>
               <td>

@@ -1,0 +1,40 @@
+// One line that describes an event.
+import { useContext, useMemo } from 'preact/hooks';
+import { KIND } from '../../../protocol/entry-kinds.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { Content } from '../../console/content.tsx';
+import { payloadFields } from '../columns.ts';
+import { revealControls } from '../detail/payload-tokens.ts';
+import { isProse, messageOf } from './message.ts';
+import { Marked, QueryContext } from './value.tsx';
+
+const [TEXT_CHARS, VALUE_CHARS] = [300, 160];
+
+interface Props {
+  readonly event: LoggedEvent;
+  /** Fields that are shown elsewhere. */
+  readonly columns: readonly string[];
+}
+
+export function MessageLine({ event, columns }: Props) {
+  const { highlight } = useContext(QueryContext);
+  const fields = useMemo(
+    () => messageOf(payloadFields(event), columns, highlight),
+    [event, highlight, columns.join('\n')],
+  );
+  const { text = '', kind } = event;
+  if (text === '' || kind !== KIND.client) return <Content event={event} />;
+  return (
+    <span class="message">
+      {fields.length === 0 && <Marked value={text} chars={TEXT_CHARS} />}
+      {fields.map((field, i) => (
+        <span key={i} title={revealControls(field.name)}>
+          {(i > 0 || !isProse(field.name)) && (
+            <bdi class="quiet">{revealControls(field.name.split('.').at(-1)!)}=</bdi>
+          )}
+          <Marked {...field} chars={VALUE_CHARS} />{' '}
+        </span>
+      ))}
+    </span>
+  );
+}

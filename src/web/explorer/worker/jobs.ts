@@ -1,0 +1,34 @@
+// The operations that may read many events, and therefore run in the worker.
+import { type Client } from '../../../client/client.ts';
+import { type SearchStatus } from '../../../client/search/api.ts';
+import { exportCsv, exportVerifiable, loadReport } from '../export/exports.ts';
+import { readPage, type PageRequest } from '../results.ts';
+
+export type Progress = Pick<SearchStatus, 'read' | 'total' | 'matches'>;
+
+export interface JobControl {
+  readonly signal?: AbortSignal;
+  readonly onProgress?: (progress: Progress) => void;
+}
+
+const TOP_VALUES = 10;
+
+async function countValues(
+  client: Client,
+  { text, options, field }: PageRequest & { readonly field: string },
+  control: JobControl,
+) {
+  const search = client.search(text, { ...options, ...control });
+  const { values, overflow } = await search.countBy(field);
+  return { values: values.slice(0, TOP_VALUES), overflow, status: search.status };
+}
+
+export const JOBS = { readPage, countValues, exportCsv, exportVerifiable, loadReport };
+
+export type JobName = keyof typeof JOBS;
+
+export type RunJob = <Name extends JobName>(
+  name: Name,
+  input: Parameters<(typeof JOBS)[Name]>[1],
+  control?: JobControl,
+) => Promise<Awaited<ReturnType<(typeof JOBS)[Name]>>>;
