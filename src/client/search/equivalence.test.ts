@@ -1,0 +1,278 @@
+// On random logs, every search and plan equals the evaluation of all events.
+import { text as readText } from 'node:stream/consumers';
+import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
+import { NATIVE } from '../../../testutils/fixtures/signed-log.ts';
+import { openTestApi } from '../../../testutils/fixtures/test-node.ts';
+import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { linkIn } from '../../protocol/header.ts';
+import { type LabelRule } from '../../protocol/label-rules/rule.ts';
+import { labelDigest } from '../../protocol/labels.ts';
+import { chainIdOf, isAfter, isBefore, type ChainSelector } from '../../protocol/proofs/chain-query.ts';
+import { verifyList } from '../../protocol/proofs/list-proof.ts';
+import { headerOf } from '../../protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { tenantFromKey, tenantIdOf } from '../../protocol/tenant.ts';
+import { matcher } from '../../search/evaluate.ts';
+import { SearchedEvent } from '../../search/event.ts';
+import { plan, type Index, type Plan, type PlanRequest, type Step } from '../../search/plan.ts';
+import { type RuleChange } from '../../search/rule-history.ts';
+import { verifyFile, type Search, type SearchOptions } from '../index.ts';
+import { readRequest } from './request.ts';
+
+const { hash } = NATIVE;
+const DAY_MS = 86_400_000;
+const START = Date.UTC(2024, 0, 28);
+const DAYS = 8;
+const MANY = Array.from({ length: 20 }, (_, i) => i);
+const RULES: readonly LabelRule[] = [
+  { name: 'a', pointer: '/a', type: 'value' },
+  { name: 'a', pointer: '/list/*', type: 'value' },
+  { name: 'b', pointer: '/c', type: 'value' },
+  { name: 'date', pointer: '/at/*', type: 'date' },
+];
+
+const randomTime = (random: Random) => new Date(START + (random.below(2 * DAYS) * DAY_MS) / 2);
+
+function randomPayload(random: Random, isTidy: boolean): string {
+  const isOdd = () => !isTidy && random.chance(0.08);
+  if (isOdd()) return 'plain text';
+  const [a, b, c] = [random.below(4), random.below(4), random.below(4)];
+  const deep: unknown = isOdd() ? JSON.parse('['.repeat(70) + ']'.repeat(70)) : undefined;
+  const at = [...(isOdd() ? ['never'] : []), ...(random.chance(0.8) ? [randomTime(random)] : [])];
+  return JSON.stringify({ a, b, c, at, deep, list: isOdd() ? MANY : [random.below(9)] });
+}
+
+function randomQuery(random: Random, depth = 2): string {
+  if (depth === 0 || random.chance(0.4))
+    return (
+      random.pick(['a:', 'a:', 'a:', 'b:', 'b:', 'label:a:', '.a:', 'c:>', '']) + String(random.below(4))
+    );
+  const [left, right] = [randomQuery(random, depth - 1), randomQuery(random, depth - 1)];
+  return random.pick([
+    `(${left} ${right})`,
+    `(${left} OR ${right})`,
+    `(${left} OR ${right})`,
+    `(NOT ${left})`,
+  ]);
+}
+
+function randomSearch(random: Random): [string, SearchOptions] {
+  const maybe = <Value>(value: Value, chance: number) => (random.chance(chance) ? value : undefined);
+  const [from, since] = [random.below(60), randomTime(random)];
+  const until = new Date(since.getTime() + random.below(3) * DAY_MS);
+  const options = {
+    from: maybe(from, 0.2),
+    to: maybe(from + random.below(60), 0.2),
+    ...maybe({ since: maybe(since, 0.8), until: maybe(until, 0.8) }, 0.5),
+    time: maybe('log' as const, 0.2),
+    order: maybe('asc' as const, 0.5),
+  };
+  return [random.chance(0.1) ? '' : randomQuery(random), options];
+}
+
+/** A tidy log has one tenant, one rule set and only indexable events, so its chains are exact. */
+async function randomLog(random: Random, isTidy: boolean) {
+  let now = START;
+  const api = await openTestApi({ storeEvents: true, now: () => now, api: { access: administrators('k') } });
+  const inject = injectTransport(api.app);
+  const client = clientOf(api, {
+    apiKey: 'k',
+    now: () => now,
+    // Short pages exercise the merge.
+    transport: (method, url, headers, body, signal) => {
+      const shortened = () =>
+        Buffer.from(
+          Buffer.from(body!)
+            .toString()
+            .replace(/"limit":\d{3,}/, '"limit":9'),
+        );
+      return inject(method, url, headers, url.includes('/label') ? shortened() : body, signal);
+    },
+  });
+  const post = async (path: string, body: object) =>
+    expect((await postAs(api, 'k', path, body)).statusCode).toBeLessThan(300);
+  const histories: [RuleChange[], RuleChange[]] = [[], []];
+  const names = isTidy ? [undefined] : [undefined, 'acme'];
+  let hasOwnRules = false;
+  for (let day = 0; day < DAYS; day++, now += DAY_MS)
+    for (const [i, tenant] of names.entries()) {
+      if (isTidy ? day === 0 : random.chance(0.3)) {
+        const rules = RULES.filter(() => isTidy || random.chance(0.75));
+        await post('/rules', { rules, tenant });
+        hasOwnRules ||= i === 1;
+        for (const history of hasOwnRules ? [histories[i]!] : histories)
+          history.push({ version: api.node.reader.version!, rules });
+      }
+      const payloads = Array.from({ length: 5 }, () => randomPayload(random, isTidy));
+      const labels = payloads.map(() => (random.chance(0.2) ? [`a:${random.below(4)}`] : []));
+      const erased = random.pick((await client.addBulk(payloads, { tenant, labels })).versions);
+      if (random.chance(0.6)) await post('/erasures', { ranges: [[erased, erased]], reason: 'r', tenant });
+    }
+  const listed = await api.app.inject({ url: '/events?from=0&limit=1000', headers: { 'api-key': 'k' } });
+  const { entries } = verifyList(listed.json(), { from: 0, limit: 1_000, now }, client.trust!, NATIVE);
+  const keys = isTidy ? [undefined] : [undefined, tenantFromKey(hash, await client.tenantKey('acme'))];
+  const tenants = keys.map((key, i) => ({
+    key,
+    history: histories[i]!,
+    last: entries.length - 1,
+    events: entries.filter((one) => one.kind === 0 && equalBytes(headerOf(one).tenantId, tenantIdOf(key))),
+  }));
+  return { client, tenants, close: api.close };
+}
+
+type TenantLog = Awaited<ReturnType<typeof randomLog>>['tenants'][number];
+
+function bruteForce({ key, history, events }: TenantLog, request: PlanRequest, isAcrossTenants = false) {
+  const { from = 0, to = Infinity } = request.bounds;
+  const matches = matcher(request);
+  return events
+    .filter(({ version }) => version >= from && version <= to)
+    .map((event) => {
+      const known = {
+        rules: history.findLast(({ version }) => version < event.version)?.rules ?? [],
+        current: history.at(-1)?.rules ?? [],
+        digestOf: (label: string) => labelDigest(hash, label, key),
+      };
+      const unknown = { rules: [], current: [], digestOf: undefined, isRulesUnknown: true };
+      return {
+        event,
+        result: matches(new SearchedEvent(event, isAcrossTenants && key && !event.payload ? unknown : known)),
+      };
+    });
+}
+
+async function versionsOf(search: Search): Promise<number[]> {
+  const versions = [];
+  for await (const { version } of search) versions.push(version);
+  return versions;
+}
+
+const seed = testSeed();
+
+it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})`, async (isTidy) => {
+  const random = seededRandom(seed);
+  const { client, tenants, close } = await randomLog(random, isTidy);
+  try {
+    for (let round = 0; round < 24; round++) {
+      const [text, bounds] = randomSearch(random);
+      const one = random.pick([undefined, ...tenants]);
+      const options = { ...bounds, tenant: one && (one.key?.name ?? null) };
+      const results = (one ? [one] : tenants).flatMap((log) =>
+        bruteForce(log, readRequest(text, options, 0), !one),
+      );
+      const versions = results
+        .flatMap(({ event, result }) => (result === true ? event.version : []))
+        .sort((a, b) => (options.order === 'asc' ? a - b : b - a));
+      const unknown = results.filter(({ result }) => result === undefined).length;
+
+      const found = { text, options, versions: [] as number[], unknown: 0 };
+      for (let next: SearchOptions | undefined = {}; next;) {
+        const part: Search = client.search(text, {
+          ...options,
+          ...next,
+          ...random.pick([{}, { limit: 3 }, { budget: 10 }]),
+        });
+        found.versions.push(...(await versionsOf(part)));
+        found.unknown += part.status.unknown;
+        next = part.status.next;
+      }
+      expect(found).toEqual({ text, options, versions, unknown });
+
+      const search = client.search(text, { ...options, system: false });
+      if (round % 2 === 0) expect([text, await search.count()]).toEqual([text, versions.length]);
+      else {
+        const { content } = await verifyFile(await readText(search.save()), {}, client.trust!, NATIVE);
+        expect(content).toMatchObject({ events: versions.map((version) => ({ version })) });
+      }
+      expect(search.status).toMatchObject({
+        verified: true,
+        unknown,
+        matches: versions.length,
+        next: undefined,
+      });
+    }
+  } finally {
+    await close();
+  }
+});
+
+type Planner = (request: PlanRequest, index: Index) => Plan;
+
+const withSteps =
+  (change: (step: Step) => Partial<Step>): Planner =>
+  (request, index) => {
+    const { steps, clauses } = plan(request, index);
+    return { clauses, steps: steps.map((step) => ({ ...step, ...change(step) })) };
+  };
+const without = (prefix: string) =>
+  withSteps(({ chains }) => ({ chains: chains.filter(({ label }) => !label?.startsWith(prefix)) }));
+
+const MUTANTS: Record<string, Planner> = {
+  'skips unparsed events': without('qed:unparsed'),
+  'skips unindexed events': without('qed:unindexed:a'),
+  'skips the date chains': without('date:'),
+  'skips the last version of a step': withSteps(({ interval }) => ({
+    interval: { ...interval, to: interval.to - 1 },
+  })),
+  'takes every chain as exact': withSteps(() => ({ isExact: true })),
+  'bounds event time by log time': (request, index) => plan({ ...request, time: 'log' }, index),
+  'applies the last rules to all events': (request, index) =>
+    plan(request, {
+      ...index,
+      history: index.history.slice(-1).map((change) => ({ ...change, version: -1 })),
+    }),
+  'plans OR as AND': ({ query, ...rest }, index) =>
+    plan({ ...rest, query: query.type === 'or' ? { ...query, type: 'and' } : query }, index),
+  'ignores NOT': ({ query, ...rest }, index) =>
+    plan({ ...rest, query: query.type === 'not' ? query.operand : query }, index),
+};
+
+/** Returns a test of whether a planner reads all that is not false, and is right about exactness. */
+function createJudge(log: TenantLog, request: PlanRequest) {
+  const results = bruteForce(log, request);
+  const chains = new Map<string | undefined, VerifiedEvent[]>();
+  function eventsOf(chain: ChainSelector): VerifiedEvent[] {
+    if (!chains.has(chain.label)) {
+      const id = chainIdOf(hash, chain, log.key);
+      chains.set(
+        chain.label,
+        log.events.filter((event) => linkIn(headerOf(event), 0, id)),
+      );
+    }
+    return chains.get(chain.label)!;
+  }
+  return (planner: Planner): boolean => {
+    const { steps, clauses } = planner(request, {
+      ...log,
+      scope: {},
+      system: [],
+      length: (chain) => eventsOf(chain).length,
+    });
+    return results.every(({ event, result }) => {
+      const has = (chain: ChainSelector) => eventsOf(chain).includes(event);
+      const step = steps.find(({ interval }) => !isBefore(event, interval) && !isAfter(event, interval));
+      if (!step?.chains.some(has)) return result === false;
+      return (
+        !clauses ||
+        !step.isExact ||
+        result === clauses.every((labels) => labels.some((label) => has({ label })))
+      );
+    });
+  };
+}
+
+it('a plan skips only false events, and every mutant of the planner is detected', async () => {
+  const random = seededRandom(1);
+  const { tenants, close } = await randomLog(random, false);
+  await close();
+  let survivors = Object.keys(MUTANTS);
+  for (let round = 0; round < 400; round++) {
+    const [text, options] = randomSearch(random);
+    const isSound = createJudge(random.pick(tenants), readRequest(text, options, 0));
+    expect([text, options, isSound(plan)]).toEqual([text, options, true]);
+    survivors = survivors.filter((name) => isSound(MUTANTS[name]!));
+  }
+  expect(survivors).toEqual([]);
+});
