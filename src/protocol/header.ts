@@ -218,5 +218,6 @@ function linkAt(header: Uint8Array, at: number): Link | undefined {
 /** The link of an event of this kind in the chain, or undefined if it is not a member. */
 export function linkIn(header: Header, kind: number, chain: ChainId): Link | undefined {
   if (kind !== chain.kind || !equalBytes(header.tenantId, chain.tenantId)) return undefined;
-  return linksOf(header).find(({ labelDigest }) => equalBytes(labelDigest, chain.labelDigest));
+  if (equalBytes(chain.labelDigest, NO_LABEL)) return header.link;
+  return labelLinksOf(header).find(({ labelDigest }) => equalBytes(labelDigest, chain.labelDigest));
 }

@@ -196,7 +196,8 @@ function checkChain(proof: ChainProof, query: ChainQuery, snapshot: Snapshot, ha
   else if (proof.index || proof.heads.length > 0) throw unexpected('a pinned page has an index or heads');
   const entries = entriesOf(proof);
   const opened = checkListedEntries(hash, entries, proof.history, snapshot);
-  const openedOf = new Map(entries.map((entry, i) => [entry, opened[i]!]));
+  const events = opened.slice(0, proof.events.length);
+  const openedOf = new Map(entries.slice(events.length).map((entry, i) => [entry, opened[events.length + i]!]));
   const pointIn = (index: number) => (entry: ListedEntry) => pointOf(openedOf.get(entry)!, chains[index]!);
 
   const heads = pin ? [pin.head] : proof.heads.map((head, i) => head && pointIn(i)(head));
@@ -204,7 +205,7 @@ function checkChain(proof: ChainProof, query: ChainQuery, snapshot: Snapshot, ha
   if (proof.read !== read) throw unexpected(`it reads chain ${proof.read}, not ${read}`);
   const bounds = proof.bounds ? mapBounds(proof.bounds, pointIn(read)) : pin?.cursor?.bounds;
   if (!bounds || (proof.bounds && pin?.cursor)) throw unexpected('exactly the first page must have bounds');
-  const points = proof.events.map(pointIn(read));
+  const points = events.map((event) => pointOf(event, chains[read]!));
   const head = heads[read] ?? null;
   checkLinks([...points, ...Object.values(bounds), pin?.cursor?.reached ?? null], head);
   const count = checkBounds(bounds, query, lengthUpTo(head));
@@ -221,7 +222,7 @@ function checkChain(proof: ChainProof, query: ChainQuery, snapshot: Snapshot, ha
     bounds,
     count,
     remaining: available - points.length,
-    events: opened.slice(0, points.length),
+    events,
     points,
   };
 }
