@@ -89,7 +89,9 @@ const addBulk = (events: unknown[], on = api) =>
   expectResponse(post('/events/bulk', { events }), schemas.addedBulkResponse, 201, on);
 
 const entryAt = async (version: number, on = api) =>
-  (await expectResponse({ url: `/events/${version}` }, schemas.listResponse, 200, on)).entries[0]!;
+  schemas.versionedEntry.parse(
+    (await expectResponse({ url: `/events/${version}` }, schemas.listResponse, 200, on)).entries[0],
+  );
 const digestsIn = ({ versions: [first, last] }: { versions: [number, number] }) =>
   Array.from({ length: last - first + 1 }, (_, i) => encodeHex(api.node.reader.entry(first + i).eventDigest));
 
