@@ -72,7 +72,7 @@ async function remove(cluster: Cluster, member: Member): Promise<void> {
   await expectAppend(cluster);
 }
 
-async function commit(cluster: Cluster, change: Change, context = noBytes): Promise<void> {
+async function commit(cluster: Cluster, change: Change, context: Uint8Array = noBytes): Promise<void> {
   const { type, id } = change;
   const isApplied = ({ id: own, membership: { voters, learners } }: Member): boolean =>
     type === 'remove'
