@@ -71,7 +71,7 @@ describeInBrowser((browserPath) => {
         const panel = page.locator('.detail');
         async function open(fields: string): Promise<void> {
           await page.goto('about:blank');
-          await page.goto(`${url}/#/?${fields}`);
+          await page.goto(`${url}/#/?tenant=&${fields}`);
         }
         async function download(name: string): Promise<readonly [name: string, text: string]> {
           const [file] = await Promise.all([page.waitForEvent('download'), press(name)]);
@@ -100,7 +100,7 @@ describeInBrowser((browserPath) => {
         await page.mouse.up();
         await page.waitForURL(/since=2026-03-01T01:00:00.000Z&until=2026-03-01T01:45:59.999Z/);
 
-        await open('tenant=&event=299');
+        await open('event=299');
         const [, proof] = await download('Download proof');
         expect(await verifyFile(proof, {}, client.trust!)).toMatchObject({
           verified: true,
@@ -147,7 +147,7 @@ describeInBrowser((browserPath) => {
 
         // The node has not purged this payload yet, but it has expired by the browser's clock.
         await editEvents(page, (row) => (row.version === expired.version ? withhold(row) : [row]));
-        await open(`tenant=&event=${expired.version}`);
+        await open(`event=${expired.version}`);
         await panel.getByText('local:default, who set the retention policy').waitFor();
         expect(await panel.innerText()).toMatch(/Payload expired[^]*When\s+2026-03-02 23:00:00 UTC/);
         await page.unrouteAll({ behavior: 'ignoreErrors' });

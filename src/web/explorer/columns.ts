@@ -10,7 +10,7 @@ import { fieldsOf } from '../../search/display.ts';
 export const SAMPLE_ROWS = 500;
 const TOP_VALUES = 5;
 const DEFAULT_COLUMNS = 3;
-const [WIDTH_MIN, WIDTH_MAX] = [10, 24];
+const [WIDTH_MIN, WIDTH_MAX] = [8, 18];
 /** Titles of the columns that the log fills, in the table and in exports. */
 const BUILT_IN = /^\s*(version|time|writer|message|payload|digest)(\s|$)/i;
 /** Who, what and the result, as common audit formats name them. */

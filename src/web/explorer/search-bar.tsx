@@ -32,7 +32,10 @@ export function SearchBar({ client, query: { text, tenant }, fields, problem, on
   const [labels, setLabels] = useState<readonly string[]>([]);
   const [active, setActive] = useState<string>();
   useLayoutEffect(() => setTyped(text), [text]);
-  useEffect(() => problem && input.current?.setSelectionRange(problem.position, problem.position), [problem]);
+  useLayoutEffect(
+    () => problem && input.current?.setSelectionRange(problem.position, problem.position),
+    [problem],
+  );
   const word = isOpen ? lastWord(typed) : '';
   const choices = completions(word, fields, labels);
   const index = choices.indexOf(active ?? '');

@@ -7,6 +7,7 @@ import { formatTimestamp, zoneName } from './time.ts';
 import { type Match } from '../../client/search/api.ts';
 import { MessageLine } from './fields/message-line.tsx';
 import { Value } from './fields/value.tsx';
+import { KIND } from '../../protocol/entry-kinds.ts';
 
 const OVERSCAN_ROWS = 8;
 /** The next page is requested when the viewport is this close to the end of the rows. */
@@ -211,6 +212,7 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus
       ))}
       <td class="payload">
         {lacksLabels(event) && <span class="badge">Label names missing</span>}
+        {event.kind !== KIND.client && event.writer !== '' && <span class="badge">By {event.writer}</span>}
         <MessageLine event={event} columns={columns} />
       </td>
     </tr>

@@ -9,6 +9,7 @@ import { withProcesses } from '../harness/processes.ts';
 import { programPath } from '../harness/programs.ts';
 import { freePort } from '../../fixtures/temp.ts';
 import { copyExample, isClientBuilt } from './install-example.ts';
+import { readable } from '../../reference/compact.ts';
 
 const browser = findBrowser();
 const title = 'shows users their audit trail and detects omitted events';
@@ -137,7 +138,7 @@ if (browser === undefined) {
         // Now the bank hides the newest event.
         await page.route('**/proofs/label', async (route) => {
           const response = await route.fetch();
-          const json = (await response.json()) as { events: unknown[] };
+          const json = readable(await response.json()) as { events: unknown[] };
           await route.fulfill({ response, json: { ...json, events: json.events.slice(1) } });
         });
         await press('View my account', /Something is missing/);

@@ -9,9 +9,10 @@ import { MessageLine } from '../fields/message-line.tsx';
 import { describeScope, type ExplorerQuery } from '../query.ts';
 import { formatTimestamp } from '../time.ts';
 import { type RunJob } from '../worker/jobs.ts';
-import { revealControls } from './payload-tokens.ts';
+import { Marked } from '../fields/value.tsx';
 
 const EACH_SIDE = 5;
+const VALUE_CHARS = 40;
 
 export interface SurroundingProps {
   readonly runJob: RunJob;
@@ -39,7 +40,7 @@ export function Surrounding({ runJob, query, event, columns, utc, onOpen, onVerd
   const [newer = [], older = []] = pages.map(({ events }) => events.filter((one) => one.version !== version));
   return (
     <>
-      <p class="detail-small">Adjacent events in {describeScope({ ...query, tenant })}, newest first.</p>
+      <p class="detail-small">Adjacent events in {describeScope({ ...query, tenant })}, in log order.</p>
       <ol class="surrounding">
         {[...newer.toReversed(), event, ...older].map((one) => (
           <li key={one.version}>
@@ -51,7 +52,7 @@ export function Surrounding({ runJob, query, event, columns, utc, onOpen, onVerd
               <span class="surrounding-values">
                 <span class="quiet">{formatTimestamp(one.eventTime, utc)}</span>
                 {columns.map((column) => (
-                  <bdi key={column}>{revealControls(textOf(one, column))}</bdi>
+                  <Marked key={column} name={column} value={textOf(one, column)} chars={VALUE_CHARS} />
                 ))}
               </span>
               <MessageLine event={one} columns={columns} />

@@ -15,6 +15,8 @@ const FIELDS_MAX = 8;
 const MARKS_MAX = 100;
 /** The characters that an excerpt keeps before its first match. */
 const LEAD_CHARS = 16;
+/** Resource names differ only after this, and would look equal in a narrow cell. */
+const ARN_PREFIX = /^arn:(?:[^:\s]*:){4}/;
 const PROSE = /(?:message|msg|description|reason|^log|^text)$/i;
 const SUBJECT = /^(?:target|resource|object|details|request(?:Parameters|URI))/;
 const BOOKKEEPING = /(?:version|time|timestamp|date|salt|occurredAt|(?:request|event|audit)_?id)$/i;
@@ -47,8 +49,9 @@ interface Piece {
 
 /** Splits at most `chars` characters at the matches. A late first match is moved into view. */
 export function excerpt(text: string, ranges: Ranges, chars: number): readonly Piece[] {
-  const first = ranges[0]?.[0] ?? 0;
-  let at = first > chars / 4 ? Math.max(0, first - LEAD_CHARS) : 0;
+  const prefix = chars === Infinity ? 0 : (ARN_PREFIX.exec(text)?.[0].length ?? 0);
+  const first = ranges[0]?.[0] ?? prefix;
+  let at = first > prefix + chars / 4 ? Math.max(0, first - LEAD_CHARS) : Math.min(first, prefix);
   const limit = Math.min(text.length, at + chars);
   const ellipsis = { text: '…', isMatch: false };
   const pieces = at > 0 ? [ellipsis] : [];

@@ -13,7 +13,6 @@ interface QueryActions {
 export const QueryContext = createContext<QueryActions>({ highlight: () => [] });
 
 const TITLE_CHARS = 200;
-const IS_PATH = /^[^\s/]*\/\S*$/;
 
 interface MarkedProps {
   readonly name?: string;
@@ -51,7 +50,7 @@ export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly 
     />
   );
   return (
-    <span class={IS_PATH.test(title) ? 'filterable by-end' : 'filterable'} title={title}>
+    <span class="filterable" title={title}>
       <span class="text">
         <Marked {...marked} />
       </span>
