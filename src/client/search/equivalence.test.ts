@@ -79,7 +79,6 @@ async function randomLog(random: Random, isTidy: boolean) {
   const inject = injectTransport(api.app);
   const client = clientOf(api, {
     apiKey: 'k',
-    now: () => now,
     // Short pages exercise the merge.
     transport: (method, url, headers, body, signal) => {
       const shortened = () =>
