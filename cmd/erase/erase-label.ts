@@ -1,9 +1,7 @@
 // Erases the payloads of a label. The log is the only state, so another run erases what remains.
 import { errorTable, QedError } from '../../src/base/errors.ts';
 import { decideVerdict, type CheckResult, type ScopedVerdict, type Verdict } from '../../src/base/verdict.ts';
-import { type Check } from '../../src/verify/checks.ts';
 import { type Client } from '../../src/client/client.ts';
-import { type FindOptions } from '../../src/client/find.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { type TenantOption } from '../../src/client/session.ts';
 import { kindOfChainName } from '../../src/protocol/entry-kinds.ts';
@@ -12,6 +10,10 @@ import {
   ERASURE_VERSIONS_MAX,
   type VersionRange,
 } from '../../src/protocol/system-events/erasure.ts';
+import { unindexedLabel, UNPARSED_LABEL } from '../../src/protocol/label-rules/derive.ts';
+import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
+import { fieldTerm, quote } from '../../src/search/parse.ts';
+import { readSettingHistory } from '../client/setting-history.ts';
 import { readPolicies } from '../retention/retention-policies.ts';
 
 export type Ranges = readonly VersionRange[];
@@ -46,12 +48,15 @@ export interface EraseLabelResult {
   /** Null without an archive; undefined if this run logged no erasure. */
   readonly archived: boolean | null | undefined;
   /** The checks of the query, and an `erasure` check. Verified if and only if `complete`. */
-  readonly verdict: ScopedVerdict & { readonly unparsed?: number };
+  readonly verdict: ScopedVerdict;
   /** A saved label query. It ends before the first remaining payload, so that it copies none. */
   readonly proof: { readonly to: number; readonly text: string } | undefined;
 }
 
-type Match = Pick<LoggedEvent, 'version' | 'time' | 'payload'>;
+interface Match extends Pick<LoggedEvent, 'version' | 'time' | 'payload'> {
+  /** Only its payload matches. Erasure is irreversible, so it is reported instead. */
+  readonly precedesRule: boolean;
+}
 
 export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabelResult> {
   const { client, tenant, label, now, isDryRun } = options;
@@ -62,7 +67,9 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   const hold = policy?.hold ? `legal hold of version ${policy.version}` : undefined;
   const isYoung = ({ time }: Match): boolean => minimumAge > 0 && time + minimumAge > now;
   // Expired and withheld payloads may still be on a disk.
-  const planned = before.matches.filter((one) => hold === undefined && !isGone(one) && !isYoung(one));
+  const planned = before.matches.filter(
+    (one) => hold === undefined && !isGone(one) && !isYoung(one) && !one.precedesRule,
+  );
   const targets = new Set(planned.map(({ version }) => version));
   const { archived, rejection, unconfirmed = [] } = await submit(options, isDryRun ? [] : [...targets]);
   const after = isDryRun ? before : await scan(options);
@@ -73,15 +80,15 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   // It also omits a withheld one.
   const listed = new Set(after.matches.map(({ version }) => version));
   const unlisted = planned.filter(({ version }) => !listed.has(version));
-  const checks: readonly Check[] = after.found.verdict.checks;
-  const withheldAt = checks.find(({ name }) => name === 'label')?.withheldAt ?? Infinity;
-  const isUnproven = ({ version }: Match): boolean => version >= withheldAt;
+  const { checks, payloads } = after.status.verdict;
+  const isUnproven = payloads?.withheld !== 0;
   const left = [
-    ...unlisted.filter(isUnproven),
+    ...(isUnproven ? unlisted : []),
     ...after.matches.filter((one) => !isGone(one) && !isErased(one)),
   ];
   function causeOf(one: Match): string {
     if (targets.has(one.version)) return rejection ?? 'the log has not proven the erasure';
+    if (one.precedesRule) return 'logged before the rule, so they must be erased by version';
     return (
       hold ??
       (isYoung(one)
@@ -92,7 +99,7 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   const causes = left.map(causeOf);
   const erased = [
     ...after.matches.filter(isErased),
-    ...unlisted.filter((one) => rejection === undefined && !isUnproven(one)),
+    ...(rejection === undefined && !isUnproven ? unlisted : []),
   ];
   const events = after.matches.length + unlisted.length;
   const erasure: CheckResult = {
@@ -106,8 +113,8 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
       ? [{ name: 'change', status: 'incomplete', message: `the request was rejected: ${rejection}` }]
       : [];
   const verdict = {
-    ...after.found.verdict,
-    ...decideVerdict(['erasure'], [...checks.map(allowErased), ...unconfirmed, ...unexplained, erasure]),
+    ...after.status.verdict,
+    ...decideVerdict(['erasure'], [...checks, ...unconfirmed, ...unexplained, erasure]),
   };
   return {
     complete: verdict.status === 'verified',
@@ -123,21 +130,23 @@ export async function eraseLabel(options: EraseLabelOptions): Promise<EraseLabel
   };
 }
 
-/** An erased unindexed event makes the query incomplete, but has no payload left to find. */
-function allowErased(check: Check): Check {
-  return check.lacksOnlyErased ? { ...check, status: 'verified' } : check;
-}
-
-const isGone = ({ payload }: Match): boolean => payload === 'erased' || payload === 'not-stored';
+const isGone = ({ payload }: Pick<Match, 'payload'>): boolean =>
+  payload === 'erased' || payload === 'not-stored';
 
 /** A policy can exceed the range of Date. */
 const formatTime = (ms: number): string => new Date(Math.min(ms, 8.64e15)).toISOString();
 
-async function scan({ client, label, tenant }: EraseLabelOptions, options: FindOptions = {}) {
-  const found = client.find(label, { ...options, tenant, order: 'asc' });
+/** A rule's label stands for a field, which an event can have without the label. */
+async function scan({ client, label, tenant }: EraseLabelOptions) {
+  const { history } = await readSettingHistory(client, rulesEvent, tenant);
+  const name = history.flatMap(({ rules }) => rules).find((rule) => label.startsWith(`${rule.name}:`))?.name;
+  const field = name === undefined ? '' : ` OR ${fieldTerm(name, label.slice(name.length + 1))}`;
+  const search = client.search(`label:${quote(label)}${field}`, { tenant: tenant ?? null, order: 'asc' });
+  const isSelecting = (one: string) => [label, unindexedLabel(name ?? ''), UNPARSED_LABEL].includes(one);
   const matches: Match[] = [];
-  for await (const { version, time, payload } of found) matches.push({ version, time, payload });
-  return { found, matches };
+  for await (const { version, time, payload, labels } of search)
+    matches.push({ version, time, payload, precedesRule: labels?.some(isSelecting) === false });
+  return { status: search.status, matches };
 }
 
 async function submit({ erase }: EraseLabelOptions, versions: readonly number[]) {
@@ -158,13 +167,14 @@ async function submit({ erase }: EraseLabelOptions, versions: readonly number[])
   }
 }
 
-async function prove(options: EraseLabelOptions, all: Awaited<ReturnType<typeof scan>>) {
+async function prove({ client, label, tenant }: EraseLabelOptions, all: Awaited<ReturnType<typeof scan>>) {
   const firstLeft = all.matches.find((one) => !isGone(one));
   if (firstLeft === all.matches[0]) return undefined;
   // A later snapshot could contradict the verdict.
-  const until = firstLeft ? firstLeft.version - 1 : all.found.proven?.to;
-  const { found, matches } = await scan(options, { keepProof: true, until });
-  if (!found.proven || !matches.every(isGone)) return undefined;
+  const until = firstLeft ? firstLeft.version - 1 : all.status.searched.to;
+  const found = client.find(label, { tenant, order: 'asc', keepProof: true, until });
+  for await (const event of found) if (!isGone(event)) return undefined;
+  if (!found.proven) return undefined;
   return { to: found.proven.to, text: await found.save() };
 }
 

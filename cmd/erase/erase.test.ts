@@ -118,7 +118,6 @@ it('reports the unindexed events that it erases', () =>
     await add(JSON.stringify(others), 'acme', []);
     await add('alice', 'acme', []);
     const { out, exitCode } = await erase();
-    expect(out).toContain('Not searched: 1 event with the label qed:unparsed.');
     expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
     expect(out).toContain('Verified: the log serves no payload');
     // The event is not in the label's chain, so there is no proof for --save.
@@ -137,7 +136,7 @@ it('stays incomplete after erasing an unindexed event if an event precedes the r
     await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
     await add(JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]), 'acme', []);
     const { out, exitCode } = await erase();
-    expect([exitCode, out]).toEqual([2, expect.stringContaining('earlier matches may be missing')]);
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('logged before the rule')]);
   }));
 
 it('does not report an unindexed event as erased if its payload is only withheld', () =>

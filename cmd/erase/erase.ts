@@ -233,8 +233,6 @@ function describeResult(
     lines.push(formatVerdict(verdict));
   else if (remaining.length === 0 && !flags['dry-run'])
     lines.push('Verified: the log serves no payload with this label.');
-  if (verdict.unparsed)
-    lines.push(`Not searched: ${counted(verdict.unparsed, 'event')} with the label qed:unparsed.`);
   if (archived !== null && !flags['dry-run']) lines.push(archiveLine(archived, flags));
   return lines;
 }

@@ -151,15 +151,6 @@ describe('without allowIncomplete', () => {
     expect(await collect(clientOf({ ...strict, trust: 'none' }, withholding).find('a'))).toHaveLength(1);
   });
 
-  it('find throws if it stops early, or if no rule covers it', async () => {
-    await clientOf().addBulk(['x', 'y'], { labels: [['a'], ['a']] });
-    const client = clientOf(strict, { request: (text) => text.replace(/"limit":\d\d+/, '"limit":1') });
-    await expect(collect(client.find('a', { maxPages: 1 }))).rejects.toThrow('stopped at maxPages');
-    expect(await collect(client.find('a', { limit: 1 }))).toHaveLength(1);
-    const dates = { rule: 'day', first: '2026-01-01', last: '2026-01-01' };
-    expect(await codeOfPromise(first(client.find([dates])))).toBe('result-incomplete');
-  });
-
   it('an append with an inconclusive receipt says that it may be logged', async () => {
     const client = clientOf({ ...strict, now: () => START + DAY_MS });
     const appends = [client.add('x'), client.addBulk(['y']), client.addDigests([new Uint8Array(32)])];

@@ -9,7 +9,7 @@ import { isSelective, reportedPages } from './query-stream.ts';
 import { proofLines } from './save.ts';
 import { type Session } from './session.ts';
 
-export interface ExportOptions extends Omit<ListOptions, 'detail' | 'byField'> {
+export interface ExportOptions extends Omit<ListOptions, 'detail'> {
   /** Default: `ndjson`. CSV carries no proof. */
   readonly format?: 'ndjson' | 'csv' | undefined;
   /** Default: `asc`. `desc` requires a tenant or label. */
@@ -23,9 +23,8 @@ export async function* exportEvents(
   session: Session,
   { format = 'ndjson', ...options }: ExportOptions,
 ): AsyncGenerator<string, void> {
-  // A saved proof does not cover label rules.
   const pages = isSelective(session, options)
-    ? reportedPages(session, { ...options, byField: format === 'csv' ? undefined : false })
+    ? reportedPages(session, options)
     : rangePages(session, options);
   if (format === 'ndjson') return yield* proofLines(session, pages);
   let header = `${CSV_COLUMNS}\r\n`;

@@ -1,4 +1,4 @@
-// Label queries, with a proof that the result is complete.
+// The events that carry a label, with a proof that none is missing. Payloads are not searched.
 import { QedError } from '../base/errors.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';
@@ -9,13 +9,8 @@ import { saveProof } from './save.ts';
 import { type Session } from './session.ts';
 
 export interface FindOptions extends QueryOptions {
-  /** Retains the proofs in memory for `save`, and disables `byField`. Default: false. */
+  /** Retains the proofs in memory for `save`. Default: false. */
   readonly keepProof?: boolean | undefined;
-  /**
-   * Stops after this many responses, which bounds a scan for rare matches. The result is then
-   * incomplete (see `allowIncomplete`), and `proven` covers the events so far. Default: unlimited.
-   */
-  readonly maxPages?: number | undefined;
 }
 
 export interface Found extends AsyncIterable<LoggedEvent> {
@@ -53,7 +48,7 @@ interface Progress {
 export function find(session: Session, labels: LabelQuery, options: FindOptions = {}): Found {
   let progress: Progress = {};
   return {
-    [Symbol.asyncIterator]: () => search(session, labels, options, (progress = {})),
+    [Symbol.asyncIterator]: () => readEvents(session, labels, options, (progress = {})),
     get proven() {
       return progress.proven;
     },
@@ -77,9 +72,7 @@ function verdictOf(session: Session, options: FindOptions, { checks = [] }: Prog
   ).verdict;
 }
 
-const STOPPED: Check = { name: 'label', status: 'incomplete', message: 'the scan stopped at maxPages' };
-
-async function* search(
+async function* readEvents(
   session: Session,
   labels: LabelQuery,
   options: FindOptions,
@@ -89,35 +82,22 @@ async function* search(
   const pages: QueryPage[] = [];
   const isTrusted = session.trust !== undefined;
   let events = 0;
-  let pagesLeft = options.maxPages ?? Infinity;
-  let isComplete = true;
   function report({ run }: QueryPage, reached?: number): void {
     const { from, to } = run.span(reached);
     progress.proven =
-      from > to
-        ? undefined
-        : { from, to, events, verified: isTrusted && isComplete && tally.counts.withheld === 0 };
+      from > to ? undefined : { from, to, events, verified: isTrusted && tally.counts.withheld === 0 };
     progress.count = run.count;
   }
-  if (options.keepProof === true && options.byField === true)
-    throw new QedError('bad-request', 'a query by field cannot be saved');
-  const byField = options.keepProof === true ? false : options.byField;
-  for await (const page of queryPages(session, labels, { ...options, byField })) {
+  for await (const page of queryPages(session, labels, options)) {
     if (options.keepProof === true) pages.push(page);
-    const statement = page.run.check();
     // Before the events, because the caller may act on them, or leave the loop early.
-    requireComplete(session, [statement, countsCheck(countPayloads(page.events))]);
-    isComplete = statement.status === 'verified';
+    requireComplete(session, [countsCheck(countPayloads(page.events))]);
     for (const one of page.events) {
       const event = asLogged(one, isTrusted);
       tally.add(event);
       events++;
       report(page, event.version);
       yield event;
-    }
-    if (page.run.next && --pagesLeft <= 0) {
-      requireComplete(session, [STOPPED]);
-      return;
     }
     if (page.run.next) continue;
     report(page);

@@ -89,7 +89,6 @@ export { verifyFile, type FileRequest } from './verify-file.ts';
 export { type CheckedFile, type FileContent } from '../verify/saved/file.ts';
 export { type ProofFile } from '../verify/saved/format.ts';
 export { type LoggedEvent } from '../verify/logged-event.ts';
-export { type DateRange } from '../verify/queries/date-labels.ts';
 export { type LabelQuery } from '../verify/queries/label-run.ts';
 export {
   chainRequest,

@@ -36,8 +36,6 @@ export interface Selection {
 }
 
 interface StreamOptions extends Selection {
-  /** As for `find`. */
-  readonly byField?: boolean | undefined;
   /** For the whole log, `entries` needs no read permission. Default: `payloads`. */
   readonly detail?: ListDetail | undefined;
   /** Called with what is verified so far: before each page, or once if the interval is empty. */

@@ -29,9 +29,7 @@ export const FIND: OptionNames<FindOptions> = {
   order: ORDERS,
   limit: true,
   digestsOnly: SWITCH,
-  byField: SWITCH,
   keepProof: SWITCH,
-  maxPages: true,
 };
 export const SEARCH: OptionNames<SearchOptions> = {
   tenant: true,
@@ -56,7 +54,6 @@ const STREAM = {
 export const LIST: OptionNames<ListOptions> = {
   ...STREAM,
   to: true,
-  byField: SWITCH,
   detail: LIST_DETAILS,
 };
 export const EXPORT: OptionNames<ExportOptions> = {
@@ -67,7 +64,6 @@ export const EXPORT: OptionNames<ExportOptions> = {
 };
 export const FOLLOW: OptionNames<FollowOptions> = {
   ...STREAM,
-  byField: SWITCH,
   detail: LIST_DETAILS,
   signal: true,
   onError: true,

@@ -2,10 +2,8 @@
 import { QedError } from '../base/errors.ts';
 import { type Interval } from '../protocol/proofs/chain-query.ts';
 import { passed } from '../verify/checks.ts';
-import { fieldNames } from '../verify/queries/field-query.ts';
 import {
   clausesOf,
-  dateRulesOf,
   hasTenant,
   QueryRun,
   type LabelQuery,
@@ -29,8 +27,6 @@ export interface QueryOptions extends TenantReadOptions {
   readonly limit?: number | undefined;
   /** Does not request payloads. Default: false. */
   readonly digestsOnly?: boolean | undefined;
-  /** Checks label rules and unindexed events. Default: true, except with a label-bound token. */
-  readonly byField?: boolean | undefined;
 }
 
 export type QueryPage = LabelPage & SavedPart;
@@ -56,7 +52,7 @@ export async function* queryPages(
   labels: LabelQuery,
   options: QueryOptions,
 ): AsyncGenerator<QueryPage, void> {
-  const unresolved = queryOf(session, labels, options);
+  const unresolved = queryOf(labels, options);
   try {
     const tenant = hasTenant(unresolved.clauses) ? await session.resolveTenant(options.tenant) : undefined;
     const query = { ...unresolved, tenant };
@@ -65,14 +61,14 @@ export async function* queryPages(
       yield { ...page, kind: 'label', request };
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
-    yield emptyPage(session, unresolved, error);
+    yield emptyPage(unresolved, error);
   }
 }
 
-function emptyPage(session: Session, query: LabelRequest, error: NoTenantsError): QueryPage {
+function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
   const { pinned } = error;
   const { version } = pinned.signedSnapshot.snapshot;
-  const { from, to } = new QueryRun(query, session.primitives.hash).span();
+  const { from, to } = new QueryRun(query).span();
   return {
     events: [],
     pinned,
@@ -91,14 +87,8 @@ function emptyPage(session: Session, query: LabelRequest, error: NoTenantsError)
   };
 }
 
-function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
-  const {
-    since,
-    until,
-    order = 'desc',
-    limit = Infinity,
-    byField = session.token?.label === undefined,
-  } = options;
+function queryOf(labels: LabelQuery, options: QueryOptions): LabelRequest {
+  const { since, until, order = 'desc', limit = Infinity } = options;
   const clauses = clausesOf(labels);
   checkInterval(since ?? 0, until);
   const interval: Interval = {
@@ -111,8 +101,6 @@ function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): L
     interval,
     order,
     limit,
-    byField: byField && fieldNames(clauses.flat()).length > 0,
-    dateRules: dateRulesOf(labels),
     payloads: wantsPayloads(options),
   };
 }

@@ -14,7 +14,6 @@ import {
 } from './list.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, type QueryOptions, type QueryPage } from './query-pages.ts';
-import { isRulesUnchecked } from '../verify/queries/label-run.ts';
 import { type Session } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
@@ -33,7 +32,6 @@ function selectedPages(
     from,
     to,
     detail = 'payloads',
-    byField,
     order = 'asc',
   }: ListOptions & Pick<QueryOptions, 'order'>,
 ): AsyncGenerator<QueryPage, void> {
@@ -42,7 +40,6 @@ function selectedPages(
     since: from,
     until: to,
     order,
-    byField,
     digestsOnly: detail !== 'payloads',
   });
 }
@@ -89,17 +86,12 @@ export async function* followSelected(
   const { signal, onError } = options;
   const report = createPageReporter(session, options);
   let { from } = options;
-  let isFirst = true;
   while (!isAborted(signal)) {
     try {
       from ??= await startVersion(session, undefined);
       for await (const page of selectedPages(session, { ...options, from })) {
         if (isAborted(signal)) return;
-        const check = page.run.check();
-        const { status, unparsed = 0 } = check;
-        const hasCaveat = status === 'incomplete' || unparsed > 0 || (isFirst && isRulesUnchecked(check));
-        if (page.events.length > 0 || hasCaveat) report(page);
-        if (!page.run.next) isFirst = false;
+        if (page.events.length > 0) report(page);
         for (const one of page.events) yield asLogged(one, session.trust !== undefined);
         from = resumeAfter(page, from);
       }

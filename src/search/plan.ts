@@ -3,7 +3,7 @@ import { kindOfChainName } from '../protocol/entry-kinds.ts';
 import { unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
 import { isRuleName, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { CHAINS_MAX, type ChainSelector, type Interval } from '../protocol/proofs/chain-query.ts';
-import { DATE_RULE, hasDateRule, rulesCover } from './event.ts';
+import { DATE_RULE, hasDateRule, isPathOnly, rulesCover } from './event.ts';
 import { type Query } from './parse.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
 import { dateLabels } from './time.ts';
@@ -157,7 +157,7 @@ interface IndexedTerm {
 
 function indexedTerm(query: Query): IndexedTerm | undefined {
   if (query.type === 'label') return { label: query.label };
-  if (query.type !== 'equals' || query.field.startsWith('.') || !isRuleName(query.field)) return undefined;
+  if (query.type !== 'equals' || isPathOnly(query.field) || !isRuleName(query.field)) return undefined;
   return { label: `${query.field}:${query.value}`, name: query.field };
 }
 

@@ -10,7 +10,7 @@ export interface RuleChange {
 /** In log order, up to the snapshot. */
 export type RuleHistory = readonly RuleChange[];
 
-export const NO_RULES: readonly LabelRule[] = [];
+const NO_RULES: readonly LabelRule[] = [];
 
 /** A tenant inherits the default tenant's rules until it has its own. */
 export function effectiveHistory(own: RuleHistory, inherited: RuleHistory): RuleHistory {

@@ -25,19 +25,11 @@ export type CheckName =
 
 export interface Check extends CheckResult<CheckName> {
   readonly payloads?: PayloadCounts;
-  /** For a query by field: the events in its interval that no rule could read. */
-  readonly unparsed?: number;
-  /** For a query by field: the first version that may match, but whose payload is withheld. */
-  readonly withheldAt?: number;
-  /** For a query by field: it is incomplete only because events that may match are erased. */
-  readonly lacksOnlyErased?: true;
 }
 
 export interface ClientVerdict extends ScopedVerdict<Check> {
   /** Present if payloads were requested. */
   readonly payloads?: PayloadCounts;
-  /** Present for a query by field. */
-  readonly unparsed?: number;
 }
 
 export interface Checked {
@@ -75,14 +67,9 @@ export function conclude(
   const payloads = results.find((check) => check.payloads)?.payloads;
   const missing = payloads?.labelsMissing;
   if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);
-  const unparsed = results.find(({ name }) => name === 'label')?.unparsed;
   const verdict = {
-    ...decideVerdict(
-      required,
-      trust ? results.map(({ payloads: _payloads, unparsed: _unparsed, ...check }) => check) : [],
-    ),
+    ...decideVerdict(required, trust ? results.map(({ payloads: _payloads, ...check }) => check) : []),
     ...(payloads && { payloads }),
-    ...(unparsed !== undefined && { unparsed }),
     notChecked: [...notChecked, ...caveats],
   };
   return { verified: verdict.status === 'verified', verdict };

@@ -64,7 +64,6 @@ export function driversSuite(depth: Depth): void {
         const found = clientOf(context).find(query.labels, {
           limit: query.limit,
           keepProof: true,
-          byField: false,
         });
         const events = [];
         for await (const event of found) events.push(eventClaim(event));

@@ -14,7 +14,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { decodeUtf8, encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { exportedEvents } from './exported.ts';
-import { HOUR_MS, LABEL, NOW, POLICY, TENANTS_API_KEY } from './logs.ts';
+import { HOUR_MS, LABEL, NOW, POLICY, TENANTS_API_KEY, type TrueEvent } from './logs.ts';
 import {
   appended,
   covers,
@@ -112,7 +112,21 @@ const add = (labels: readonly string[], sendEvents: boolean): Omit<Scenario, 'pr
   truth: appended(1, labels.length > 0),
 });
 
+const search = (query: string, isMatch: (event: TrueEvent) => boolean, apiKey?: string): Scenario => ({
+  operation: 'client.search',
+  variant: query,
+  profiles: ['key'],
+  run: (c) => stream(c, clientOf(c, { apiKey, allowIncomplete: false }).search(query)),
+  truth: (state) => ({ events: eventsOf(state, isMatch).toReversed() }),
+});
+
 export const SDK_SCENARIOS: readonly Scenario[] = [
+  search('login OR theft', ({ payload }) => payload === 'login' || payload === 'theft'),
+  search(`label:${LABEL}`, ({ hasLabel }) => hasLabel),
+  {
+    ...search('acme', ({ payload }) => payload?.startsWith('acme') === true, TENANTS_API_KEY),
+    log: 'tenants',
+  },
   { ...add([], false), variant: 'digest', profiles: ['fresh'] },
   { ...add([], true), variant: 'payload', profiles: ['pinned'] },
   { ...add([LABEL], false), variant: 'label', profiles: ['key'] },

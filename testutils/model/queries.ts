@@ -18,6 +18,7 @@ export const QUERIES: readonly Query[] = [
   event,
   findLabels,
   findSystem,
+  search,
   memberships,
   exportRange,
   policy,
@@ -127,6 +128,28 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
   // The count of several chains is proven only by a complete scan.
   if (found.count !== undefined || limit === undefined || clauses.flat().length <= 1)
     assert.equal(found.count, matches.length);
+}
+
+async function search(context: Context, client: Client): Promise<void> {
+  const { random, model } = context;
+  const [wanted, excluded, tenant] = [random.pick(LABELS), random.pick(LABELS), random.pick(TENANTS)];
+  const [from, to] = randomInterval(context, model.events.length);
+  const query = random.pick([
+    { text: `label:"${wanted}" -label:"${excluded}"`, test: (has: boolean, lacks: boolean) => has && lacks },
+    {
+      text: `label:"${wanted}" OR -label:"${excluded}"`,
+      test: (has: boolean, lacks: boolean) => has || lacks,
+    },
+  ]);
+  const expected = model.events
+    .slice(from, to + 1)
+    .filter((one) => one.kind === 'client' && one.tenant === tenant)
+    .filter(({ labels }) => query.test(labels.includes(wanted), !labels.includes(excluded)));
+  const found = client.search(query.text, { from, to, tenant: tenant ?? null });
+  await compareEvents(context, found, expected.toReversed());
+  assert.deepEqual([found.status.verified, found.status.unknown], [true, 0]);
+  const all = model.events.slice(from, to + 1).filter(({ kind }) => kind === 'client');
+  await compareEvents(context, client.search('', { from, to, order: 'asc' }), all);
 }
 
 function findSystem(context: Context, client: Client): Promise<void> {

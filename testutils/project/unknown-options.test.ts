@@ -66,7 +66,7 @@ describe.each(['false', '', 0, null])('the switch value %j', (value) => {
     ['createGateway', () => createGateway({ to: endpoints, spool: path, ...send })],
     ['stale', () => qed.createClient({ ...options, stale: untyped(value) })],
     ['find', () => client.find('label', untyped({ digestsOnly: value }))],
-    ['list', () => client.list(untyped({ byField: value }))],
+    ['search', () => client.search('', untyped({ system: value }))],
   ])('is rejected by %s', async (_, call) => {
     await expect(Promise.resolve().then(call)).rejects.toThrow('must be true or false');
   });

@@ -1,8 +1,11 @@
 // The options and results of `client.search`.
 import { type QedError } from '../../base/errors.ts';
+import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type TenantOption } from '../session.ts';
+
+export type { TimeCounts, ValueCounts };
 
 export interface SearchBounds {
   /** The first version. */
@@ -60,19 +63,6 @@ export interface SearchStatus extends Checked {
   readonly notice: string | undefined;
   /** Sentences that explain an empty result. */
   readonly hints: readonly string[];
-}
-
-export interface ValueCounts {
-  /** The most frequent first. */
-  readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Occurrences of further values, which did not fit in memory. */
-  readonly overflow: number;
-}
-
-export interface TimeCounts {
-  readonly widthMs: number;
-  /** The oldest first. */
-  readonly buckets: readonly { readonly start: number; readonly count: number }[];
 }
 
 /** Lazy: each iteration or method call runs the search in the latest snapshot. */

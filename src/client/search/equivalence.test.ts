@@ -228,7 +228,7 @@ const MUTANTS: Record<string, Planner> = {
     plan({ ...rest, query: query.type === 'not' ? query.operand : query }, index),
 };
 
-/** Returns a test of whether a planner reads all that is not false, and is right about exactness. */
+/** Tests whether a planner reads all that is not false, and is right about exactness. */
 function createJudge(log: TenantLog, request: PlanRequest) {
   const results = bruteForce(log, request);
   const chains = new Map<string | undefined, VerifiedEvent[]>();

@@ -1,12 +1,11 @@
 // Evaluates a query on the events of any source.
 import { Lru } from '../../base/lru.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
 import { labelDigest } from '../../protocol/labels.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { matcher } from '../../search/evaluate.ts';
 import { SearchedEvent } from '../../search/event.ts';
-import { NO_RULES, rulesAt } from '../../search/rule-history.ts';
+import { rulesAt } from '../../search/rule-history.ts';
 import { type Progress } from './progress.ts';
 import { type Owner, type Source, type SourcePage } from './source.ts';
 
@@ -65,8 +64,6 @@ function createOpener(hash: Hash) {
       digestOf = (label) => digests.peekOrLoad(label, () => labelDigest(hash, label, tenant));
       digesters.set(owner, digestOf);
     }
-    if (event.kind !== KIND.client)
-      return new SearchedEvent(event, { rules: NO_RULES, current: NO_RULES, digestOf });
     const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
     return new SearchedEvent(event, { rules, current, digestOf, isRulesUnknown: isUnknown });
   };

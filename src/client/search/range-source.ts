@@ -110,7 +110,7 @@ function createOwnerLookup(session: Session, heads: Heads, signal: AbortSignal |
   };
 }
 
-function checkEvent(hash: Hash, event: VerifiedEvent, { tenant, history }: Owner): void {
+export function checkEvent(hash: Hash, event: VerifiedEvent, { tenant, history }: Owner): void {
   const { version, kind, payload, labels = [] } = event;
   if (!payload || (kind !== KIND.client && kind !== KIND.rules)) return;
   const header = headerOf(event);

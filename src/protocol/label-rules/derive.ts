@@ -13,7 +13,7 @@ export const UNPARSED_LABEL = 'qed:unparsed';
 
 /**
  * For an event that replaces a record and lacks its fields. It is valid JSON but too deep for label
- * rules, so queries by field count the event as not searched instead of as not matching.
+ * rules, so that a search by field reads the event instead of skipping it.
  */
 export const UNPARSED_MEMBER = {
   'qed:unparsed': JSON.parse('['.repeat(DEPTH_MAX) + ']'.repeat(DEPTH_MAX)) as unknown,

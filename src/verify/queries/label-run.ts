@@ -4,9 +4,7 @@
 // The first page proves all heads. The clause with the fewest events is then read in full, its
 // chains are merged, and the proven headers decide the other clauses.
 import { QedError } from '../../base/errors.ts';
-import { fieldOf } from '../../base/json.ts';
 import { isSize } from '../../crypto/encoding.ts';
-import { type Hash } from '../../crypto/hash.ts';
 import { isTenantKind, kindOfChainName } from '../../protocol/entry-kinds.ts';
 import { unindexedLabel, UNPARSED_LABEL } from '../../protocol/label-rules/derive.ts';
 import {
@@ -26,18 +24,12 @@ import {
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { describeInterval, passed, type Check } from '../checks.ts';
-import { dateLabels, type DateRange } from './date-labels.ts';
-import { fieldNames, FieldQuery, type Clauses, type Reads } from './field-query.ts';
 
-export { type Clauses };
-
-export const RULES_UNCHECKED = 'label rules were not checked';
-
-export const isRulesUnchecked = ({ message }: Check): boolean => message.endsWith(RULES_UNCHECKED);
+/** An event matches if it has a label of every clause. */
+export type Clauses = readonly (readonly string[])[];
 
 /** A label, `qed:<type>` for system events, or clauses. `[]` selects all events of the tenant. */
-export type LabelQuery = string | readonly Clause[];
-export type Clause = readonly string[] | DateRange;
+export type LabelQuery = string | Clauses;
 
 export interface LabelRequest {
   readonly clauses: Clauses;
@@ -47,10 +39,6 @@ export interface LabelRequest {
   /** 0 only counts. */
   readonly limit: number;
   readonly payloads: boolean;
-  /** Whether to check the label rules (field-query.ts). */
-  readonly byField: boolean;
-  /** The rules that must be date rules. */
-  readonly dateRules: readonly string[];
 }
 
 /** A misspelled system label would verify as an empty chain. */
@@ -66,20 +54,12 @@ export function clausesOf(query: LabelQuery): Clauses {
   if (typeof query === 'string') return [[checkLabel(query)]];
   // JavaScript callers are not type-checked.
   const isClause = (clause: unknown) =>
-    isDateRange(clause) ||
-    (Array.isArray(clause) && clause.length > 0 && clause.every((label) => typeof label === 'string'));
+    Array.isArray(clause) && clause.length > 0 && clause.every((label) => typeof label === 'string');
   const isList: boolean = Array.isArray(query);
-  if (isList && query.every(isClause))
-    return query.map((clause) => (isDateRange(clause) ? dateLabels(clause) : clause).map(checkLabel));
+  if (isList && query.every(isClause)) return query.map((clause) => clause.map(checkLabel));
   throw new QedError('bad-request', 'a query must be a label or an array of non-empty label arrays', {
-    hint: "[['a', 'b'], ['c']] means (a OR b) AND c. A clause can also be { rule, first, last }.",
+    hint: "[['a', 'b'], ['c']] means (a OR b) AND c.",
   });
-}
-
-const isDateRange = (clause: unknown): clause is DateRange => typeof fieldOf(clause, 'rule') === 'string';
-
-export function dateRulesOf(query: LabelQuery): readonly string[] {
-  return typeof query === 'string' ? [] : query.filter(isDateRange).map(({ rule }) => rule);
 }
 
 /** False for the system chains that exist once per log. */
@@ -116,12 +96,8 @@ const needsPage = ({ buffered, next }: ChainReader): boolean => buffered.length 
 export class QueryRun {
   readonly #query: LabelRequest;
   /** The bounds of a single chain prove the count. Other queries need a scan. */
-  #isSingle: boolean;
+  readonly #isSingle: boolean;
   readonly #hasAlternatives: boolean;
-  readonly #fields: FieldQuery | undefined;
-  /** The reads between the first page and the first result. */
-  #opening: Reads<void> | undefined;
-  #pending: ChainQuery | undefined;
   #readers: readonly ChainReader[];
   #matches = 0;
   #reached: number | undefined;
@@ -129,7 +105,7 @@ export class QueryRun {
   #from: number;
   #to: number;
 
-  constructor(query: LabelRequest, hash: Hash) {
+  constructor(query: LabelRequest) {
     const { clauses, tenant, interval, order, limit, payloads } = query;
     if (limit !== Infinity && !isSize(limit))
       throw new QedError('bad-request', `the limit ${String(limit)} is not a non-negative integer`);
@@ -137,14 +113,11 @@ export class QueryRun {
     this.#query = query;
     this.#isSingle = chains.length === 1;
     this.#hasAlternatives = clauses.some(({ length }) => length > 1);
-    if (query.byField && fieldNames(clauses.flat()).length > 0)
-      this.#fields = new FieldQuery(hash, clauses, query.dateRules);
-    const plain = this.#isSingle ? chains[0] : { chains };
     this.#from = interval.from ?? 0;
     this.#to = interval.to ?? Infinity;
     const match = clauses.length > 1 ? clauses : undefined;
     const next = {
-      ...(this.#fields ? { chains: [...chains, ...this.#fields.chains], among: chains.length } : plain),
+      ...(this.#isSingle ? chains[0] : { chains }),
       ...interval,
       tenant,
       order,
@@ -157,7 +130,6 @@ export class QueryRun {
 
   /** The page to fetch. Undefined once the result is complete. */
   get next(): ChainQuery | undefined {
-    if (this.#pending) return this.#pending;
     const query = this.#readers.find(needsPage)?.next;
     const left = this.#matchesMax - this.#matches;
     if (!query || (query.pin && left === 0)) return undefined;
@@ -181,24 +153,14 @@ export class QueryRun {
 
   /** Takes the response to `next`, and returns the events that are now proven to come next. */
   accept(page: VerifiedChain): readonly VerifiedEvent[] {
-    if (this.#opening && !this.#pending) this.#fill(page);
-    else {
-      this.#opening ??= this.#open(this.#readers[0]!.next!, page);
-      const step = this.#opening.next(page);
-      this.#pending = step.done === true ? undefined : step.value;
-    }
+    const reader = this.#readers.find(needsPage)!;
+    const query = reader.next!;
+    this.#narrow(page);
+    if (this.#isSingle) this.#count = page.count;
+    if (this.#hasAlternatives && !query.pin) this.#readers = this.#cheapestClause(query, page);
+    else [reader.buffered, reader.next] = [page.matches.toReversed(), page.next];
     const events = this.#merge();
     return this.#query.limit === 0 ? [] : events;
-  }
-
-  *#open(first: ChainQuery, page: VerifiedChain): Reads<void> {
-    this.#narrow(page);
-    const wider = this.#fields && (yield* this.#fields.prepare(first, page, (one) => this.#narrow(one)));
-    if (wider) {
-      this.#isSingle = false;
-      this.#readers = this.#cheapestClause(wider, { ...first, match: wider, payloads: true }, page);
-    } else if (this.#hasAlternatives) this.#readers = this.#cheapestClause(this.#query.clauses, first, page);
-    else this.#fill(page);
   }
 
   #narrow({ bounds: { before, after }, snapshot }: VerifiedChain): void {
@@ -206,16 +168,9 @@ export class QueryRun {
     this.#to = Math.min(this.#to, after ? after.version - 1 : snapshot.version);
   }
 
-  #fill(page: VerifiedChain): void {
-    const reader = this.#readers.find(needsPage)!;
-    this.#narrow(page);
-    if (this.#isSingle) this.#count = page.count;
-    [reader.buffered, reader.next] = [page.matches.toReversed(), page.next];
-  }
-
-  #cheapestClause(among: Clauses, first: ChainQuery, page: VerifiedChain): readonly ChainReader[] {
+  #cheapestClause(first: ChainQuery, page: VerifiedChain): readonly ChainReader[] {
     const indexOf = (label: string) => first.chains!.findIndex((chain) => chain.label === label);
-    const clauses = among.map((labels) =>
+    const clauses = this.#query.clauses.map((labels) =>
       labels.flatMap((label) => pinnedQuery(first, page, indexOf(label)) ?? []),
     );
     const costs = clauses.map((chains) => chains.reduce((sum, { pin }) => sum + pin.head.position + 1, 0));
@@ -231,7 +186,6 @@ export class QueryRun {
         .reduce((a, b) => (sign * b.version < sign * a.version ? b : a));
       for (const { buffered } of this.#readers)
         if (buffered.at(-1)?.version === event.version) buffered.pop();
-      if (this.#fields?.matches(event) === false) continue;
       events.push(event);
       this.#reached = event.version;
       this.#matches++;
@@ -251,26 +205,14 @@ export class QueryRun {
 
   /** The statement that a finished run has proven. */
   check(): Check {
-    const check = this.#labelCheck();
-    if (this.#fields) return this.#fields.qualify(check);
-    const [dateRule] = this.#query.dateRules;
-    if (dateRule !== undefined) {
-      const message = `${check.message}; the date rule "${dateRule}" was not checked`;
-      return { ...check, status: 'incomplete', message };
-    }
-    if (fieldNames(this.#query.clauses.flat()).length === 0) return check;
-    return { ...check, message: `${check.message}; ${RULES_UNCHECKED}` };
-  }
-
-  #labelCheck(): Check {
     const { clauses, tenant, limit } = this.#query;
     const owner = tenant ? `tenant ${JSON.stringify(tenant.name)}` : 'the default tenant';
-    const subject =
-      clauses.length === 0 ? owner : describeQuery(clauses) + (hasTenant(clauses) ? ` in ${owner}` : '');
-    if (limit > 0) return passed('label', `all events of ${subject} ${describeInterval(this.span())}`);
+    const labelled = `labelled ${describeQuery(clauses)}${hasTenant(clauses) ? ` in ${owner}` : ''}`;
+    const subject = clauses.length === 0 ? `of ${owner}` : labelled;
+    if (limit > 0) return passed('label', `all events ${subject} ${describeInterval(this.span())}`);
     return passed(
       'label',
-      `a count of ${this.count!} for ${subject} ${describeInterval({ from: this.#from, to: this.#to })}`,
+      `a count of ${this.count!} for events ${subject} ${describeInterval({ from: this.#from, to: this.#to })}`,
     );
   }
 }

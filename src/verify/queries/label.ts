@@ -25,7 +25,7 @@ import {
   type SavedQuery,
 } from '../saved/kind.ts';
 import { chainPage } from './chain.ts';
-import { clausesOf, dateRulesOf, hasTenant, QueryRun, type Clauses, type LabelRequest } from './label-run.ts';
+import { clausesOf, hasTenant, QueryRun, type Clauses, type LabelRequest } from './label-run.ts';
 import { type EventPage, type Query, type QueryContext } from './query.ts';
 
 export interface LabelPage extends EventPage {
@@ -34,7 +34,7 @@ export interface LabelPage extends EventPage {
 
 /** Yields a page for each response, and at least one. A page can be empty. */
 export function* labelQuery(request: LabelRequest, context: QueryContext): Query<QueryRun, LabelPage> {
-  const run = new QueryRun(request, context.hash);
+  const run = new QueryRun(request);
   for (let next = run.next; next; next = run.next) {
     const page = yield* chainPage(next, context);
     yield { page: { events: run.accept(page), run } };
@@ -128,6 +128,5 @@ function readRequest(hash: Hash, json: unknown, { label }: Expected): LabelReque
     until: optional('until'),
   };
   const limit = optional('limit') ?? Infinity;
-  const dateRules = dateRulesOf(label ?? saved);
-  return { clauses, tenant, interval, order, byField: false, dateRules, limit, payloads: true };
+  return { clauses, tenant, interval, order, limit, payloads: true };
 }

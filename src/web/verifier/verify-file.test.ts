@@ -49,7 +49,7 @@ it('presents neither a query export as the whole log, nor a count as an empty re
     let text = '';
     for await (const part of client.export({ label: 'a' })) text += part;
     expect((await check(text, undefined, trust)).detail).toMatch(
-      /^The file covers this query and no other: all events of "a"/,
+      /^The file covers this query and no other: all events labelled "a"/,
     );
     const counted = client.find('a', { limit: 0, keepProof: true });
     for await (const event of counted) expect(event).toBeUndefined();

@@ -27,31 +27,28 @@ function logOf(count: number, hidden?: number): SignedLog {
 const HIDDEN = 8;
 const log = logOf(20);
 
-/** A query by field also requests the chains of the label rules and of unindexed events. */
-function firstRequest(label: string, byField: boolean) {
+function firstRequest(label: string) {
   const query = {
     clauses: [[label]],
     tenant: undefined,
     interval: {},
-    dateRules: [],
     limit: Infinity,
     payloads: true,
-    byField,
   };
-  return chainRequest(new QueryRun({ ...query, order: 'desc' }, NATIVE.hash).next!);
+  return chainRequest(new QueryRun({ ...query, order: 'desc' }).next!);
 }
 
-function attacksOf(byField: boolean): readonly [string, ErrorCode, Partial<ChainJson>][] {
-  const query = firstRequest('user:alice', byField);
+function attacksOf(): readonly [string, ErrorCode, Partial<ChainJson>][] {
+  const query = firstRequest('user:alice');
   const honest = log.chain(query);
-  const bobs = log.chain(firstRequest('user:bob', byField));
+  const bobs = log.chain(firstRequest('user:bob'));
   const old = logOf(HIDDEN).chain(query);
   const index = honest.index!;
   const head = index.findIndex((item) => item.endsWith(':18'));
   const headKey = index[head]!.slice(0, 64);
   const leafStart = encodeHex(concat(LEAF_TAG, encodeU64(18)));
   const hiddenAt = honest.events.findIndex(({ version }) => version === HIDDEN);
-  const absent = log.chain(firstRequest('user:carol', byField));
+  const absent = log.chain(firstRequest('user:carol'));
 
   /** The attacker can prove the inclusion of any set of events. */
   function proven(events: ChainJson['events']): Partial<ChainJson> {
@@ -103,27 +100,27 @@ function clientOf(onEvidence?: (evidence: { readonly kind: string }) => void) {
   return createClient({ ...options, deadlineMs: 2_000, ...(onEvidence ? { onEvidence } : {}) });
 }
 
-async function versions(client: ReturnType<typeof clientOf>, byField: boolean): Promise<number[]> {
+async function versions(client: ReturnType<typeof clientOf>): Promise<number[]> {
   const found: number[] = [];
-  for await (const { version } of client.find('user:alice', { byField })) found.push(version);
+  for await (const { version } of client.find('user:alice')) found.push(version);
   return found;
 }
 
-it.each([false, true])('accepts valid responses, by field: %s', async (byField) => {
+it('accepts valid responses', async () => {
   server.shown.log = log;
   server.shown.overrides = [];
-  expect(await versions(clientOf(), byField)).toEqual([18, 16, 14, 12, 10, 8, 6, 4, 2, 0]);
+  expect(await versions(clientOf())).toEqual([18, 16, 14, 12, 10, 8, 6, 4, 2, 0]);
 });
 
-describe.each([false, true])('rejects a response that hides a labelled event, by field: %s', (byField) => {
-  it.each(attacksOf(byField))('%s: %s', async (reason, code, attack) => {
+describe('rejects a response that hides a labelled event', () => {
+  it.each(attacksOf())('%s: %s', async (reason, code, attack) => {
     server.shown.log = log;
     server.shown.overrides = [];
     const evidence: string[] = [];
     const client = clientOf(({ kind }) => evidence.push(kind));
     await client.snapshot();
     server.shown.overrides = [{ url: /^\/proofs\/label/, body: (json) => ({ ...json, ...attack }) }];
-    expect(await codeOfPromise(versions(client, byField))).toBe(code);
+    expect(await codeOfPromise(versions(client))).toBe(code);
     // Only a fork produces conflicting signed checkpoints.
     expect(evidence).toEqual(reason === 'a second history' ? ['split-view'] : []);
   });
