@@ -23,7 +23,7 @@ import { readRequest } from './request.ts';
 
 const { hash } = NATIVE;
 const DAY_MS = 86_400_000;
-const START = Date.UTC(2024, 0, 28);
+const START = Date.UTC(2026, 0, 28);
 const DAYS = 8;
 const MANY = Array.from({ length: 20 }, (_, i) => i);
 const RULES: readonly LabelRule[] = [
@@ -110,7 +110,12 @@ async function randomLog(random: Random, isTidy: boolean) {
       if (random.chance(0.6)) await post('/erasures', { ranges: [[erased, erased]], reason: 'r', tenant });
     }
   const listed = await api.app.inject({ url: '/events?from=0&limit=1000', headers: { 'api-key': 'k' } });
-  const { entries } = verifyList(listed.json(), { from: 0, limit: 1_000, now }, client.trust!, NATIVE);
+  const { entries } = verifyList(
+    listed.json(),
+    { from: 0, limit: 1_000, now },
+    { log: client.trust!.log },
+    NATIVE,
+  );
   const keys = isTidy ? [undefined] : [undefined, tenantFromKey(hash, await client.tenantKey('acme'))];
   const tenants = keys.map((key, i) => ({
     key,

@@ -4,7 +4,14 @@ import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { editPages, readableText } from '../../../testutils/reference/compact.ts';
-import { portableHash, verifyFile, verifyList, type Client, type ClientOptions, type Match } from '../index.ts';
+import {
+  portableHash,
+  verifyFile,
+  verifyList,
+  type Client,
+  type ClientOptions,
+  type Match,
+} from '../index.ts';
 import { checkEvent } from './range-source.ts';
 
 let api: TestApi;
@@ -33,7 +40,9 @@ beforeEach(async () => {
 afterEach(() => api.close());
 
 const setRule = (...pointers: string[]) =>
-  postAs(api, 'k', '/rules', { rules: pointers.map((pointer) => ({ name: 'actor', pointer, type: 'value' })) });
+  postAs(api, 'k', '/rules', {
+    rules: pointers.map((pointer) => ({ name: 'actor', pointer, type: 'value' })),
+  });
 
 async function versionsOf(matches: AsyncIterable<Match>): Promise<number[]> {
   const versions = [];
@@ -93,7 +102,7 @@ it('does not verify an empty scope under a supplied tenant key', async () => {
 
 it('stops at a withheld payload', async () => {
   await client.addBulk(['a0', 'a1', 'a2']);
-  const search = connect({}, (text) => text.replace(',"event":"a1"', '')).search('a');
+  const search = connect({}, (text) => text.replace(/,"event":"a1"|,"labels":\[\]/g, '')).search('a');
   await expect(versionsOf(search)).rejects.toMatchObject({ code: 'payload-withheld' });
   expect(search.status).toMatchObject({ matches: 1, next: { to: 1 }, verdict: { status: 'incomplete' } });
 });
@@ -128,8 +137,9 @@ it('rejects rules and derived labels that contradict the rule history in a conti
   await setRule('/user');
   await client.add({ user: 'ann' });
   const listed = await api.app.inject({ url: '/events?from=0', headers: { 'api-key': 'k' } });
-  const { entries } = verifyList(listed.json(), { from: 0, now: Date.now() }, client.trust!);
-  const check = (version: number) => () => checkEvent(portableHash, entries[version]!, { tenant: undefined, history: [] });
+  const { entries } = verifyList(listed.json(), { from: 0, now: Date.now() }, { log: client.trust!.log });
+  const check = (version: number) => () =>
+    checkEvent(portableHash, entries[version]!, { tenant: undefined, history: [] });
   expect(check(0)).toThrow('missing from their chain');
   expect(check(1)).toThrow('do not follow its rules');
 });
