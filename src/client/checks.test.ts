@@ -73,6 +73,7 @@ beforeAll(async () => {
     incremental: await (await client.incremental(0, 2)).save(),
     label: await found.save(),
     range: (await collect(client.export())).join(''),
+    matches: (await collect(client.search('paid').save())).join(''),
     'tlog-proof': await membership.saveTlogProof(),
   };
 });
