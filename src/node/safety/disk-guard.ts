@@ -17,6 +17,7 @@ export interface DiskGuard extends Service {
 const DISK_PATH = 'disk-full';
 const TICK_MS = 250;
 const PEER_POLL_MS = 1_000;
+const TIMEOUT_MS = 5_000;
 
 export function createDiskGuard(
   reserve: DiskReserve,
@@ -55,7 +56,7 @@ export function createDiskGuard(
   }
 
   async function pollPeers(signal: AbortSignal): Promise<void> {
-    const limits = { bytesMax: 1, timeoutMs: PEER_POLL_MS, signal, isFrequent: true };
+    const limits = { bytesMax: 1, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
     async function nameIfFull({ nodeId, fetch }: Peer): Promise<string[]> {
       const response = await fetch(DISK_PATH, limits).catch(() => undefined);
       return response?.[0] === 1 ? [nodeId] : [];

@@ -15,7 +15,7 @@ type Context = Pick<NodeContext, 'log' | 'state' | 'health' | 'clock' | 'checkCl
 const CUTOFF_PATH = 'expiry-cutoff';
 /** Requests within this time share one proposal. */
 const REUSE_MS = 1_000;
-const TIMEOUT_MS = 2_000;
+const TIMEOUT_MS = 5_000;
 const POLL_MS = 10;
 
 export function createExpiryCutoff(context: Context): Service & { readonly request: Node['expiryCutoff'] } {

@@ -25,6 +25,7 @@ export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotoni
 
 const TRUSTED_TIME_PATH = 'trusted-time';
 const TICK_MS = 1_000;
+const TIMEOUT_MS = 5_000;
 const SAVE_MS = 3_600_000;
 const savedTime = z.object({ trusted: z.number(), timestamp: z.number(), isMonotonic: z.boolean() });
 
@@ -61,7 +62,8 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
   }
 
   async function askPeer({ fetch }: Peer, signal: AbortSignal): Promise<void> {
-    const time = readU64(await fetch(TRUSTED_TIME_PATH, { bytesMax: U64_BYTES, timeoutMs: TICK_MS, signal }));
+    const limits = { bytesMax: U64_BYTES, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
+    const time = readU64(await fetch(TRUSTED_TIME_PATH, limits));
     if (time !== undefined) guard.confirm(read(), time);
   }
 
