@@ -136,6 +136,9 @@ async function fillDisk({ cluster, disk, load, round, leader }: Round): Promise<
     Promise.resolve(load.acknowledged.size > size ? true : undefined),
   );
   disk.free();
+  await until({ what: `${node.nodeId} resumes without a restart`, limitMs: FULL_MS }, async () =>
+    (await fetchStatus(cluster, node)).isReady ? true : undefined,
+  );
   return `filled the disk of ${node.nodeId}, ${leads ? 'the leader' : 'a follower'}; noticed after ${seconds(noticedMs)} (${reason}); filled the reserve too, then freed both`;
 }
 

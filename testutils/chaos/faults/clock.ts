@@ -60,7 +60,7 @@ export async function jumpClock({ cluster, leader, load, round }: Round): Promis
 async function untilAlert(node: ClusterNode, value: 0 | 1): Promise<void> {
   const line = `qed_clock_unconfirmed ${value}`;
   await until({ what: `${node.nodeId} reports ${line}`, limitMs: 30_000, everyMs: 200 }, async () => {
-    const metrics = await (await fetch(`${urlOf(node, 'metrics')}/metrics`)).text();
-    return metrics.split('\n').includes(line) ? true : undefined;
+    const response = await fetch(`${urlOf(node, 'metrics')}/metrics`).catch(() => undefined);
+    return (await response?.text())?.split('\n').includes(line) ? true : undefined;
   });
 }
