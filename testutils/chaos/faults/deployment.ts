@@ -20,7 +20,6 @@ import {
 } from '../../../cmd/cluster/local/layout.ts';
 import { isResponding, launch } from '../../../cmd/cluster/local/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
-import { installClock } from './clock.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const MEMORY_MINIMUM = /bytes\s*>=\s*64\s*\*\s*UNITS\s*\.\s*M/;
@@ -47,7 +46,7 @@ export function installProgram(directory: string): Program {
 
 export function withAllFeatures(program: Program, directory: string): Program {
   const archive = [`QED_ARCHIVE=${archivePath(directory)}`, 'QED_ARCHIVE_EVERY=1'];
-  return ['env', 'QED_STORE_EVENTS=true', 'QED_MEMORY=1M', ...archive, installClock(directory), ...program];
+  return ['env', 'QED_STORE_EVENTS=true', 'QED_MEMORY=1M', ...archive, ...program];
 }
 
 export const archivePath = (directory: string): string => join(directory, 'mount', 'archive');

@@ -25,7 +25,7 @@ import {
   setArchiveAvailable,
   withAllFeatures,
 } from './deployment.ts';
-import { LIFETIME_MS } from './clock.ts';
+import { installClock, LIFETIME_MS } from './clock.ts';
 import { openFullDisk } from './disk.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { APPEND_LIMIT_MS, RECOVERY, waitForArchive, waitForCatchUp } from './liveness.ts';
@@ -69,7 +69,8 @@ async function run(directory: string): Promise<string[]> {
   try {
     const program = installProgram(directory);
     const etcdMembers = values.etcd ? NODES : 0;
-    const network = openNetwork(withAllFeatures(program, directory), NODES + etcdMembers, values.plain);
+    const nodeProgram = withAllFeatures(['env', installClock(directory), ...program], directory);
+    const network = openNetwork(nodeProgram, NODES + etcdMembers, values.plain);
     cleanups.push(network.close);
     report(network.name);
     const { hosts, launcher, etcdLauncher } = network;
