@@ -78,7 +78,7 @@ export function summarize(
   const start = scan.next ? ` from version ${formatNumber(from)}` : '';
   const unnamed = rows.filter(lacksLabels).length;
   const parts = [
-    ...(rows.length === 0 ? [] : [`${rows.length === count ? 'all' : part} verified`]),
+    ...(rows.length === 0 ? [] : [`${rows.length === count && !scan.next ? 'all' : part} verified`]),
     `none missing in ${scope}${start} up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
     ...(hasRange(query) ? [`range by ${query.time} time`] : []),
     ...limitsOf(unknown),
