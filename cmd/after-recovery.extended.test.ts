@@ -111,7 +111,7 @@ it('resumes an import at the cut', () =>
     const log = await openLog(cluster);
     const lines = Array.from({ length: 8 }, (_, i) => `line ${i}`);
     writeFileSync(log.file('lines'), `${lines.join('\n')}\n`);
-    const line = 'client import @lines --format text --chunk 2 --trust';
+    const line = 'import @lines --format text --chunk 2 --trust';
     let chunks = 0;
     await log.qed(`${line} @old`, 'user', async (...request) => {
       const chunk = request[1].includes('/events/bulk') ? ++chunks : 0;

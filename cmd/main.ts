@@ -22,6 +22,10 @@ export const modules: readonly Module[] = [
   { names: ['gateway'], load: async () => (await import('./gateway/gateway.ts')).addGateway },
   { names: ['agent'], load: async () => (await import('./agent/agent.ts')).addAgent },
   { names: ['store'], load: async () => (await import('./store/store.ts')).addStore },
+  {
+    names: ['add', 'import', 'verify'],
+    load: async () => (await import('./client/client.ts')).addEverydayCommands,
+  },
   { names: ['client'], load: async () => (await import('./client/client.ts')).addClient },
   { names: ['search'], load: async () => (await import('./search/search.ts')).addSearch },
   { names: ['console'], load: async () => (await import('./console/console.ts')).addConsole },
@@ -54,7 +58,7 @@ export const modules: readonly Module[] = [
 /** The sections of the help and of the reference. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Run a log': ['start', 'gateway', 'agent', 'store'],
-  'Use a log': ['search', 'client', 'console'],
+  'Use a log': ['add', 'import', 'search', 'verify', 'client', 'console'],
   'Audit and archive': ['audit', 'archive'],
   Administer: [
     'status',
@@ -92,9 +96,10 @@ function formatHelp(commands: readonly CommandInfo[]): string {
     'A tamper-evident audit log: signed snapshots, and proofs of membership, absence and growth.',
     ...Object.entries(GROUPS).map(([title, names]) => [`${title}:`, ...names.map(describe)].join('\n')),
     `Examples:
-  qed demo                                    explore a temporary log with generated events
-  qed start                                   run a log in ./qed-data, for this machine only
-  qed client add --event "alice pays bob 10"  add an event to it`,
+  qed demo                     explore a temporary log with generated events
+  qed start                    run a log in ./qed-data, for this machine only
+  qed add "alice pays bob 10"  add an event to it
+  qed search alice             find it, with a proof that no match is missing`,
     'Run qed <command> --help for its subcommands and flags.',
   ].join('\n\n');
 }

@@ -21,8 +21,9 @@ const OTHER_VKEY = createLogSigner('example.org/log', keyOfSeed(2)).vkey;
 /** Arguments with which each command succeeds. */
 const ARGUMENTS: Readonly<Record<string, string>> = {
   'client add': '--event b',
-  'client add-bulk': '',
-  'client import': '--format text',
+  add: 'b',
+  verify: '$DIR/proof --event a --vkey $VKEY',
+  import: '--format text',
   'client membership': '--event a --save $DIR/proof',
   search: 'label:x',
   'client incremental': '--start 0 --end 0',
@@ -46,6 +47,7 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
 
 /** The command that must run first. */
 const SETUP: Readonly<Record<string, string>> = {
+  verify: 'client membership --event a --save $DIR/proof',
   'client verify': 'client membership --event a --save $DIR/proof',
   'key rotate': 'key create app --scope read',
   'key confirm': 'key create app --scope read',

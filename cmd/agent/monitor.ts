@@ -39,7 +39,7 @@ function build(command: Argv) {
       '$0 agent monitor --endpoints http://127.0.0.1:8800 --pubUrls http://127.0.0.1:8888 --state ./monitor',
       'the log and a snapshot store',
     )
-    .epilogue('Evidence of tampering is kept in <state>/evidence; check it with qed client verify.');
+    .epilogue('Evidence of tampering is kept in <state>/evidence; check it with qed verify.');
 }
 
 export function addMonitor(agent: Argv): Argv {

@@ -181,9 +181,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
       heading: `${audit.origin}: ${summary(audit)}`,
       footer: [
         verdictOf(audit),
-        ...evidencePaths.map(
-          (path) => `Evidence is in ${path}. To check it: qed client verify ${path} --trust …`,
-        ),
+        ...evidencePaths.map((path) => `Evidence is in ${path}. To check it: qed verify ${path} --trust …`),
       ],
     },
   );

@@ -70,8 +70,7 @@ export function reportError(
     context.out(formatJson({ verified: false, verdict, error: { code, kind, message, hint } }));
     return;
   }
-  if (isRejected) context.out('\nVerify: KO\n');
-  context.err(`qed: ${isRejected ? 'rejected' : 'error'}: ${message} (${code})`);
+  context.err(`${isRejected ? 'Verify: KO' : 'qed: error'}: ${message} (${code})`);
   if (hint !== undefined) context.err(`     ${hint}`);
 }
 

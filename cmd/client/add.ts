@@ -1,14 +1,15 @@
-// qed client add: adds one event, and shows the signed snapshot that covers it.
+// qed add: adds one event, and verifies its receipt.
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError, usage } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
-import { printSnapshot, printVerdict, exitWith } from './print.ts';
+import { digestFields, exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
 import { eventOptions, readEvent, readJsonEvent } from './event-flags.ts';
 import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
 
 const options = {
+  text: { type: 'string', describe: 'The event; otherwise --event, --file or standard input' },
   ...eventOptions,
   'json-event': {
     type: 'string',
@@ -26,6 +27,7 @@ const options = {
     describe: 'File to save the receipt to, which also proves labels and writer',
   },
   ...sendOptions,
+  ...verboseOption,
   ...connectionOptions,
   ...tenantOptions,
   'idempotency-key': {
@@ -36,21 +38,24 @@ const options = {
 } as const;
 
 export const add: Command<typeof options> = {
-  command: 'add',
+  command: 'add [text]',
   describe: 'Add an event',
   options,
   examples: [
-    ['$0 client add --event "event 0" -k "$KEY"', 'add a text'],
-    ['$0 client add --file report.pdf --save report.qed.json', 'add a document and keep the proof'],
-    ['git log -1 | $0 client add', 'read from a pipe'],
+    ['$0 add "event 0" -k "$KEY"', 'add a text'],
+    ['$0 add --file report.pdf --save report.qed.json', 'add a document and keep the proof'],
+    ['git log -1 | $0 add', 'read from a pipe'],
     [
-      `$0 client add --json-event '{"paid":10}' --label user:alice --label account:42`,
+      `$0 add --json-event '{"paid":10}' --label user:alice --label account:42`,
       'add an object that qed search finds by its labels',
     ],
   ],
   async run(flags, context) {
+    if (flags.text !== undefined && flags.event !== undefined)
+      throw usage('give the text or --event, not both');
+    const source = { ...flags, event: flags.text ?? flags.event };
     const json = flags['json-event'];
-    const event = json === undefined ? await readEvent(flags, context) : readJsonEvent(json, flags);
+    const event = json === undefined ? await readEvent(source, context) : readJsonEvent(json, source);
     const connection = await connect(flags, context, { sendEvents: flags['send-events'] });
     const { client, close } = connection;
     try {
@@ -73,8 +78,11 @@ export const add: Command<typeof options> = {
           }),
         );
       } else {
-        printSnapshot('Received snapshot with values:', { ...snapshot, eventDigest, version }, context);
-        printVerdict(verdict, context);
+        printFields(
+          { Version: version, ...(flags.verbose && digestFields({ ...snapshot, eventDigest })) },
+          context,
+        );
+        reportVerdict(verdict, 'receipt for 1 event', flags, context);
       }
       exitWith(verdict, flags, context);
       if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);

@@ -3,7 +3,6 @@ import { type Argv } from 'yargs';
 import { addCommand } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { add } from './add.ts';
-import { addBulk } from './add-bulk.ts';
 import { importFiles } from './import.ts';
 import { get } from './get.ts';
 import { incremental } from './incremental.ts';
@@ -15,6 +14,14 @@ const EPILOGUE =
   'Exit codes: 0 verified, 1 rejected, 2 incomplete, 64 usage error.\n' +
   'Every flag is also read from the environment: --api-key as QED_API_KEY.';
 
+/** `qed add` and `qed verify` are the same commands as their `qed client` forms. */
+export function addEverydayCommands(main: Argv, context: ProcessContext): Argv {
+  context.hideArguments('qed client');
+  addCommand(main, add, context);
+  addCommand(main, importFiles, context);
+  return addCommand(main, verify, context);
+}
+
 export function addClient(main: Argv, context: ProcessContext): Argv {
   return main.command(
     'client',
@@ -22,8 +29,6 @@ export function addClient(main: Argv, context: ProcessContext): Argv {
     (client) => {
       context.hideArguments('qed client');
       addCommand(client, add, context);
-      addCommand(client, addBulk, context);
-      addCommand(client, importFiles, context);
       addCommand(client, membership, context);
       addCommand(client, incremental, context);
       addCommand(client, get, context);

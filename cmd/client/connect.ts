@@ -198,7 +198,9 @@ export async function connect(
   try {
     if (!flags.verify)
       return { client: createClient({ ...options, trust: 'none' }), trust: undefined, close };
-    const trust = given ?? (await loopbackTrust(options, context));
+    // Commands that have --verbose mention the missing trust in their verdict line.
+    const isQuiet = 'verbose' in flags && flags.verbose === false && !flags.json;
+    const trust = given ?? (await loopbackTrust(options, isQuiet ? undefined : context));
     const heads = given && headsOf(given, flags, context);
     const store = cursor?.headStore(heads) ?? heads;
     const headStore = store && { ...store, setAside: (head: unknown) => saveLostHead(head, context) };
@@ -234,7 +236,7 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
 function saveEvidence(evidence: Evidence, context: ProcessContext): void {
   try {
     const path = writeEvidence(`evidence-${evidence.kind}`, evidence, context);
-    context.err(`Evidence saved to ${path}\nVerify it with qed client verify.`);
+    context.err(`Evidence saved to ${path}\nVerify it with qed verify.`);
   } catch (error) {
     context.err(reasonOf(error));
   }
@@ -299,14 +301,14 @@ function headsOf(trust: TrustRoot, flags: TrustFlags, context: ProcessContext): 
 /** Trusts the key that a node on this machine reports, for one command. */
 export async function loopbackTrust(
   options: Omit<ClientOptions, 'trust'>,
-  context: ProcessContext,
+  context: Pick<ProcessContext, 'err'> | undefined,
 ): Promise<TrustRoot> {
   if (!options.endpoints.every(isLoopbackUrl))
     throw usage('--trust must be given, unless the node is on loopback', { hint: TRUST_HINT });
   const { vkey } = await createClient({ ...options, trust: 'none', maxAgeMs: undefined }).info();
   try {
     const trust = trustKey(parseVkey(vkey));
-    context.err(`No vkey was given: the server's key is trusted for this command only:\n  ${vkey}`);
+    context?.err(`No --trust: using the node's own key, ${vkey}`);
     return trust;
   } catch (cause) {
     throw new QedError('vkey-unknown', 'the server returned an invalid vkey', { cause });

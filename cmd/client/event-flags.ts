@@ -1,7 +1,7 @@
 // Flags that select an event, digest or version.
 import { type Options } from 'yargs';
 import { canonicalJson, parseExactly } from '../../src/crypto/canonical.ts';
-import { decodeHex, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { checkLookupPayload } from '../../src/protocol/tenant.ts';
@@ -78,13 +78,6 @@ export async function readEventDigest(
   const digest = decodeHex(hex.toLowerCase(), 32);
   if (digest === undefined) throw usage('--event-digest: not 64 hex digits');
   return digest;
-}
-
-/** Control characters are replaced, because an event can hold any bytes. */
-export function describeQuery(event: string | undefined, eventDigest: Uint8Array): string {
-  return event === undefined
-    ? `digest [ ${encodeHex(eventDigest)} ]`
-    : `key [ ${event.replace(/\p{Control}/gu, '?')} ]`;
 }
 
 /** Validates a version. yargs parses non-numeric input as NaN. */

@@ -13,9 +13,9 @@ it.each(['get --version 0', 'incremental --start 0 --end 1'])(
         ? Promise.resolve(jsonResponse(403, { code: 'forbidden', message: 'denied' }))
         : log.transport(method, url, ...rest);
     const args = ['client', ...command.split(' '), '--vkey', log.vkey, '--no-discover'];
-    const { exitCode, out } = await runCommand(addClient, args, {
+    const { exitCode, err } = await runCommand(addClient, args, {
       network: { transport, now: () => 1_700_000_001_000 },
     });
-    expect([exitCode, out]).toEqual([2, expect.stringContaining('Could not check batch')]);
+    expect([exitCode, err]).toEqual([2, expect.stringContaining('Could not check batch')]);
   },
 );

@@ -2,7 +2,7 @@
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { exitWith, printSnapshot, printVerdict } from './print.ts';
+import { digestFields, exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
 import { readVersion } from './event-flags.ts';
 import { saveProof, saveOption } from './save-proof.ts';
 
@@ -14,6 +14,7 @@ const options = {
   },
   ...saveOption,
   ...readOptions,
+  ...verboseOption,
   ...connectionOptions,
 } as const;
 
@@ -34,13 +35,16 @@ export const get: Command<typeof options> = {
       const { verified, verdict } = found;
       if (flags.json)
         context.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));
-      else printSnapshot('Retrieved snapshot with values:', found.snapshot, context);
-      const { version: last } = found.snapshot;
-      if (!flags.json && version !== undefined && version < last)
-        context.out(
-          `The log signs whole batches: this snapshot covers version ${version} and ends with ${last}.\n`,
+      else {
+        const { version: last } = found.snapshot;
+        printFields({ Version: last, ...digestFields(found.snapshot) }, context);
+        reportVerdict(
+          verdict,
+          `snapshot of the batch that contains version ${version ?? last}`,
+          flags,
+          context,
         );
-      if (!flags.json) printVerdict(verdict, context);
+      }
       exitWith(verdict, flags, context);
       if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
     } finally {

@@ -9,7 +9,6 @@ import {
   withMemoryServer,
   type MemoryServer,
 } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from './client.ts';
 import { addRules } from '../rules/rules.ts';
 import { exportedEntries } from '../../testutils/adversarial/exported.ts';
 import { fieldOf } from '../../src/base/json.ts';
@@ -17,8 +16,8 @@ import { fieldOf } from '../../src/base/json.ts';
 const withEmptyLog = useMemoryServer();
 
 function client({ url, vkey, directory }: MemoryServer, line: string, stdin?: Uint8Array) {
-  const args = `client ${line} -e ${url} -k ${API_KEY} --vkey ${vkey}`.split(' ');
-  return runCommand(addClient, args, { stdin, configHome: join(directory, 'config') });
+  const args = `${line} -e ${url} -k ${API_KEY} --vkey ${vkey}`.split(' ');
+  return runQed(args, { stdin, configHome: join(directory, 'config') });
 }
 
 const search = ({ url, vkey }: MemoryServer, ...args: string[]) =>
@@ -72,10 +71,10 @@ it.each([
   withEmptyLog(async ({ url, vkey, directory }) => {
     const file = join(directory, 'input');
     writeFileSync(file, 'a\n');
-    const args = `client import -e ${url} -k ${API_KEY} --vkey ${vkey} ${names.replace('FILE', file)}`;
+    const args = `import -e ${url} -k ${API_KEY} --vkey ${vkey} ${names.replace('FILE', file)}`;
     const before = process.cwd();
     process.chdir(directory);
-    const { exitCode } = await runCommand(addClient, args.split(' ')).finally(() => process.chdir(before));
+    const { exitCode } = await runQed(args.split(' ')).finally(() => process.chdir(before));
     expect(exitCode).toBe(64);
   }),
 );
@@ -144,6 +143,32 @@ it('reports and imports an event whose label names were too long to list', () =>
       'import --format export',
       Buffer.from(await exportOf(log)),
     );
-    expect(out).toContain('Added 1 events');
+    expect(out).toContain('Added 1 event:');
     expect([err, exitCode]).toEqual([expect.stringContaining('without labels'), 2]);
+  }));
+
+it('suggests rules that fit the records, unless the log has rules', () =>
+  withMemoryServer(async (log) => {
+    async function hintFor(record: object) {
+      const { err, exitCode } = await client(log, 'import', Buffer.from(JSON.stringify(record)));
+      expect(exitCode).toBe(0);
+      return /qed rules set (.*)/.exec(err)?.[1];
+    }
+    const time = '2026-03-01T12:00:00Z';
+    expect(await hintFor({ eventSource: 's3', eventName: 'Get', eventTime: time })).toBe(
+      '--preset cloudtrail',
+    );
+    expect(await hintFor({ '$(reboot)': time, '@timestamp': time })).toBe('--date date=/@timestamp');
+    expect(await hintFor({ time: 'noon' })).toBeUndefined();
+    await client(log, 'rules set n=/n');
+    expect(await hintFor({ time })).toBeUndefined();
+  }));
+
+it('adds the text of an argument unchanged', () =>
+  withMemoryServer(async (log) => {
+    const texts = ['007', '1.50', '0x10', '"quoted"', 'false', 'a=b'];
+    for (const text of texts) await client(log, `add ${text}`);
+    for (const line of ['add two words', 'add a --event b', 'add a --json-event 1'])
+      expect((await client(log, line)).exitCode).toBe(64);
+    expect(await eventsOf(log)).toMatchObject(texts.map((event) => ({ event })));
   }));

@@ -1,14 +1,18 @@
-// qed client import: appends the records of log files and exports.
+// qed import: appends the records of log files and exports.
 import { hash } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
-import { reasonOf } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
 import { listFiles } from './import/list-files.ts';
 import { type SkipReason } from './import/read-export.ts';
 import { readEvents } from './import/read-records.ts';
+import { RuleSuggester } from './import/suggest-rules.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { type ConnectionFlags } from './connect.ts';
+import { readRuleHistory } from './setting-history.ts';
 import { bulkOptions, runBulk } from './run-bulk.ts';
 
 const options = {
@@ -19,7 +23,6 @@ const options = {
     describe: 'Record format; an export keeps its tenants and labels',
   },
   ...bulkOptions,
-  'progress-file': { ...bulkOptions['progress-file'], defaultDescription: 'in ~/.config/qed/imports' },
 } as const;
 
 export const importFiles: Command<typeof options> = {
@@ -27,8 +30,9 @@ export const importFiles: Command<typeof options> = {
   describe: 'Add the records of log files or exports',
   options,
   examples: [
-    ['$0 client import AWSLogs/ audit.log.gz', 'JSON, NDJSON or text, optionally gzipped'],
-    ['$0 client import AWSLogs/ audit.log.gz --resume', 'resume after a failure'],
+    ['$0 import AWSLogs/ audit.log.gz', 'JSON, NDJSON or text, optionally gzipped'],
+    ['$0 import AWSLogs/ audit.log.gz --resume', 'resume after a failure'],
+    ['journalctl -o json | $0 import', 'read from a pipe'],
   ],
   async run(flags, context) {
     const { files: names = [], format, endpoint, tenant } = flags;
@@ -41,14 +45,36 @@ export const importFiles: Command<typeof options> = {
     const files = listFiles(paths).filter(({ path }) => path !== resolve(progressPath ?? ''));
     const skipped = { system: 0, erased: 0, expired: 0, missing: 0, labels: 0 };
     const onSkip = (reason: SkipReason): void => void (skipped[reason] += 1);
+    const suggester = new RuleSuggester();
     await runBulk(flags, context, {
       files: isPipe ? undefined : files,
       progressPath,
-      split: (parts, name) => readEvents(name, parts, { format, onSkip }),
+      async *split(parts, name) {
+        for await (const event of readEvents(name, parts, { format, onSkip })) {
+          suggester.add(event.payload);
+          yield event;
+        }
+      },
       skipped,
     });
+    const rules = suggester.result();
+    if (rules !== undefined && flags['send-events'] && !flags.json && (await lacksRules(flags, context)))
+      context.err(
+        `Hint: these records fit qed rules set ${rules}${tenant === undefined ? '' : ' --tenant NAME'}`,
+      );
   },
 };
+
+/** False if unknown, as with an append-only key: `rules set` would replace existing rules. */
+async function lacksRules(flags: ConnectionFlags, context: ProcessContext): Promise<boolean> {
+  try {
+    const { history } = await readRuleHistory({ ...flags, forget: false }, context);
+    return history.length === 0;
+  } catch (error) {
+    if (error instanceof QedError && error.kind !== 'verification') return false;
+    throw error;
+  }
+}
 
 /** Not next to the input, because log directories are often read-only. */
 function defaultProgress(configHome: string, run: readonly unknown[]): string {

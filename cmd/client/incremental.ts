@@ -3,9 +3,8 @@ import { formatIncremental, formatSignedSnapshot } from '../../src/protocol/proo
 import { type Incremental } from '../../src/client/proof-requests.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { exitWith, printFields, printVerdict } from './print.ts';
+import { exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
 import { readVersion } from './event-flags.ts';
 import { saveProof, saveOption } from './save-proof.ts';
 
@@ -14,6 +13,7 @@ const options = {
   end: { type: 'number', demandOption: true, describe: 'The later version' },
   ...saveOption,
   ...readOptions,
+  ...verboseOption,
   ...connectionOptions,
 } as const;
 
@@ -29,12 +29,17 @@ export const incremental: Command<typeof options> = {
     const connection = await connect(flags, context);
     const { client, close } = connection;
     try {
-      if (!flags.json) {
-        context.out(`\nQuerying incremental between versions [ ${start} ] and [ ${end} ]\n`);
-      }
       const found = await client.incremental(start, end);
       if (flags.json) context.out(formatJson(incrementalJson(found)));
-      else printIncremental(found, { start, end }, context);
+      else {
+        printFields({ 'Start version': found.start, 'End version': found.end }, context);
+        reportVerdict(
+          found.verdict,
+          `consistency of the snapshots that cover versions ${start} and ${end}`,
+          flags,
+          context,
+        );
+      }
       exitWith(found.verdict, flags, context);
       if (flags.save !== undefined) {
         saveProof(flags.save, await found.save(), context);
@@ -51,21 +56,4 @@ function incrementalJson({ start, end, proof, signedSnapshots, verified, verdict
     end: formatSignedSnapshot(signedSnapshots.end),
   };
   return { start, end, verified, verdict, incremental: formatIncremental(proof), signedSnapshots: snapshots };
-}
-
-function printIncremental(
-  found: Incremental,
-  requested: { start: number; end: number },
-  context: ProcessContext,
-): void {
-  const lines = [
-    `Start version: ${found.start}`,
-    `End version: ${found.end}`,
-    'Incremental audit path: <TRUNCATED>',
-  ];
-  printFields('Received incremental proof:', lines, context);
-  if (found.start !== requested.start || found.end !== requested.end) {
-    context.err('Only batch ends are signed: comparing the snapshots that cover the requested versions.');
-  }
-  printVerdict(found.verdict, context);
 }

@@ -5,8 +5,8 @@ import { type Membership } from '../../src/client/proof-requests.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
-import { exitWith, printFields, printVerdict } from './print.ts';
-import { describeQuery, queryOptions, readEventDigest, readVersion } from './event-flags.ts';
+import { exitWith, printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
+import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { saveMembership, saveOptions } from './save-proof.ts';
 
 const options = {
@@ -18,6 +18,7 @@ const options = {
   },
   ...saveOptions,
   ...readOptions,
+  ...verboseOption,
   ...connectionOptions,
   ...tenantOptions,
 } as const;
@@ -37,14 +38,10 @@ export const membership: Command<typeof options> = {
     const connection = await connect(flags, context);
     const { client, close } = connection;
     try {
-      if (!flags.json) {
-        const when = version === undefined ? 'latest version' : `version [ ${version} ]`;
-        context.out(`\nQuerying ${describeQuery(flags.event, eventDigest)} with ${when}\n`);
-      }
       const orBlinded = flags['event-digest'] !== undefined;
       const found = await client.membership({ eventDigest, orBlinded, version });
       if (flags.json) context.out(formatJson(membershipJson(found)));
-      else printMembership(found, context);
+      else printMembership(found, flags, context);
       exitWith(found.verdict, flags, context);
       await saveMembership(flags, found, context);
     } finally {
@@ -67,16 +64,21 @@ function membershipJson(found: Membership): unknown {
   };
 }
 
-function printMembership(found: Membership, context: ProcessContext): void {
-  const lines = [
-    `Exists: ${found.exists}`,
-    `Hyper audit path: <TRUNCATED>`,
-    `History audit path: <TRUNCATED>`,
-    `CurrentVersion: ${found.signedSnapshot.snapshot.version}`,
-    `QueryVersion: ${found.queryVersion}`,
-    `ActualVersion: ${found.version ?? 'none'}`,
-    `KeyDigest: ${encodeHex(found.eventDigest)}`,
-  ];
-  printFields('Received membership proof:', lines, context);
-  printVerdict(found.verdict, context);
+function printMembership(found: Membership, flags: VerdictFlags, context: ProcessContext): void {
+  const { exists, version, queryVersion, verdict } = found;
+  const details = {
+    CurrentVersion: found.signedSnapshot.snapshot.version,
+    QueryVersion: queryVersion,
+    KeyDigest: encodeHex(found.eventDigest),
+  };
+  printFields(
+    { Exists: exists, ...(version !== null && { ActualVersion: version }), ...(flags.verbose && details) },
+    context,
+  );
+  reportVerdict(
+    verdict,
+    `proof of ${exists ? 'membership' : 'absence'} as of version ${queryVersion}`,
+    flags,
+    context,
+  );
 }

@@ -1,22 +1,16 @@
-// Prints results in the original QED's format, followed by the verdict.
+// Prints results on standard output, and verdicts on standard error.
 import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { describeVerdict, type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type ScopedVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 
-export function printFields(title: string, lines: readonly string[], context: ProcessContext): void {
-  context.out(`${title}\n\n${lines.map((line) => ` ${line}`).join('\n')}\n`);
+export function printFields(fields: object, context: ProcessContext): void {
+  for (const [name, value] of Object.entries(fields)) context.out(`${name}: ${String(value)}`);
 }
 
-export function printSnapshot(title: string, snapshot: Snapshot, context: ProcessContext): void {
-  const { eventDigest, hyperDigest, historyDigest, version } = formatSnapshot(snapshot);
-  const lines = [
-    `EventDigest: ${eventDigest}`,
-    `HyperDigest: ${hyperDigest}`,
-    `HistoryDigest: ${historyDigest}`,
-    `Version: ${version}`,
-  ];
-  printFields(`\n${title}`, lines, context);
+export function digestFields(snapshot: Snapshot) {
+  const { eventDigest, hyperDigest, historyDigest } = formatSnapshot(snapshot);
+  return { EventDigest: eventDigest, HyperDigest: hyperDigest, HistoryDigest: historyDigest };
 }
 
 const STATUS_WORDS = { verified: 'OK', failed: 'KO', incomplete: 'INCOMPLETE' } as const;
@@ -32,21 +26,24 @@ export const verboseOption = {
   verbose: { type: 'boolean', default: false, describe: 'Also print digests and every check' },
 } as const;
 
+export interface VerdictFlags {
+  readonly verbose: boolean;
+  readonly trust?: string | undefined;
+}
+
 /** One line on standard error, after the checks that did not pass. */
 export function reportVerdict(
   verdict: ScopedVerdict,
   summary: string,
-  { verbose }: { readonly verbose: boolean },
+  { verbose, trust }: VerdictFlags,
   context: ProcessContext,
 ): void {
   const checks = verdict.checks.filter(({ status }) => status !== 'verified');
   for (const { text } of describeVerdict(verbose ? verdict : { ...verdict, checks, notChecked: [] }))
     context.err(text);
-  context.err(`Verify: ${STATUS_WORDS[verdict.status]}: ${summary}`);
-}
-
-export function printVerdict(verdict: ClientVerdict, context: ProcessContext): void {
-  context.out(`${formatVerdict(verdict)}\n`);
+  const key =
+    trust === undefined && verdict.status === 'verified' ? " (no --trust: used the node's own key)" : '';
+  context.err(`Verify: ${STATUS_WORDS[verdict.status]}: ${summary}${key}`);
 }
 
 /** The fields that the JSON output of every verifying command has. */

@@ -1,4 +1,4 @@
-// The flags, progress and report that qed client add-bulk and import share.
+// Runs an import: resumption, progress and the report.
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { type InferredOptionTypes } from 'yargs';
@@ -18,7 +18,7 @@ import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { openEventReader, untilStopped, type InputEvent } from './bulk-append/stream-input.ts';
-import { printSnapshot, printVerdict, verdictJson, exitWith } from './print.ts';
+import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
 import {
   hasProgress,
   newProgress,
@@ -41,9 +41,10 @@ export const bulkOptions = {
   'progress-file': {
     type: 'string',
     describe: 'File that records progress',
-    defaultDescription: '<file>.qed-progress',
+    defaultDescription: 'in ~/.config/qed/imports',
   },
   ...sendOptions,
+  ...verboseOption,
   ...connectionOptions,
   ...tenantOptions,
 } as const;
@@ -54,7 +55,7 @@ interface BulkInput {
   readonly progressPath: string | undefined;
   readonly split: (parts: AsyncIterable<Uint8Array>, name: string) => AsyncIterable<InputEvent>;
   /** The export rows that `split` has skipped so far. */
-  readonly skipped?: Readonly<Record<SkipReason, number>>;
+  readonly skipped: Readonly<Record<SkipReason, number>>;
 }
 
 export async function runBulk(
@@ -104,7 +105,7 @@ export async function runBulk(
     } else if (source.progressPath !== undefined) removeProgress(source.progressPath);
     reportSkipped(source, context);
     if (done.signedSnapshot) exitWith(done.verdict, flags, context);
-    report(done, source, flags.json, context);
+    report(done, source, flags, context);
   } catch (error) {
     bar.stop();
     throw withAdvice(error, source.progressPath, logged);
@@ -139,7 +140,6 @@ async function* readInput(
 }
 
 function reportSkipped({ skipped }: BulkInput, context: ProcessContext): void {
-  if (!skipped) return;
   const { labels, ...events } = skipped;
   const counts = Object.entries(events).flatMap(([reason, count]) => (count > 0 ? `${count} ${reason}` : []));
   if (counts.length > 0) context.err(`qed: exported events that were not imported: ${counts.join(', ')}`);
@@ -178,11 +178,11 @@ function resumeUnder(trust: TrustRoot | undefined, before: Progress, context: Pr
 function report(
   { progress, signedSnapshot, verdict }: BulkResult,
   { skipped }: BulkInput,
-  isJson: boolean,
+  flags: InferredOptionTypes<typeof bulkOptions>,
   context: ProcessContext,
 ): void {
   const { events, versionFirst, versionLast } = progress;
-  if (isJson) {
+  if (flags.json) {
     const signed = signedSnapshot && formatSignedSnapshot(signedSnapshot);
     context.out(
       formatJson({
@@ -197,13 +197,13 @@ function report(
     return;
   }
   if (events === 0) {
-    context.out('\nThere was no event to add.\n');
+    context.out('There was no event to add.');
     return;
   }
-  context.out(`\nAdded ${events} events: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
-  if (signedSnapshot !== undefined)
-    printSnapshot('Received snapshot with values:', signedSnapshot.snapshot, context);
-  printVerdict(verdict, context);
+  const count = `${events} ${events === 1 ? 'event' : 'events'}`;
+  context.out(`Added ${count}: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
+  if (flags.verbose && signedSnapshot) printFields(digestFields(signedSnapshot.snapshot), context);
+  reportVerdict(verdict, `receipts for ${count}`, flags, context);
 }
 
 function withAdvice(error: unknown, progressPath: string | undefined, logged: number): unknown {

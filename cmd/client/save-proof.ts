@@ -1,4 +1,4 @@
-// Saves proofs: --save writes a file for `qed client verify`, --save-tlog-proof writes a C2SP
+// Saves proofs: --save writes a file for `qed verify`, --save-tlog-proof writes a C2SP
 // tlog-proof.
 import { type Options } from 'yargs';
 import { type Membership } from '../../src/client/proof-requests.ts';
@@ -7,7 +7,7 @@ import { writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
 export const saveOption = {
-  save: { type: 'string', describe: 'File to save the proof to, for qed client verify' },
+  save: { type: 'string', describe: 'File to save the proof to, for qed verify' },
 } as const satisfies Record<string, Options>;
 
 export const saveOptions = {
@@ -31,7 +31,7 @@ export async function saveMembership(
 ): Promise<void> {
   const tlogPath = flags['save-tlog-proof'];
   if (wantsProof(flags) && found.verdict.checks.some(({ name }) => name === 'tenant'))
-    context.err('This proof cannot prove the tenant offline. Use add --save-receipt or find --save.');
+    context.err('This proof cannot prove the tenant offline. Use add --save-receipt or search --save.');
   if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
   if (tlogPath !== undefined) saveProof(tlogPath, await found.saveTlogProof(), context);
 }

@@ -3,10 +3,21 @@ import { QedError } from '../../src/base/errors.ts';
 import { decideVerdict, type CheckResult } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type TenantOption } from '../../src/client/session.ts';
+import { readWholeCredential } from '../../src/client/tenants.ts';
+import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { connect, readScope, type ConnectionFlags } from './connect.ts';
 
 interface WithSalt {
   readonly salt: unknown;
+}
+
+export async function readRuleHistory(flags: ConnectionFlags, context: ProcessContext) {
+  // The client has no tenant, because the rules of the default tenant are needed too.
+  const { secret, tenant } = readWholeCredential(flags['api-key'], readScope(flags).tenant);
+  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+  return readSettingHistory(client, rulesEvent, tenant).finally(close);
 }
 
 /** `client` must have no tenant of its own. `history` lists every value ever in effect. */

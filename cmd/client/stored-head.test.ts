@@ -78,9 +78,9 @@ it('compares a file with the stored head', () =>
       await run(log, 'get', ...heads);
       for (const file of real) expect((await verify(file)).exitCode).toBe(0);
       for (const file of forged) expect((await verify(file)).exitCode).toBe(1);
-      expect((await verify(real[0]!)).out).not.toContain('stored head');
+      expect((await verify(real[0]!)).err).not.toContain('stored head');
       await run(log, 'add', '--event', 'later', ...heads);
-      expect((await verify(real[0]!)).out).toMatch(/Not checked: .*stored head/);
+      expect((await verify(real[0]!)).err).toMatch(/not checked: .*stored head/);
       for (const file of [...real, ...forged])
         expect(JSON.parse((await verify([...file, '--json'])).out)).toHaveProperty(
           'verdict.notChecked',

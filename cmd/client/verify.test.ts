@@ -1,4 +1,4 @@
-// qed client verify after the key of a file was revoked.
+// qed verify after the key of a file was revoked.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/index-node.ts';

@@ -1,4 +1,4 @@
-// qed client verify: verifies a saved proof, an export or evidence against the caller's request.
+// qed verify: verifies a saved proof, an export or evidence against the caller's request.
 import { createReadStream, statSync } from 'node:fs';
 import { type Argv } from 'yargs';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
@@ -9,6 +9,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type SavedLabel } from '../../src/verify/queries/label.ts';
+import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
 import { declaredVkey } from '../../src/verify/saved/format.ts';
 import { formatJson, type Command } from '../cli/command.ts';
@@ -25,9 +26,9 @@ import {
   type ConnectionFlags,
 } from './connect.ts';
 import { compareWithHead } from './compare-head.ts';
-import { filterOptions, readFilter } from './label-flags.ts';
+import { readQuery } from '../cli/query-flags.ts';
 import { eventJson, eventLine } from './print-events.ts';
-import { printVerdict } from './print.ts';
+import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery } from '../../src/verify/queries/label-run.ts';
 
@@ -46,12 +47,15 @@ const options = {
     describe: 'Verify membership as of this version',
     defaultDescription: 'as in the file',
   },
-  ...filterOptions,
   label: {
-    ...filterOptions.label,
+    type: 'string',
+    array: true,
+    nargs: 1,
     describe: 'Label that the saved events must have; may be repeated',
     defaultDescription: 'as in the file',
   },
+  query: { type: 'string', describe: 'Search whose complete result the file must prove' },
+  ...verboseOption,
   ...tenantOptions,
   ...payloadOptions,
   refresh: {
@@ -63,6 +67,17 @@ const options = {
 } as const;
 
 const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
+const SUBJECTS: Readonly<Record<FileContent['kind'], string>> = {
+  membership: 'proof of membership',
+  'tlog-proof': 'proof of membership',
+  incremental: 'proof of consistency',
+  snapshot: 'signed snapshot',
+  label: 'result of a label query',
+  matches: 'proof of inclusion only',
+  receipt: 'receipt',
+  evidence: 'evidence',
+  range: 'range of the log',
+};
 const REFRESHABLE = ['key-revoked', 'cosignatures-missing'];
 
 export const verify: Command<typeof options> = {
@@ -73,15 +88,12 @@ export const verify: Command<typeof options> = {
     command.positional('proof', { type: 'string', describe: options.proof.describe }),
   examples: [
     [
-      '$0 client verify report.qed.json --file report.pdf --trust "$VKEY"',
+      '$0 verify report.qed.json --file report.pdf --trust "$VKEY"',
       'whether this document is in the log of this key',
     ],
-    [
-      '$0 client verify account-42.json --label account:42 --trust "$VKEY"',
-      'these are all events of this label',
-    ],
-    ['$0 client verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
-    ['$0 client verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
+    ['$0 verify account-42.json --label account:42 --trust "$VKEY"', 'these are all events of this label'],
+    ['$0 verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
+    ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
   async run(flags, context) {
     const isNamed = [flags.event, flags.file, flags['event-digest']].some((flag) => flag !== undefined);
@@ -89,7 +101,8 @@ export const verify: Command<typeof options> = {
     const request = {
       eventDigest: isNamed ? await readEventDigest(flags, context) : undefined,
       version: readVersion(flags.version, '--version'),
-      label: readFilter(flags),
+      label: flags.label?.map((label) => [label]),
+      query: flags.query === undefined ? undefined : readQuery(flags.query),
       now: context.now(),
       allowIncomplete: true,
       ...scope,
@@ -118,7 +131,7 @@ export const verify: Command<typeof options> = {
         hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
       });
     context.exit(VERDICT_EXIT_CODES[verdict.status]);
-    print({ ...checked, verdict: { ...verdict, notChecked } }, flags.json, context);
+    print({ ...checked, verdict: { ...verdict, notChecked } }, { ...flags, isNamed }, context);
   },
 };
 
@@ -142,27 +155,49 @@ async function readDeclaredVkey(path: string): Promise<string | undefined> {
   return undefined;
 }
 
-function print({ content, verified, verdict }: CheckedFile, isJson: boolean, context: ProcessContext): void {
+interface PrintOptions extends VerdictFlags {
+  readonly json: boolean;
+  /** If the caller named no event, only its digest tells which one the file is about. */
+  readonly isNamed: boolean;
+}
+
+function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContext): void {
+  const { content, verified, verdict } = checked;
   // The content of a file that does not cover the request could be mistaken for the result.
   const fields = verified || content.kind === 'evidence' ? fieldsOf(content) : {};
-  const events =
-    verified && content.kind === 'label' && content.bounds.limit > 0 ? content.events : undefined;
-  if (isJson) {
+  const hasEvents = content.kind === 'matches' || (content.kind === 'label' && content.bounds.limit > 0);
+  const events = verified && hasEvents ? content.events : undefined;
+  if (flags.json) {
     context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
     return;
   }
-  const lines = Object.entries(fields).map(([name, value]) => ` ${name}: ${String(value)}`);
   for (const event of events ?? []) context.out(eventLine(event));
   if (content.kind === 'evidence') {
     const { kind, statement, conclusive } = content.evidence;
     const summary = conclusive
       ? 'PROVEN: the log misbehaved. This can be verified with the vkey alone.'
       : "NOT PROVEN: the log's signatures are valid, but the rest is an unverifiable claim by the reporter.";
-    context.out(`\n ${kind}: ${statement}\n\n${summary}\n`);
+    context.out(`${kind}: ${statement}\n${summary}`);
+    // "OK" could be read as a verdict on the log.
     if (verified) return;
+  } else {
+    const { KeyDigest: _, ...brief } = fields;
+    printFields(flags.isNamed && !flags.verbose ? brief : fields, context);
   }
-  if (verified) context.out(`\n${lines.join('\n')}\n`);
-  printVerdict(verdict, context);
+  reportVerdict(verdict, summaryOf(checked), flags, context);
+}
+
+/** The file chooses its own subject, so its scope and limits are stated even without --verbose. */
+function summaryOf({ content, verdict }: CheckedFile): string {
+  const scope = verdict.checks.filter(
+    ({ name, status }) => status === 'verified' && ['tenant', 'payloads'].includes(name),
+  );
+  const limits = verdict.notChecked.filter((what) => !Object.values(OPTIONAL_CHECKS).includes(what));
+  return [
+    'exists' in content && !content.exists ? 'proof of absence' : SUBJECTS[content.kind],
+    ...scope.map(({ name, message }) => `${name}: ${message}`),
+    ...(limits.length > 0 ? [`not checked: ${limits.join(', ')}`] : []),
+  ].join('; ');
 }
 
 function fieldsOf(proven: FileContent): Readonly<Record<string, string | number | boolean | null>> {
@@ -199,6 +234,8 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
               'Complete up to version': proven.to,
             }),
       };
+    case 'matches':
+      return { Events: proven.eventCount };
     case 'receipt':
       return {
         from: proven.from,

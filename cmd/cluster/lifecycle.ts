@@ -106,7 +106,7 @@ function describeLeader({ nodes }: Cluster, { nodeId }: ClusterNode, term: numbe
 
 function tryNext({ directory }: Cluster, leader: ClusterNode, dir: string): string {
   const key = `QED_API_KEY=$(cat ${join(directory, 'keys', 'api_key')})`;
-  return `Try next:\n  ${key} qed client add --event "hello" --endpoint ${urlOf(leader)}\n  ${dirFlag(dir) === '' ? '' : `${key} `}qed console --endpoint ${urlOf(leader)}\n  qed cluster failover --kill${dirFlag(dir)}`;
+  return `Try next:\n  ${key} qed add "hello" --endpoint ${urlOf(leader)}\n  ${dirFlag(dir) === '' ? '' : `${key} `}qed console --endpoint ${urlOf(leader)}\n  qed cluster failover --kill${dirFlag(dir)}`;
 }
 
 function requireStopped(cluster: Cluster, processes: readonly ManagedProcess[], hint: string): void {

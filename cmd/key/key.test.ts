@@ -51,7 +51,7 @@ it('reads and exports only the tenant of a bound key or token', () =>
         await qed('client get', credential);
         await qed('retention show', credential);
         await qed(`search --save ${file}`, credential);
-        expect(await qed(`client verify ${file}`, credential)).toContain('"acme", by the given tenant key');
+        expect(await qed(`verify ${file} --json`, credential)).toContain('acme\\", by the given tenant key');
       }
       await qed(`client verify ${file} --tenant globex`, API_KEY, 1);
       await qed(`search label:none --save ${file}`, key);

@@ -4,19 +4,17 @@ import { type Argv, type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/client/session.ts';
-import { readWholeCredential } from '../../src/client/tenants.ts';
 import { PRESET_NAMES, PRESETS } from '../../src/features/label-rules/presets.ts';
 import { previewRules } from '../../src/features/label-rules/preview.ts';
 import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { readRecords } from '../client/import/read-records.ts';
-import { readSettingHistory } from '../client/setting-history.ts';
+import { readRuleHistory } from '../client/setting-history.ts';
 import { addCommand, print, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
-import { connect } from '../client/connect.ts';
 import { parseResponse, withExitCodes } from '../cli/admin.ts';
 import { showOptions, verdictLines } from '../retention/retention.ts';
 
@@ -42,7 +40,7 @@ const setOptions = {
   ...showOptions,
 } as const;
 const testOptions = {
-  file: { type: 'string', demandOption: true, describe: 'Records in any format of qed client import' },
+  file: { type: 'string', demandOption: true, describe: 'Records in any format of qed import' },
   ...ruleOptions,
   ...showOptions,
 } as const;
@@ -132,10 +130,7 @@ const test: Command<typeof testOptions> = {
 /** Also sets the exit code. */
 async function fetchRules(flags: InferredOptionTypes<typeof showOptions>, context: ProcessContext) {
   context.hideArguments('qed rules');
-  // The client has no tenant, because the rules of the default tenant are needed too.
-  const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
-  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
-  const { history, verdict } = await readSettingHistory(client, rulesEvent, tenant).finally(close);
+  const { history, verdict } = await readRuleHistory(flags, context);
   if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);
   return { verified: verdict.status === 'verified', rules: history.at(-1)?.rules ?? [], history, verdict };
 }

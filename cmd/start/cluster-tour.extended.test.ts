@@ -98,8 +98,8 @@ function manage(command: string, { management }: TourNode): Promise<RunResult> {
 async function expectVerified(event: string, nodes: readonly TourNode[]): Promise<void> {
   for (const node of nodes) {
     await until(`${event} is replicated`, async () => {
-      const { out } = await client(`membership --event ${event} --verify`, node);
-      return out.includes('Exists: true') && out.includes('Verify: OK');
+      const { out, err } = await client(`membership --event ${event} --verify`, node);
+      return out.includes('Exists: true') && err.includes('Verify: OK');
     });
   }
 }
@@ -115,7 +115,7 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
     ];
     const nodes = [leader, ...others];
     await untilReady(nodes);
-    expect((await client('add --event one', leader)).out).toContain('Verify: OK');
+    expect((await client('add --event one', leader)).err).toContain('Verify: OK');
     await expectVerified('one', nodes);
 
     await leader.process.kill('SIGKILL');
@@ -126,7 +126,7 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
           'add --event two',
           others.find((node) => node !== next)!,
         )
-      ).out,
+      ).err,
     ).toContain('Verify: OK');
     leader.process = processes.start(`start ${leader.flags}`);
     await untilReady(nodes);
@@ -150,7 +150,7 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
       `start ${leader.flags} --join-addr :${others[0]!.management},:${others[1]!.management}`,
     );
     await untilReady(nodes);
-    expect((await client('add --event three', leader)).out).toContain('Verify: OK');
+    expect((await client('add --event three', leader)).err).toContain('Verify: OK');
     await expectVerified('three', nodes);
 
     const snapshots = await Promise.all(

@@ -68,7 +68,7 @@ type Added struct {
 	Incomplete error
 }
 
-// Proof returns the receipt as a document for [Verifier] or `qed client verify`. It reveals the
+// Proof returns the receipt as a document for [Verifier] or `qed verify`. It reveals the
 // labels, tenant keys and salts of the whole request. It contacts the log only for a quorum.
 func (a *Added) Proof(ctx context.Context) ([]byte, error) { return a.proof(ctx) }
 

@@ -251,7 +251,7 @@ type Membership struct {
 	Time           time.Time
 	EventDigest    Digest
 	SignedSnapshot SignedSnapshot
-	// Proof is a document for [Verifier] or `qed client verify`. Memberships leaves it out.
+	// Proof is a document for [Verifier] or `qed verify`. Memberships leaves it out.
 	Proof []byte
 }
 
@@ -451,7 +451,7 @@ func (c *Client) fetchSnapshot(ctx context.Context, query request, since int64) 
 // Incremental is a verified result: the log at Start is a prefix of the log at End.
 type Incremental struct {
 	Start, End SignedSnapshot
-	// Proof is a document for [Verifier] or `qed client verify`.
+	// Proof is a document for [Verifier] or `qed verify`.
 	Proof []byte
 }
 

@@ -63,7 +63,7 @@ type Found struct {
 	// Payloads counts Events by status.
 	Payloads       map[PayloadStatus]int
 	SignedSnapshot SignedSnapshot
-	// Proof is a document for [Verifier] or `qed client verify`. It requires KeepProof.
+	// Proof is a document for [Verifier] or `qed verify`. It requires KeepProof.
 	Proof []byte
 }
 

@@ -91,7 +91,7 @@ func (t *trust) openHead(note string, use headUse) (Snapshot, error) {
 		err = fail("consistency-mismatch", "the checkpoint contradicts the past line of %s", key.name)
 	case past.isRevoked:
 		err = withHint(fail("key-revoked", "cannot verify offline: the key of %s is revoked", key.name),
-			"Link the proof to the current log with qed client verify --refresh.")
+			"Link the proof to the current log with qed verify --refresh.")
 	}
 	return head, err
 }

@@ -48,6 +48,9 @@ export function needsQuorum(policy: Policy | undefined): boolean {
   return policy !== undefined && policy.quorum.kind !== 'none';
 }
 
+/** Listed in `notChecked` unless the caller requests them. */
+export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' };
+
 /**
  * Without a trusted key all results are discarded, because every proof relies on a signature.
  * `caveats` are only for what the caller did not request: a denied check is an incomplete result.
@@ -61,9 +64,9 @@ export function conclude(
   const required: CheckName[] = ['signature', ...requested];
   const notChecked: string[] = [];
   if (needsQuorum(trust?.policy)) required.push('quorum');
-  else notChecked.push('witness quorum');
-  if (maxAgeMs === undefined) notChecked.push('freshness');
-  else required.push('freshness');
+  else notChecked.push(OPTIONAL_CHECKS.quorum);
+  if (maxAgeMs === undefined) notChecked.push(OPTIONAL_CHECKS.freshness);
+  else required.push(OPTIONAL_CHECKS.freshness);
   const payloads = results.find((check) => check.payloads)?.payloads;
   const missing = payloads?.labelsMissing;
   if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);

@@ -42,7 +42,7 @@ export function openHead(
     throw new QedError('consistency-mismatch', `the checkpoint contradicts the past line of ${origin}`);
   if (past.isRevoked)
     throw new QedError('key-revoked', `cannot verify offline: the key of ${origin} is revoked`, {
-      hint: 'Link the proof to the current log with qed client verify --refresh.',
+      hint: 'Link the proof to the current log with qed verify --refresh.',
     });
   return head;
 }

@@ -88,16 +88,17 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     },
     truth: appended(1),
   },
-  ...['add-bulk', 'import'].map((command): Scenario => ({
-    ...client(
-      command,
-      z
-        .object({ versionFirst: z.int(), versionLast: z.int() })
-        .transform(({ versionFirst, versionLast }) => [versionFirst, versionFirst + 1, versionLast]),
-      appended(3),
-    ),
+  {
+    operation: 'qed import',
     log: 'writable',
-  })),
+    profiles: ['key'],
+    async run(c) {
+      const versions = z.object({ versionFirst: z.int(), versionLast: z.int() });
+      const { versionFirst, versionLast } = versions.parse(decodeJson(await qedClient(c, [], 'import')));
+      return [versionFirst, versionFirst + 1, versionLast];
+    },
+    truth: appended(3),
+  },
   {
     ...client(
       'membership --event theft',

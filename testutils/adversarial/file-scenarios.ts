@@ -27,7 +27,7 @@ import { verifySaved } from '../fixtures/saved-proof.ts';
 type Comparison = readonly [claim: unknown, truth: unknown];
 
 export interface FileScenario extends Pick<Scenario, 'log'> {
-  /** The SDK function. `qed client verify` is run on the same files. */
+  /** The SDK function. `qed verify` is run on the same files. */
   readonly operation: string;
   readonly variant: string;
   /** The client command that writes the file, up to its path. */

@@ -51,7 +51,7 @@ async function startAgents({ start }: Processes, path: string, log: string, stor
 async function client(url: string, ...args: readonly string[]): Promise<string> {
   const { out, err, exitCode } = await runClient([...args, '--endpoint', url]);
   expect({ exitCode, err }).toEqual({ exitCode: 0, err });
-  expect(out).toContain('Verify: OK');
+  expect(err).toContain('Verify: OK');
   return out;
 }
 

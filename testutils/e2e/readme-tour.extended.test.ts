@@ -68,7 +68,7 @@ describeUnless(!ready && 'there is no dist; run npm run build')('the tour', () =
               output: expect.stringMatching(pattern(shown)) as string,
             });
           } else {
-            const output = execFileSync('sh', ['-c', `${command} 2>/dev/null`], {
+            const output = execFileSync('sh', ['-c', `exec 2>&1; ${command}`], {
               cwd: folder,
               env,
               encoding: 'utf8',

@@ -1,4 +1,4 @@
-// Records add-bulk progress so that a run can resume without duplicates.
+// Records import progress so that a run can resume without duplicates.
 //
 // A chunk's idempotency key is derived from `run` and the chunk's offset, so the log deduplicates a
 // chunk that is resent after a lost response or a failed progress write.
@@ -13,7 +13,7 @@ import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../../src/crypto/en
 import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
 import { type TreeHead } from '../../../src/verify/trust.ts';
 
-const FORMAT = 'qed-add-bulk/v1';
+const FORMAT = 'qed-import/v1';
 const RUN_BYTES = 16;
 /** How many chunks a run can rewind after a recovery. */
 export const MARKS_MAX = 1_000;

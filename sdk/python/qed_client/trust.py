@@ -109,7 +109,7 @@ def offline_error(trust: Trust, head: Head) -> QedError | None:
         message = f"the checkpoint contradicts the past line of {origin}"
         return VerificationError("consistency-mismatch", message)
     if head.key in trust.revoked:
-        hint = "Link the proof to the current log with qed client verify --refresh."
+        hint = "Link the proof to the current log with qed verify --refresh."
         return IncompleteError("key-revoked", f"the key of {origin} is revoked", hint)
     return None
 

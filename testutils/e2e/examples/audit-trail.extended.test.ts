@@ -1,5 +1,5 @@
 // Runs examples/audit-trail in a browser. The page lists user activity and detects omitted events.
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { type Request } from 'playwright-core';
@@ -63,15 +63,15 @@ if (browser === undefined) {
         const saving = page.waitForEvent('download');
         await page.getByRole('button', { name: 'Save the proof' }).click();
         const file = await (await saving).path();
-        const output = execFileSync(process.execPath, [
+        const { status, stdout, stderr } = spawnSync(process.execPath, [
           programPath('qed'),
-          'client',
           'verify',
           file,
           '--vkey',
           vkey!,
         ]);
-        expect(output.toString()).toMatch(/Events: 4[^]*Verify: OK/);
+        expect(status).toBe(0);
+        expect(stdout.toString() + stderr.toString()).toMatch(/Events: 4[^]*Verify: OK/);
 
         const { token, label } = (await (await page.request.post(`${url!}/trail`)).json()) as {
           token: string;

@@ -1,4 +1,4 @@
-// add-bulk with lost responses and interrupted runs. Each line must be logged exactly once, in
+// Imports with lost responses and interrupted runs. Each line must be logged exactly once, in
 // order.
 import { createServer, request as httpRequest } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -8,9 +8,8 @@ import { createClient } from '../../src/client/index-node.ts';
 import { EVENT_BYTES_MAX } from '../../src/protocol/limits.ts';
 import { digestOf } from '../../testutils/fakes/log-transport.ts';
 import { skipBackoff } from '../../testutils/fakes/skip-backoff.ts';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from './client.ts';
 
 /** The fault applied to a request. A request whose response is lost still reaches the server. */
 type Fault = 'passed' | 'response lost' | 'request lost' | 'too large';
@@ -51,7 +50,7 @@ const LINES = Array.from({ length: 16 }, (_, i) => `event ${i}`);
 
 const RESUMED = { more: ['--resume'] };
 
-function addBulk(
+function runImport(
   log: MemoryServer,
   endpoint: string,
   { more = [] as string[], key = API_KEY, chunk = '5', now = Date.now } = {},
@@ -59,8 +58,17 @@ function addBulk(
   const file = join(log.directory, 'events.txt');
   // Otherwise the client would find the node behind the proxy.
   const flags = ['--no-discover', '--chunk', chunk, '--timeout', '10', '-k', key, '--vkey', log.vkey];
-  const args = ['client', 'add-bulk', '--file', file, '--endpoint', endpoint, ...flags, ...more];
-  return runCommand(addClient, args, { now, network: skipBackoff(now) });
+  const args = [
+    'import',
+    file,
+    '--progress-file',
+    `${file}.qed-progress`,
+    '--endpoint',
+    endpoint,
+    ...flags,
+    ...more,
+  ];
+  return runQed(args, { now, network: skipBackoff(now) });
 }
 
 async function expectEachOnce({ url, vkey }: MemoryServer): Promise<void> {
@@ -87,7 +95,7 @@ it('retries requests whose outcome is unknown', async () => {
       'response lost',
       'passed',
     ];
-    const ran = await withProxy(log.url, faults, (url) => addBulk(log, url));
+    const ran = await withProxy(log.url, faults, (url) => runImport(log, url));
     expect(ran).toMatchObject({ exitCode: 0 });
     expect(ran.out).toMatch(/Added 16 events: versions 0 to 15/);
     expect(existsSync(progress)).toBe(false);
@@ -103,12 +111,12 @@ it.each<[string, Fault[]]>([
 ])('resumes after an interruption: %s', async (_when, faults) => {
   await withMemoryServer(async (log) => {
     writeLines(log);
-    const cut = await withProxy(log.url, faults, (url) => addBulk(log, url));
+    const cut = await withProxy(log.url, faults, (url) => runImport(log, url));
     expect(cut.exitCode).toBe(2);
-    expect((await addBulk(log, log.url)).exitCode).toBe(64);
-    const again = await withProxy(log.url, ['response lost'], (url) => addBulk(log, url, RESUMED));
+    expect((await runImport(log, log.url)).exitCode).toBe(64);
+    const again = await withProxy(log.url, ['response lost'], (url) => runImport(log, url, RESUMED));
     expect(again.exitCode).toBe(2);
-    expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(0);
+    expect((await runImport(log, log.url, RESUMED)).exitCode).toBe(0);
     await expectEachOnce(log);
   });
 });
@@ -117,26 +125,26 @@ it('resumes with smaller chunks after a proxy has rejected one as too large', ()
   withMemoryServer(async (log) => {
     const progress = writeLines(log);
     const run = (faults: Fault[], options: object) =>
-      withProxy(log.url, faults, (url) => addBulk(log, url, options));
+      withProxy(log.url, faults, (url) => runImport(log, url, options));
     expect((await run(['passed', 'too large'], {})).err).toContain('too large');
     await run(['passed', 'too large'], { ...RESUMED, chunk: '2' });
     expect(JSON.parse(readFileSync(progress, 'utf8'))).toMatchObject({ events: 7 });
     // A chunk that may be logged keeps its size.
     await run(['response lost', 'too large'], RESUMED);
     await run(['too large'], RESUMED);
-    expect((await addBulk(log, log.url, { ...RESUMED, chunk: '2' })).exitCode).toBe(0);
+    expect((await runImport(log, log.url, { ...RESUMED, chunk: '2' })).exitCode).toBe(0);
     await expectEachOnce(log);
   }));
 
 it('resumes when the last progress update was lost', async () => {
   await withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => runImport(log, url));
     const noted = readFileSync(progress, 'utf8');
-    await withProxy(log.url, ['passed', 'passed', 'request lost'], (url) => addBulk(log, url, RESUMED));
+    await withProxy(log.url, ['passed', 'passed', 'request lost'], (url) => runImport(log, url, RESUMED));
     // As after a power failure in which the last change of the file was lost.
     writeFileSync(progress, noted);
-    expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(0);
+    expect((await runImport(log, log.url, RESUMED)).exitCode).toBe(0);
     await expectEachOnce(log);
   });
 });
@@ -148,25 +156,25 @@ it('resumes with another API key without duplicates, but not for another tenant'
     const created = await fetch(`${log.url}/keys`, { method: 'POST', headers, body });
     const { key } = (await created.json()) as { key: string };
     writeLines(log);
-    await withProxy(log.url, ['response lost'], (url) => addBulk(log, url, { key }));
-    const moved = await addBulk(log, log.url, { more: ['--resume', '--tenant', 'acme'] });
+    await withProxy(log.url, ['response lost'], (url) => runImport(log, url, { key }));
+    const moved = await runImport(log, log.url, { more: ['--resume', '--tenant', 'acme'] });
     expect(moved.err).toContain('another tenant');
-    expect((await addBulk(log, log.url, RESUMED)).out).toContain('Added 16 events: versions 1 to 16');
-    expect((await addBulk(log, log.url, RESUMED)).err).toContain('no interrupted run');
+    expect((await runImport(log, log.url, RESUMED)).out).toContain('Added 16 events: versions 1 to 16');
+    expect((await runImport(log, log.url, RESUMED)).err).toContain('no interrupted run');
   }));
 
 it.each<[string, (log: MemoryServer) => Promise<unknown>]>([
-  ['lost', (log) => withProxy(log.url, ['request lost'], (url) => addBulk(log, url))],
-  ['rejected', (log) => addBulk(log, log.url, { key: 'wrong' })],
+  ['lost', (log) => withProxy(log.url, ['request lost'], (url) => runImport(log, url))],
+  ['rejected', (log) => runImport(log, log.url, { key: 'wrong' })],
 ])('does not take the events of an earlier run for those of a %s first request', (_how, interrupt) =>
   withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await addBulk(log, log.url, { more: ['--no-send-events'] });
+    await runImport(log, log.url, { more: ['--no-send-events'] });
     await interrupt(log);
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
     writeFileSync(progress, JSON.stringify({ ...saved, sentBy: 'another key' }));
-    expect((await addBulk(log, log.url, RESUMED)).err).toContain('--resend');
-    const ran = await addBulk(log, log.url, { more: ['--resume', '--resend'] });
+    expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
+    const ran = await runImport(log, log.url, { more: ['--resume', '--resend'] });
     expect(ran.out).toContain('Added 16 events: versions 16 to 31');
   }),
 );
@@ -174,17 +182,17 @@ it.each<[string, (log: MemoryServer) => Promise<unknown>]>([
 it('does not resume against a different log', async () => {
   await withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => runImport(log, url));
     writeFileSync(
       progress,
       readFileSync(progress, 'utf8').replace(log.vkey, log.vkey.replace('example', 'another')),
     );
-    const ran = await addBulk(log, log.url, RESUMED);
+    const ran = await runImport(log, log.url, RESUMED);
     expect(ran.exitCode).toBe(64);
     expect(ran.err).toMatch(/different log/);
-    for (const corrupt of ['', '{}', '{"format":"qed-add-bulk/v1"}']) {
+    for (const corrupt of ['', '{}', '{"format":"qed-import/v1"}']) {
       writeFileSync(progress, corrupt);
-      expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(2);
+      expect((await runImport(log, log.url, RESUMED)).exitCode).toBe(2);
     }
   });
 });
@@ -192,8 +200,8 @@ it('does not resume against a different log', async () => {
 it('does not resume with another --send-events', () =>
   withMemoryServer(async (log) => {
     writeLines(log);
-    await withProxy(log.url, ['request lost'], (url) => addBulk(log, url, { more: ['--no-send-events'] }));
-    const ran = await addBulk(log, log.url, RESUMED);
+    await withProxy(log.url, ['request lost'], (url) => runImport(log, url, { more: ['--no-send-events'] }));
+    const ran = await runImport(log, log.url, RESUMED);
     expect(ran).toMatchObject({ exitCode: 64 });
     expect(ran.err).toContain('used --no-send-events');
   }));
@@ -201,13 +209,13 @@ it('does not resume with another --send-events', () =>
 it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i others', (others) =>
   withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => runImport(log, url));
     // Test servers have the same key and origin.
     await withMemoryServer(async (restored) => {
       writeFileSync(join(restored.directory, 'events.txt'), 'other\n'.repeat(others));
-      await addBulk(restored, restored.url);
+      await runImport(restored, restored.url);
       writeFileSync(writeLines(restored), readFileSync(progress));
-      const ran = await addBulk(restored, restored.url, RESUMED);
+      const ran = await runImport(restored, restored.url, RESUMED);
       expect(ran).toMatchObject({ exitCode: 64 });
       expect(ran.err).toContain('no longer has the history');
     });
@@ -217,9 +225,9 @@ it.each([0, 2, 9])('does not resume if the log has lost added events, and has %i
 it('does not resume if the unacknowledged lines are gone', () =>
   withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await withProxy(log.url, ['request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['request lost'], (url) => runImport(log, url));
     writeFileSync(join(log.directory, 'events.txt'), '');
-    expect((await addBulk(log, log.url, RESUMED)).err).toContain('the input has changed');
+    expect((await runImport(log, log.url, RESUMED)).err).toContain('the input has changed');
     expect(existsSync(progress)).toBe(true);
   }));
 
@@ -229,20 +237,20 @@ describe('if the log backdates events', () => {
   it('is incomplete', () =>
     withMemoryServer(async (log) => {
       writeLines(log);
-      const ran = await addBulk(log, log.url, LATER);
+      const ran = await runImport(log, log.url, LATER);
       expect(ran.exitCode).toBe(2);
-      expect(ran.out).toContain('before its request');
+      expect(ran.err).toContain('before its request');
     }));
 
   it('is still incomplete after an interruption', () =>
     withMemoryServer(async (log) => {
       const progress = writeLines(log);
-      await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url, LATER));
+      await withProxy(log.url, ['passed', 'request lost'], (url) => runImport(log, url, LATER));
       const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
       writeFileSync(progress, JSON.stringify({ ...saved, sentAt: Date.now() }));
-      const ran = await addBulk(log, log.url, RESUMED);
+      const ran = await runImport(log, log.url, RESUMED);
       expect(ran.exitCode).toBe(2);
-      expect(ran.out).toMatch(/version 0 is logged, but is dated/);
+      expect(ran.err).toMatch(/version 0 is logged, but is dated/);
       await expectEachOnce(log);
     }));
 });
@@ -250,18 +258,18 @@ describe('if the log backdates events', () => {
 it('verifies the history if a resumed run has nothing left to add', () =>
   withMemoryServer(async (log) => {
     const progress = writeLines(log);
-    await withProxy(log.url, ['passed', 'request lost'], (url) => addBulk(log, url));
+    await withProxy(log.url, ['passed', 'request lost'], (url) => runImport(log, url));
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
     writeFileSync(progress, JSON.stringify({ ...saved, pending: null }));
     writeFileSync(join(log.directory, 'events.txt'), LINES.slice(0, 5).join('\n'));
-    const ran = await addBulk(log, log.url, RESUMED);
+    const ran = await runImport(log, log.url, { more: ['--resume', '--verbose'] });
     expect(ran.exitCode).toBe(0);
-    expect(ran.out).toContain('events added by earlier runs\nVerify: OK');
+    expect(ran.err).toContain('events added by earlier runs\nVerify: OK');
   }));
 
 describe('after the idempotency key has expired', () => {
   async function interrupt(log: MemoryServer, progress: string, ...faults: Fault[]): Promise<void> {
-    await withProxy(log.url, faults, (url) => addBulk(log, url));
+    await withProxy(log.url, faults, (url) => runImport(log, url));
     // Another run identifier yields keys that the log does not have.
     const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
     writeFileSync(
@@ -279,7 +287,10 @@ describe('after the idempotency key has expired', () => {
   ])('resumes without duplicates: %j', (faults, exitCode) =>
     withMemoryServer(async (log) => {
       await interrupt(log, writeLines(log), ...faults);
-      expect(await addBulk(log, log.url, RESUMED)).toMatchObject({ exitCode, err: '' });
+      expect(await runImport(log, log.url, RESUMED)).toMatchObject({
+        exitCode,
+        err: expect.not.stringContaining('qed:') as string,
+      });
       await expectEachOnce(log);
     }),
   );
@@ -289,7 +300,7 @@ describe('after the idempotency key has expired', () => {
       await interrupt(log, writeLines(log), 'request lost');
       const other = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY });
       await other.addDigests(LINES.slice(0, 5).map((line) => digestOf(line)));
-      expect((await addBulk(log, log.url, RESUMED)).err).toContain('--resend');
+      expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
     }));
 
   it('requires --resend if the outcome cannot be proven', () =>
@@ -297,8 +308,8 @@ describe('after the idempotency key has expired', () => {
       const progress = writeLines(log);
       writeFileSync(join(log.directory, 'events.txt'), 'same\nsame\n');
       await interrupt(log, progress, 'response lost');
-      expect((await addBulk(log, log.url, RESUMED)).err).toContain('--resend');
-      expect((await addBulk(log, log.url, { more: ['--resume', '--resend'] })).exitCode).toBe(0);
+      expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
+      expect((await runImport(log, log.url, { more: ['--resume', '--resend'] })).exitCode).toBe(0);
     }));
 });
 
@@ -306,9 +317,9 @@ it('resumes after a line that is too long was removed', () =>
   withMemoryServer(async (log) => {
     const lines = LINES.toSpliced(7, 0, 'x'.repeat(EVENT_BYTES_MAX + 1));
     writeFileSync(join(log.directory, 'events.txt'), lines.join('\n'));
-    const failed = await addBulk(log, log.url);
+    const failed = await runImport(log, log.url);
     writeLines(log);
-    expect((await addBulk(log, log.url, RESUMED)).exitCode).toBe(0);
+    expect((await runImport(log, log.url, RESUMED)).exitCode).toBe(0);
     await expectEachOnce(log);
-    expect(failed.err).toContain('line 8');
+    expect(failed.err).toContain('record 8');
   }));

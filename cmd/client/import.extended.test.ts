@@ -10,7 +10,7 @@ it('flushes an open pipe after a delay and on SIGTERM, but never an incomplete l
   withTestServer(
     async ({ url, vkey, directory }) => {
       const flags = ['--send-events', '-e', url, '-k', API_KEY, '--vkey', vkey];
-      const child = spawn(process.execPath, [...programArgs('qed'), 'client', 'add-bulk', ...flags], {
+      const child = spawn(process.execPath, [...programArgs('qed'), 'import', ...flags], {
         env: { ...process.env, XDG_CONFIG_HOME: directory },
         stdio: ['pipe', 'ignore', 'ignore'],
       });
