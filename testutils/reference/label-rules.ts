@@ -1,7 +1,7 @@
 // Label rules by their definition: parse the whole payload into a tree, then walk it once per rule.
 import type { LabelRule } from '../../src/protocol/label-rules/rule.ts';
 
-type Value =
+export type Value =
   | string
   | null
   | { readonly isArray: boolean; readonly members: readonly (readonly [string, Value])[] };
@@ -27,7 +27,7 @@ export function referenceLabels(rules: readonly LabelRule[], payload: Uint8Array
 
 const unquote = (token: string): string => Buffer.from(String(JSON.parse(token))).toString();
 
-function parse(tokens: string[], depth: number): Value {
+export function parse(tokens: string[], depth: number): Value {
   const token = tokens.shift()!;
   if (token.startsWith('"')) return unquote(token);
   if (token !== '[' && token !== '{') return token === 'null' ? null : token;
@@ -42,7 +42,7 @@ function parse(tokens: string[], depth: number): Value {
   return { isArray: token === '[', members };
 }
 
-function select(value: Value, [token, ...rest]: readonly string[]): string[] {
+export function select(value: Value, [token, ...rest]: readonly string[]): string[] {
   if (value === null) return [];
   if (typeof value === 'string') return token === undefined ? [value] : [];
   const { isArray, members } = value;
@@ -53,7 +53,7 @@ function select(value: Value, [token, ...rest]: readonly string[]): string[] {
   return members.flatMap(([name, item]) => (matches(name) ? select(item, rest) : []));
 }
 
-function monthAndDay(text: string): (string | undefined)[] {
+export function monthAndDay(text: string): (string | undefined)[] {
   const [, minute = '', second, zone = ''] =
     /^(\d{4}-\d\d-\d\dT\d\d:\d\d):(\d\d)(?:\.\d+)?(Z|[+-]\d\d:\d\d)$/.exec(text.toUpperCase()) ?? [];
   const iso = (suffix: string) => {

@@ -1,0 +1,170 @@
+import { seededRandom, testSeed, type Random } from '../../testutils/fixtures/random.ts';
+import { referenceLabels } from '../../testutils/reference/label-rules.ts';
+import { referenceTruth, referenceValues, type ReferenceEvent } from '../../testutils/reference/search.ts';
+import { encodeUtf8 } from '../crypto/encoding.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { truncateRecord } from '../ingest/truncate.ts';
+import { type LabelRule } from '../protocol/label-rules/rule.ts';
+import { evaluate, matcher } from './evaluate.ts';
+import { SearchedEvent } from './event.ts';
+import { fieldTerm, parseQuery, quote } from './parse.ts';
+import { dateLabels, parseTime } from './time.ts';
+
+const LOGGED = Date.parse('2026-06-01T00:00:00Z');
+const DATE: LabelRule = { name: 'date', pointer: '/b', type: 'date' };
+const RULES = [
+  DATE,
+  ...['/a', '/b', '/a/*/b', '/b/0'].map((pointer): LabelRule => ({ name: 'a', pointer, type: 'value' })),
+];
+const SCALARS =
+  String.raw`"x" "X" "\u0078y" "x\/y" "É" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00"`.split(
+    ' ',
+  );
+const VALUES = ['x', 'xy', 'x/y', 'é', 'a', '', '\ufffd', '1', '1.0', 'true', 'null', '2026-03-02'];
+const FIELDS = ['a', 'a', 'b', '.a', 'a.b', 'a.b.a', 'date'];
+
+function searched({ payload, labels, hasNames, rules, current }: ReferenceEvent): SearchedEvent {
+  const link = { position: 0, previous: 0 };
+  const none = new Uint8Array();
+  const given = labels.map((label) => ({ position: 0, previous: 0, labelDigest: encodeUtf8(label) }));
+  const decodedHeader = {
+    salt: none,
+    tenantId: none,
+    stored: true,
+    expiresAt: 0,
+    writer: '',
+    link,
+    given,
+    derived: [],
+  };
+  const data = { kind: 0, time: LOGGED, payload, labels: hasNames ? labels : undefined, decodedHeader };
+  return new SearchedEvent(data, { rules, current, digestOf: encodeUtf8 });
+}
+
+function logged(payload: Uint8Array, rules: readonly LabelRule[] = [], current = rules): ReferenceEvent {
+  return {
+    payload,
+    labels: rules.length > 0 ? referenceLabels(rules, payload) : [],
+    hasNames: true,
+    rules,
+    current,
+  };
+}
+
+const erased = (event: ReferenceEvent) => ({ ...event, payload: undefined, hasNames: false });
+
+function randomJson(random: Random, depth: number): string {
+  if (random.chance(depth / 3 + 0.02)) return random.pick(SCALARS);
+  const items = Array.from({ length: random.below(5) }, () => randomJson(random, depth + 1));
+  if (random.chance(0.3)) return `[${items.join(', ')}]`;
+  const name = () => (random.chance(0.02) ? 'qed:invalid' : random.pick(['a', 'b', 'a.b', '\\u0061', '0']));
+  return `{${items.map((item) => `"${name()}": ${item}`).join(',')}}`;
+}
+
+function randomEvent(random: Random): ReferenceEvent {
+  const payload = encodeUtf8((random.chance(0.05) ? '\ufeff' : '') + randomJson(random, 0));
+  if (random.chance(0.2))
+    payload[random.below(payload.length)] = random.pick([0xff, ...encodeUtf8('\n,]}"\\')]);
+  const rules = () => RULES.filter(() => random.chance(0.3));
+  const event = logged(payload, rules(), random.chance(0.5) ? rules() : undefined);
+  const labels = [...event.labels, ...['a:x', 'b:1', '.a:x'].filter(() => random.chance(0.1))];
+  return random.chance(0.15)
+    ? erased({ ...event, labels })
+    : { ...event, labels, hasNames: random.chance(0.9) };
+}
+
+function randomQuery(random: Random): string {
+  if (random.chance(0.25))
+    return `(${randomQuery(random)}${random.pick([' ', ' OR ', ' -', ' OR NOT '])}${randomQuery(random)})`;
+  const [field, value] = [random.pick(FIELDS), random.pick(VALUES)];
+  const test = random.pick(['*', 'x*', '*Y', 'x*x', '*/*', '>1', '>=1', '<1', '<=-20']);
+  return random.pick([quote(value), fieldTerm(field, value), `${field}:${test}`, `label:${field}:x`]);
+}
+
+it('agrees with the reference on random events, rules and queries', () => {
+  const seed = testSeed();
+  const random = seededRandom(seed);
+  const queries = Array.from({ length: 500 }, () => parseQuery(randomQuery(random)));
+  for (let i = 0; i < 400; i++) {
+    const event = randomEvent(random);
+    const subject = searched(event);
+    const sample = Array.from({ length: 20 }, () => random.pick(queries));
+    const field = random.pick(FIELDS);
+    expect({
+      seed,
+      truths: sample.map((query) => Number(evaluate(query, subject) ?? 0.5)),
+      values: subject.values(field).toSorted(),
+    }).toEqual({
+      seed,
+      truths: sample.map((query) => referenceTruth(query, event)),
+      values: [...new Set(referenceValues(field, event))].sort(),
+    });
+  }
+});
+
+it('finds a record despite a deep, wide or oversized member', () => {
+  const record = (member: string) => encodeUtf8(`{"b":${member},"a":"x"}`);
+  const truths = (payload: Uint8Array) => {
+    const event = searched(logged(payload, [RULES[1]!]));
+    return ['a:x', 'b:needle', '-needle'].map((query) => evaluate(parseQuery(query), event));
+  };
+  expect(truths(record(`${'[{"k":'.repeat(20_000)}"needle"${'}]'.repeat(20_000)}`))).toEqual([
+    true,
+    true,
+    false,
+  ]);
+  expect(truths(record(`[${'0,'.repeat(2_000)}"needle"]`))).toEqual([true, true, false]);
+  const oversized = truncateRecord(record(`["${'y'.repeat(2 ** 20)}","needle"]`), nativeHash);
+  expect(truths(oversized)).toEqual([true, undefined, undefined]);
+});
+
+it('matches wildcards without backtracking', () => {
+  expect(
+    evaluate(parseQuery(`${'a*'.repeat(200)}b`), searched(logged(encodeUtf8('a'.repeat(100_000))))),
+  ).toBe(false);
+});
+
+describe('time', () => {
+  const range = (since: string, until: string) =>
+    ({
+      time: 'event',
+      bounds: { since: parseTime(since, 'since', LOGGED), until: parseTime(until, 'until', LOGGED) },
+    }) as const;
+
+  it.each([
+    ['{"b":["noon","2026-03-01T01:00:00.5+01:00"],"a":"2025-01-01T00:00:00Z"}', '2026-03-01T00:00:00.500Z'],
+    ['{"a":"2016-12-31T23:59:60Z","b":"2026-03-01T00:00:00Z"}', '2016-12-31T23:59:59.999Z'],
+    ['{"a":"2027-01-01T00:00:00Z","b":"2026-03-01T00:00:00Z"}', '2026-06-01'],
+    ['{"b":"2026-02-30T00:00:00Z"}', '2026-06-01'],
+  ])('of %s is %s', (text, time) => {
+    expect(searched(logged(encodeUtf8(text), [DATE], [{ ...DATE, pointer: '/a' }])).time()).toBe(
+      Date.parse(time),
+    );
+  });
+
+  it.each([
+    ['2026-03-01', '2026-03-01', [true, undefined, undefined, false]],
+    ['2026-03-02', '2026-04-30', [false, false, undefined, false]],
+    ['1h', '2026-06-01', [false, true, true, true]],
+    ['2026-06-02', '2026-06-03', [false, false, false, false]],
+  ])('from %s to %s is unknown only if an erased event may be in range', (since, until, truths) => {
+    const payload = encodeUtf8('{"b":"2026-03-01T12:00:00Z"}');
+    const covered = logged(payload, [DATE]);
+    const events = [covered, ...[covered, logged(payload, [], [DATE]), logged(payload)].map(erased)];
+    expect(events.map(searched).map(matcher({ query: parseQuery(''), ...range(since, until) }))).toEqual(
+      truths,
+    );
+  });
+
+  it('labels a range by whole months and days', () => {
+    expect(dateLabels(range('2026-01-31', '2026-03-01'))).toEqual([
+      'date:2026-01-31',
+      'date:2026-02',
+      'date:2026-03-01',
+    ]);
+  });
+
+  it.each(['yesterday', '2026-02-30', '2026-03-01T12:00:00', '5'])('rejects %s', (text) => {
+    expect(() => parseTime(text, 'since', 0)).toThrow('not a time');
+  });
+});
