@@ -197,7 +197,9 @@ function checkChain(proof: ChainProof, query: ChainQuery, snapshot: Snapshot, ha
   const entries = entriesOf(proof);
   const opened = checkListedEntries(hash, entries, proof.history, snapshot);
   const events = opened.slice(0, proof.events.length);
-  const openedOf = new Map(entries.slice(events.length).map((entry, i) => [entry, opened[events.length + i]!]));
+  const openedOf = new Map(
+    entries.slice(events.length).map((entry, i) => [entry, opened[events.length + i]!]),
+  );
   const pointIn = (index: number) => (entry: ListedEntry) => pointOf(openedOf.get(entry)!, chains[index]!);
 
   const heads = pin ? [pin.head] : proof.heads.map((head, i) => head && pointIn(i)(head));
