@@ -25,6 +25,6 @@ export function readTime(text: string, flag: string, now: number, side: 'since' 
     return new Date(parseTime(text, side, now));
   } catch (cause) {
     if (!(cause instanceof QedError)) throw cause;
-    throw usage(`${flag}: ${cause.message}`, { cause, hint: cause.hint });
+    throw usage(`${flag}: not a time: ${text}`, { cause, hint: cause.hint });
   }
 }

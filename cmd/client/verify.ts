@@ -192,7 +192,7 @@ function summaryOf({ content, verdict }: CheckedFile): string {
   const scope = verdict.checks.filter(
     ({ name, status }) => status === 'verified' && ['tenant', 'payloads'].includes(name),
   );
-  const limits = verdict.notChecked.filter((what) => !Object.values(OPTIONAL_CHECKS).includes(what));
+  const limits = verdict.notChecked.filter((what) => !Object.values<string>(OPTIONAL_CHECKS).includes(what));
   return [
     'exists' in content && !content.exists ? 'proof of absence' : SUBJECTS[content.kind],
     ...scope.map(({ name, message }) => `${name}: ${message}`),

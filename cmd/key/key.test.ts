@@ -25,8 +25,9 @@ it('creates, rotates, lists and revokes keys', () =>
     await qed('key rotate app --tenant globex', API_KEY, 64);
     const key = await qed('key rotate app');
     expect(key.split('~').slice(1)).toEqual(old.split('~').slice(1));
+    await qed('add first --tenant acme');
     await qed('search --count', old, 2);
-    expect(await qed('search --count', key)).toBe('0');
+    expect(await qed('search --count', key)).toBe('1');
     await qed('key revoke backend');
     await qed('key confirm');
     expect(await qed('key list')).toMatch(/app +read +acme +active\nbackend +append +- +revoked/);

@@ -26,7 +26,8 @@ export function evaluate(query: Query, event: SearchedEvent): Truth {
       return event.hasText(query.pattern) || falseIf(event.isWhole());
     case 'equals':
       return equals(event, query.field, query.value);
-    default:
+    case 'pattern':
+    case 'compare':
       return someValue(event, query);
   }
 }

@@ -45,7 +45,7 @@ it.each([
   'a‸\\',
 ])('rejects %s at the caret', (text) => {
   expect(() => parseQuery(text.replace('‸', ''))).toThrow(
-    expect.objectContaining({ position: text.indexOf('‸') }),
+    expect.objectContaining({ position: text.indexOf('‸') }) as Error,
   );
 });
 

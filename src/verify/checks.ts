@@ -49,7 +49,7 @@ export function needsQuorum(policy: Policy | undefined): boolean {
 }
 
 /** Listed in `notChecked` unless the caller requests them. */
-export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' };
+export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' } as const;
 
 /**
  * Without a trusted key all results are discarded, because every proof relies on a signature.

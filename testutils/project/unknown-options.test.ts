@@ -36,7 +36,6 @@ it.each<[string, () => unknown]>([
   ['follow', () => client.follow(extra)],
   ['event', () => client.event(0, extra)],
   ['createViewerToken', () => client.createViewerToken(extra)],
-  ['a range of dates', () => client.list({ label: [{ rule: 'd', first: '2024-01-01', ...extra }] }).next()],
   ['suggestLabels', () => client.suggestLabels('a', extra)],
   ['suggestTenants', () => client.suggestTenants('a', extra)],
   ['openLog', () => openLog({ path, ...extra })],

@@ -57,6 +57,8 @@ export function resemblesExport(record: string): boolean {
   const marks = [
     [`"${PROOF_FORMAT}"`],
     ['hyperDigest', 'indexDigest', 'headerDigest'],
+    ['"history"', '"erasures"'],
+    ['"history"', '"matches"', '"header"'],
     ['erasedBy', 'eventBase64', 'eventDigest'],
   ];
   return marks.some((words) => words.every((word) => record.includes(word)));
