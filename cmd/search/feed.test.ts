@@ -12,7 +12,7 @@ import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fi
 
 function commandOf({ url }: MemoryServer) {
   return async (line: string, transport = fetchTransport()) => {
-    const args = [...line.replace(/^(?!search)/, 'client ').split(' '), '-e', url, '-k', API_KEY];
+    const args = [...line.split(' '), '-e', url, '-k', API_KEY];
     const { out, err, exitCode } = await runQed(args, { network: { transport } });
     return { events: (out.match(/(?<=event-)\d/g) ?? []).join(''), err, exitCode };
   };

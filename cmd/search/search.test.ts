@@ -73,7 +73,7 @@ it('keeps an earlier file if a later search fails', () =>
   withLog(async (log) => {
     const path = join(log.directory, 'saved');
     expect(await search(log, ['alice', '--save', path])).toMatchObject({ out: '', exitCode: 0 });
-    expect(await runQed(['client', 'verify', path, '--trust', log.vkey])).toMatchObject({ exitCode: 0 });
+    expect(await runQed(['verify', path, '--trust', log.vkey])).toMatchObject({ exitCode: 0 });
     const earlier = readFileSync(path, 'utf8');
     const writer = createClient({ endpoints: [log.url], apiKey: API_KEY, trust: 'none' });
     for (let i = 0; i < 30; i++) await writer.add(String(i).padEnd(200_000));
