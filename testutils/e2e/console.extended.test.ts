@@ -222,7 +222,7 @@ function inBrowser(browserPath: string): void {
       await page.locator('.look-up').getByText('Verification is incomplete').waitFor();
       expect(await page.locator('.note.good').count()).toBe(0);
       await page.workers()[0]!.evaluate(`void (Date.now = () => ${Date.now() + 2 * lifetimeMs})`);
-      await page.getByRole('link', { name: 'Events' }).click();
+      await page.locator('nav').getByRole('link', { name: 'Events' }).click();
       await waitForVerdict(page, 'verified', /^1 event/);
       await waitForText(page, /^Expired/);
     }));

@@ -125,7 +125,7 @@ describeInBrowser((browserPath) => {
   }
 
   it('finds, opens, exports and verifies events offline in ten interactions', async () => {
-    const count = countOf('actor:benjamin', 'service:iam');
+    const count = countOf('actor:benjamin', 'outcome:denied');
     const [file, verifier] = [join(log.directory, 'export'), join(log.directory, 'verifier.html')];
     await writeFile(verifier, builtConsole().get('/verifier.html')!.bytes);
     await openSignedIn();
@@ -137,8 +137,12 @@ describeInBrowser((browserPath) => {
         await waitForVerdict(page, 'verified', RegExp(`^${countOf('actor:benjamin')} events for actor:benj`));
       },
       async () => {
-        await press(page, 'Include service:iam');
-        await waitForVerdict(page, 'verified', RegExp(`^${count} events .* service:iam, all verified, none`));
+        await press(page, 'Include outcome:denied');
+        await waitForVerdict(
+          page,
+          'verified',
+          RegExp(`^${count} events .* outcome:denied, all verified, none`),
+        );
         expect(await versionsOf(page)).toHaveLength(count);
       },
       async () => {
@@ -312,7 +316,7 @@ describeInBrowser((browserPath) => {
     await openSignedIn();
     await press(page, 'Count all 600');
     await waitForText(page, 'Counted in 600 events');
-    const top = page.locator('.top-values li', { hasText: 'benjamin' });
+    const top = page.locator('.top-values li', { hasText: /^benjamin\d+$/ });
     expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:benjamin')));
 
     await search(page, 'DENIED or (');
