@@ -125,10 +125,10 @@ describeInBrowser((browserPath) => {
   }
 
   it('finds, opens, exports and verifies events offline in ten interactions', async () => {
-    const count = countOf('actor:benjamin', 'outcome:denied');
+    const count = countOf('actor:benjamin', 'service:iam');
     const [file, verifier] = [join(log.directory, 'export'), join(log.directory, 'verifier.html')];
     await writeFile(verifier, builtConsole().get('/verifier.html')!.bytes);
-    await openSignedIn();
+    await openSignedIn('tenant=&column=actor&column=service');
     let key = '';
     const interactions = [
       () => page.getByRole('combobox', { name: 'Search events' }).fill('benjamin'),
@@ -137,12 +137,8 @@ describeInBrowser((browserPath) => {
         await waitForVerdict(page, 'verified', RegExp(`^${countOf('actor:benjamin')} events for actor:benj`));
       },
       async () => {
-        await press(page, 'Include outcome:denied');
-        await waitForVerdict(
-          page,
-          'verified',
-          RegExp(`^${count} events .* outcome:denied, all verified, none`),
-        );
+        await press(page, 'Include service:iam');
+        await waitForVerdict(page, 'verified', RegExp(`^${count} events .* service:iam, all verified, none`));
         expect(await versionsOf(page)).toHaveLength(count);
       },
       async () => {
