@@ -30,7 +30,7 @@ export interface FileScenario extends Pick<Scenario, 'log'> {
   /** The SDK function. `qed verify` is run on the same files. */
   readonly operation: string;
   readonly variant: string;
-  /** The client command that writes the file, up to its path. */
+  /** The command that writes the file, up to its path. */
   readonly save: string;
   readonly verifyFlags: readonly string[];
   readonly verify: (text: string, trust: Trust, log: Log) => Comparison | Promise<Comparison>;
@@ -50,7 +50,7 @@ function bundle(
   return {
     operation: 'verifyFile',
     variant,
-    save: [command, ...verifyFlags, '--save'].join(' '),
+    save: ['client', command, ...verifyFlags, '--save'].join(' '),
     verifyFlags,
     verify(text, trust, log) {
       const proven = verifySaved(text, query, trust, primitives);
@@ -87,7 +87,7 @@ function exported(variant: string, flags: string, label?: string): FileScenario 
   return {
     operation: 'verifyFile',
     variant: `export of a ${variant}`,
-    save: `export ${flags} -o`,
+    save: `search ${flags} --save`,
     verifyFlags: label ? ['--label', label] : [],
     verify(text, trust, { states }) {
       const proven = verifySaved(text, { now: NOW, label }, trust, primitives);
@@ -107,18 +107,18 @@ function exported(variant: string, flags: string, label?: string): FileScenario 
 export const FILE_SCENARIOS: readonly FileScenario[] = [
   bundle('present', 'membership', { event: 'theft' }),
   bundle('absent', 'membership', { event: 'unknown' }),
-  bundle('label', 'find', { label: LABEL }),
+  { ...bundle('label', 'search', { label: LABEL }), save: `search label:${LABEL} --order=desc --save` },
   {
     ...bundle('receipt', 'add', { event: 'refund' }),
     log: 'writable',
-    save: `add --event refund --label ${LABEL} --save-receipt`,
+    save: `client add --event refund --label ${LABEL} --save-receipt`,
   },
   bundle('snapshot', 'get'),
   bundle('incremental', 'incremental --start=1 --end=6'),
   {
     operation: 'verifyFile',
     variant: 'tlog-proof',
-    save: 'membership --event theft --save-tlog-proof',
+    save: 'client membership --event theft --save-tlog-proof',
     verifyFlags: ['--event', 'theft'],
     verify(text, trust, { states }) {
       const proven = verifySaved(text, { eventDigest: digestOf('theft') }, trust, primitives);
@@ -129,15 +129,16 @@ export const FILE_SCENARIOS: readonly FileScenario[] = [
       ];
     },
   },
-  exported('range', '--since=2 --until=6'),
-  exported('label query', `--label ${LABEL}`, LABEL),
+  exported('range', '--system --since=2 --until=6'),
+  exported('label query', `label:${LABEL}`, LABEL),
 ];
 
 export async function sweepFile(environment: Environment, scenario: FileScenario): Promise<Violation[]> {
   const { context } = createRun(environment, scenario, 'fresh');
   const { log, directory: path } = context;
   const trust = { log: parseVkey(log.vkey), policy };
-  await qedClient(context, [...scenario.save.split(' '), path]);
+  const [command, ...args] = scenario.save.split(' ');
+  await qedClient(context, [...args, path], command);
   const original = readFileSync(path);
 
   async function verify(bytes: Uint8Array): Promise<Finding | 'accepted' | 'rejected'> {

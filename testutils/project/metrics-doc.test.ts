@@ -19,7 +19,7 @@ const TABLES = [
 const NAME = /'(qed_\w+)'/g;
 /** `new Gauge({ name, help, labelNames })`, or a helper such as those of src/base/metrics.ts. */
 const REGISTRATION = new RegExp(
-  String.raw`\b(?<type>counter|gauge|histogram)s?\((?:\{\s*name:|\s*registry,)?\s*'(?<name>qed_\w+)',` +
+  String.raw`\b(?<type>counter|gauge|histogram)s?\((?:\{\s*name:|\s*[\w.]*registry,)?\s*'(?<name>qed_\w+)',` +
     String.raw`\s*(?:help: )?(?<quote>['"])(?<help>.+?)\k<quote>` +
     String.raw`(?<labels>(?:,\s*(?:labelNames: \[)?'\w+')*)`,
   'gi',

@@ -54,7 +54,7 @@ it('presents neither a query export as the whole log, nor a count as an empty re
     const counted = client.find('a', { limit: 0, keepProof: true });
     for await (const event of counted) expect(event).toBeUndefined();
     const report = await check(await counted.save(), undefined, trust);
-    expect(report.detail).toMatch(/^A count of 1 for "a"/);
+    expect(report.detail).toMatch(/^A count of 1 for events labelled "a"/);
   } finally {
     await api.close();
   }

@@ -52,13 +52,13 @@ const INCOMPLETE = [
   'trust-outdated',
 ];
 
-function outcome({ run, kinds }: Target, random: Random, where: string): string {
+function outcome({ run, kinds, codes = [] }: Target, random: Random, where: string): string {
   try {
     run(random);
     return 'accepted';
   } catch (error) {
     if (error instanceof QedError && kinds.includes(error.kind)) return error.code;
-    if (error instanceof QedError && INCOMPLETE.includes(error.code)) return error.code;
+    if (error instanceof QedError && [...INCOMPLETE, ...codes].includes(error.code)) return error.code;
     throw new Error(`${where}: incorrect result or unexpected error`, { cause: error });
   }
 }
@@ -124,6 +124,7 @@ function recordTarget(random: Random): Target {
     name: 'decodeRecord',
     weight: 4,
     kinds: ['caller'],
+    codes: ['upgrade-required'],
     run(source) {
       const bytes = source.pick(records).slice();
       for (let flips = source.below(4); flips > 0; flips--)

@@ -12,6 +12,8 @@ export interface Target {
   readonly name: string;
   readonly weight: number;
   readonly kinds: readonly ErrorKind[];
+  /** Expected errors of other kinds. */
+  readonly codes?: readonly string[];
   readonly run: (random: Random) => void;
 }
 
