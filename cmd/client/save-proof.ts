@@ -1,8 +1,11 @@
 // Saves proofs: --save writes a file for `qed verify`, --save-tlog-proof writes a C2SP
 // tlog-proof.
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { type Options } from 'yargs';
 import { type Membership } from '../../src/client/proof-requests.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
+import { PROOF_FORMAT } from '../../src/verify/saved/format.ts';
+import { TLOG_PROOF_MARK } from '../../src/verify/saved/tlog-proof.ts';
 import { writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
@@ -36,8 +39,37 @@ export async function saveMembership(
   if (tlogPath !== undefined) saveProof(tlogPath, await found.saveTlogProof(), context);
 }
 
+const PROOF_STARTS = [`{"format":"${PROOF_FORMAT}"`, TLOG_PROOF_MARK];
+const START_BYTES = 64;
+
+/** A mistaken path must not destroy the user's data, such as the file that was just logged. */
+export function checkReplaceable(path: string): void {
+  let start: string;
+  try {
+    start = readStart(path);
+  } catch (cause) {
+    throw usage(`${path} cannot be written: ${reasonOf(cause)}`, { cause });
+  }
+  if (start !== '' && !PROOF_STARTS.some((mark) => start.startsWith(mark)))
+    throw usage(`${path} exists and is not a saved proof`, {
+      hint: 'Choose another path, or remove the file.',
+    });
+}
+
+/** Empty unless the path is a regular file. */
+function readStart(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return '';
+  const [file, bytes] = [openSync(path, 'r'), Buffer.alloc(START_BYTES)];
+  try {
+    return bytes.toString('utf8', 0, readSync(file, bytes));
+  } finally {
+    closeSync(file);
+  }
+}
+
 export function saveProof(path: string, text: string, context: ProcessContext): void {
   try {
+    checkReplaceable(path);
     writeOutputFile(path, text);
   } catch (cause) {
     throw new QedError('store-failed', `the proof could not be saved to ${path}: ${reasonOf(cause)}`, {

@@ -8,6 +8,7 @@ import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { fieldTerm } from '../../src/search/parse.ts';
 import { type SavedLabel } from '../../src/verify/queries/label.ts';
 import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
@@ -184,7 +185,9 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
     const { KeyDigest: _, ...brief } = fields;
     printFields(flags.isNamed && !flags.verbose ? brief : fields, context);
   }
-  reportVerdict(verdict, summaryOf(checked), flags, context);
+  // Event time depends on the label rules, which no file proves.
+  const time = (events ?? []).length > 0 ? '; rows show log time, not event time' : '';
+  reportVerdict(verdict, summaryOf(checked) + time, flags, context);
 }
 
 /** The file chooses its own subject, so its scope and limits are stated even without --verbose. */
@@ -224,7 +227,7 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
     }
     case 'label':
       return {
-        Query: describeQuery(proven.query),
+        Query: describeQuery(proven.query, (label) => fieldTerm(undefined, label)),
         ...timeBounds(proven),
         ...(proven.bounds.limit === 0
           ? { Count: proven.count ?? null }

@@ -40,10 +40,10 @@ async function setUp(api: TestApi, directory: string, clock: { lagMs: number }) 
         addErase,
         `erase -e ${endpoint} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' '),
       ),
-    verify: async () => {
+    verify: async (request = ` --label ${label}`) => {
       const { exitCode, out } = await runCommand(
         addClient,
-        `client verify ${file} ${trust} --label ${label} -k ${key} --json`.split(' '),
+        `client verify ${file} ${trust}${request} -k ${key} --json`.split(' '),
       );
       expect(exitCode).toBe(0);
       return (JSON.parse(out) as { events: { payload: string }[] }).events.map(({ payload }) => payload);
@@ -93,7 +93,7 @@ it('respects an inherited hold and minimum age, resumes, and saves no remaining 
     const young = await add('too young');
     const { exitCode, out } = await erase();
     expect(out).toContain(`(versions ${young}) not erased: minimum age`);
-    expect([exitCode, await verify()]).toEqual([2, ['erased']]);
+    expect([exitCode, await verify('')]).toEqual([2, ['erased']]);
     expect(readableText(readFileSync(file, 'utf8'))).not.toContain('too young');
   }));
 

@@ -31,7 +31,9 @@ it('logs, applies and verifies rules, with inheritance', () =>
     };
     expect(await show()).toMatchObject(defaults);
     expect(await show(' --tenant globex')).toMatchObject(defaults);
-    expect((await rules(`set --preset cloudtrail ${admin}`)).out).toContain('their own rules: acme');
+    expect((await rules(`set --preset cloudtrail ${admin}`)).out).toMatch(
+      /opaque identifiers[^]*their own rules: acme/,
+    );
     expect(await show(' --tenant acme')).toMatchObject({
       verified: true,
       rules: [],

@@ -72,6 +72,7 @@ const set: Command<typeof setOptions> = {
     const lines = [
       `Logged as event ${version}: ${formatRules(rules)}`,
       'This replaces the previous rules. Earlier events keep their labels.',
+      'Indexed values remain searchable after erasure: index opaque identifiers, not personal data.',
     ];
     if (unaffectedTenants.length > 0)
       lines.push(

@@ -7,7 +7,7 @@ import { type Connection } from '../client/connect.ts';
 import { exitWith } from '../client/print.ts';
 import { Batches, type Deliver } from './batches.ts';
 import { type Cursor } from './cursor.ts';
-import { type Flags, type SearchRequest } from './flags.ts';
+import { checkVersions, type Flags, type SearchRequest } from './flags.ts';
 import { matchHeader, matchLine, printer, printStatus } from './output.ts';
 import { createPoster } from './post.ts';
 
@@ -57,6 +57,7 @@ export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext)
 
 /** Where a feed starts if it is not resumed. */
 async function firstVersion({ client, query, scope }: Feed, flags: Flags): Promise<number> {
+  await checkVersions(client, scope);
   const { from = 0 } = scope;
   const wantsHistory = (flags.since ?? flags.cursor ?? flags.post) !== undefined;
   if (wantsHistory && flags.limit === undefined) return from;

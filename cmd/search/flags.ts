@@ -1,5 +1,6 @@
 // The flags of `qed search`, and the search that they describe.
 import { type InferredOptionTypes } from 'yargs';
+import { type Client } from '../../src/client/client.ts';
 import { type SearchOptions } from '../../src/client/search/api.ts';
 import { isSize } from '../../src/crypto/encoding.ts';
 import { listOption, usage } from '../cli/flags.ts';
@@ -43,7 +44,7 @@ export const options = {
     group: OUTPUT,
     alias: 'n',
     type: 'number',
-    describe: 'Stop after this many matches; a feed starts this many matches back',
+    describe: 'Stop after this many matches, or values of --count-by; a feed starts this many back',
   },
   format: {
     group: OUTPUT,
@@ -82,7 +83,7 @@ const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
 const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [FEED_FLAGS, ['count', 'count-by', 'save', 'until', 'order', 'json']],
   [['count'], ['count-by', 'save']],
-  [['count-by'], ['save', 'limit']],
+  [['count-by'], ['save']],
   [['format'], ['count', 'save', 'post', 'json']],
   [['tenant'], ['default-tenant']],
 ];
@@ -123,6 +124,21 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
       ...(flags['default-tenant'] && { tenant: null }),
     },
   };
+}
+
+/** From here on, a number could be meant as a year, a day such as 20260302, or a Unix time. */
+const TIME_LIKE_MIN = 1970;
+
+/** Rejects a version beyond the log that was probably meant as a time. */
+export async function checkVersions(client: Client, { from = 0, to = 0 }: SearchOptions): Promise<void> {
+  const largest = Math.max(from, to);
+  if (largest < TIME_LIKE_MIN) return;
+  const { version } = (await client.snapshot()).snapshot;
+  if (largest <= version + 1) return;
+  const flag = largest === from ? '--since' : '--until';
+  throw usage(`${flag}: ${largest} is read as a version, but the log ends at version ${version}`, {
+    hint: 'Write a time as 2026-03-02, 2026-03-02T12:00:00Z or 1h.',
+  });
 }
 
 function readBound(

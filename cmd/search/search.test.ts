@@ -49,6 +49,7 @@ it.each([
 it.each([
   ['alice --count', '2\n'],
   ['--count-by user', '2  alice\n1  =bob\\n\n'],
+  ['--count-by user -n 1', '2  alice\n'],
   ['--count-by user --format csv', `count,value\r\n2,"alice"\r\n1,"'=bob\n"\r\n`],
   ['alice --count-by user --format ndjson', '{"count":2,"value":"alice"}\n'],
 ])('%s prints only the result, and one verdict line on stderr', (line, out) =>

@@ -1,6 +1,6 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
-import { type Search, type SearchStatus } from '../../src/client/search/api.ts';
+import { type Search, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
 import { commandAdder, formatJson } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
@@ -8,10 +8,11 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
 import { connect } from '../client/connect.ts';
 import { exitWith, verdictJson } from '../client/print.ts';
+import { checkReplaceable } from '../client/save-proof.ts';
 import { Batches } from './batches.ts';
 import { openCursor } from './cursor.ts';
 import { runFeed } from './feed.ts';
-import { isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
+import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
 import { countLines, matchHeader, matchJson, matchLine, printer, printStatus } from './output.ts';
 
 /** One JSON document is built in memory. The other formats stream. */
@@ -37,6 +38,7 @@ export const addSearch = commandAdder({
   async run(flags, context) {
     context.hideArguments('qed search');
     const request = readRequest(flags, context.now());
+    if (flags.save !== undefined) checkReplaceable(flags.save);
     const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
     // A feed stops at an event that it cannot verify, because it would never return to it.
     const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
@@ -55,6 +57,7 @@ async function searchOnce(
   flags: Flags,
   context: ProcessContext,
 ): Promise<void> {
+  await checkVersions(client, scope);
   const bar = await openProgressBar(context, 'events');
   const print = printer(context);
   const output = new Batches((lines) => {
@@ -68,7 +71,8 @@ async function searchOnce(
     isLong ||= notice !== undefined;
     if (isLong) bar.update(read, total);
   }
-  const { limit, order = flags.save === undefined ? 'desc' : 'asc' } = flags;
+  const limit = flags['count-by'] === undefined ? flags.limit : undefined;
+  const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
   const search = client.search(query, { ...scope, limit, order, onProgress, signal: output.failed });
   try {
     if (flags.save !== undefined) await writeOutputParts(flags.save, '--save', search.save());
@@ -90,18 +94,24 @@ async function* resultLines(search: Search, flags: Flags, context: ProcessContex
     yield* matchHeader(format);
     for await (const match of search) yield matchLine(match, format);
   } else {
-    const { values, overflow } = await search.countBy(field);
+    const { values, overflow } = await topValues(search, field, flags);
     yield* countLines(values, format);
     if (overflow > 0)
       context.err(`Too many distinct values: ${overflow} occurrences are not listed. Narrow the query.`);
-    else if (values.length === 0) context.err(`No match has the field ${JSON.stringify(field)}.`);
+    else if (values.length === 0 && flags.limit !== 0)
+      context.err(`No match has the field ${JSON.stringify(field)}.`);
   }
+}
+
+async function topValues(search: Search, field: string, { limit }: Flags): Promise<ValueCounts> {
+  const counts = await search.countBy(field);
+  return { ...counts, values: counts.values.slice(0, limit) };
 }
 
 async function resultDocument(search: Search, flags: Flags): Promise<string> {
   let result = {};
   if (flags.count === true) await search.count();
-  else if (flags['count-by'] !== undefined) result = await search.countBy(flags['count-by']);
+  else if (flags['count-by'] !== undefined) result = await topValues(search, flags['count-by'], flags);
   else if (flags.save === undefined) result = { events: await collect(search) };
   const { verdict, matches: count, unknown, searched, next = null } = search.status;
   return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, ...result });

@@ -187,8 +187,9 @@ it('takes a saved count for no proof of payloads', async () => {
   await collect(found);
   const file = await found.save();
   const verify = (request: FileRequest) =>
-    verifyFile(file, { label: 'a', ...request, allowIncomplete: true }, trust(), NATIVE);
+    verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE);
   expect(await verify({})).toMatchObject({ verified: true, content: { count: 1, bounds: { limit: 0 } } });
+  expect((await verify({ label: 'a' })).verified).toBe(false);
   expect((await verify({ payloadsAsOf: new Date(START) })).verified).toBe(false);
 });
 
@@ -221,7 +222,7 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
     );
     expect(found.verdict.status).toBe('verified');
     expect(options.limit === 3 ? [undefined, matches.length] : [matches.length]).toContain(found.count);
-    expect(verifySaved(await found.save(), { label: query }, trust(), NATIVE)).toMatchObject({ events });
+    expect(verifySaved(await found.save(), {}, trust(), NATIVE)).toMatchObject({ query, events });
   }
 });
 

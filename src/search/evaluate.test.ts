@@ -168,3 +168,18 @@ describe('time', () => {
     expect(() => parseTime(text, 'since', 0)).toThrow('not a time');
   });
 });
+
+it.each([
+  ['9007199254740993', '>', '9007199254740992'],
+  ['-9007199254740993', '<', '-9007199254740992'],
+  ['99999999999999999999', '<', '1e20'],
+  ['0.10000000000000000001', '>', '0.1'],
+  ['2e400', '<', '1e401'],
+  ['-1e-400', '<', '0'],
+  ['1.50', '=', '+015E-1'],
+  ['-0', '=', '0.0e5'],
+])('compares exactly: %s %s %s', (value, relation, bound) => {
+  const event = searched(logged(encodeUtf8(`{"a":${value}}`), RULES));
+  for (const operator of ['', '<', '<=', '>', '>='])
+    expect(evaluate(parseQuery(`a:${operator}${bound}`), event)).toBe(operator.includes(relation));
+});

@@ -1,6 +1,7 @@
 // The meaning of a query, in three-valued logic. Only true matches.
+import { compareDecimals, isDecimal } from './decimal.ts';
 import { DATE_RULE, isPathOnly, type SearchedEvent, type Truth } from './event.ts';
-import { numberOf, type Comparison, type Query } from './parse.ts';
+import { type Comparison, type Query } from './parse.ts';
 import { fits } from './pattern.ts';
 import { dateLabels, type TimeRange } from './time.ts';
 
@@ -59,7 +60,7 @@ function someValue(event: SearchedEvent, term: ValueTest): Truth {
 export function accepts(term: ValueTest, value: string): boolean {
   return term.type === 'pattern'
     ? fits(term.pattern, value)
-    : COMPARE[term.operator](numberOf(value), term.number);
+    : isDecimal(value) && COMPARE[term.operator](compareDecimals(value, term.number), 0);
 }
 
 function falseIf(isCertain: boolean): Truth {

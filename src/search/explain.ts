@@ -1,6 +1,6 @@
 // Advice on empty results and long scans. Across tenants, there is no single rule history.
 import { hasDateRule } from './event.ts';
-import { fieldTerm, termsOf } from './parse.ts';
+import { fieldTerm, termsOf, type Term } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
 import { type RuleHistory } from './rule-history.ts';
 
@@ -10,7 +10,10 @@ export function explainEmpty(
 ): readonly string[] {
   const terms = termsOf(query);
   const fields = new Set(terms.flatMap((term) => ('field' in term ? term.field : [])));
-  const hints = [...fields].map((field) => describeField(field, history));
+  const hints = [
+    ...new Set(terms.flatMap((term) => likelyMistake(term) ?? [])),
+    ...[...fields].map((field) => describeField(field, history)),
+  ];
   const exact = terms.find((term) => term.type === 'equals');
   if (exact) {
     const { field, value } = exact;
@@ -20,10 +23,31 @@ export function explainEmpty(
       `${fieldTerm(field, value)} needs the exact value. Try ${wildcard} for a part in any case, or ${text} for text.`,
     );
   }
-  const isUndated = history?.every(({ rules }) => !hasDateRule(rules));
-  if (isUndated && time === 'event' && (bounds.since ?? bounds.until) !== undefined)
-    hints.push('There is no date rule named "date", so the time of an event is when it was logged.');
+  if (time === 'event' && (bounds.since ?? bounds.until) !== undefined)
+    hints.push(
+      isUndated(history)
+        ? 'There is no date rule named "date", so the time of an event is when it was logged.'
+        : 'If no date rule named "date" finds a timestamp in an event, its time is when it was logged.',
+      'To use a timestamp field, also of earlier events, add --date date=/FIELD to your "qed rules set".',
+    );
   return hints;
+}
+
+/** True if the time of every event is known to be its log time. */
+export function isUndated(history: RuleHistory | undefined): boolean {
+  return history?.every(({ rules }) => !hasDateRule(rules)) ?? false;
+}
+
+/** Rows show `tenant=` and `writer=`, which are in neither the labels nor the payload. */
+function likelyMistake(term: Term): string | undefined {
+  const text = term.type === 'text' ? term.pattern.literals.slice(1, -1).join('*') : '';
+  const [, name, value] = /^([\w.@/-]+)=+([\w.@:/*-]+)$/.exec(text) ?? [];
+  const field = 'field' in term ? term.field : name;
+  if (field === 'tenant')
+    return 'The tenant of an event is not a field. Select it as the scope, as with --tenant.';
+  if (field === 'writer')
+    return 'The writer of an event is not a field. Filter a CSV export by its column "writer".';
+  return name && `"${text}" was read as text. For a field, write ${name}:${value!}.`;
 }
 
 function describeField(field: string, history: RuleHistory | undefined): string {

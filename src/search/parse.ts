@@ -1,6 +1,7 @@
 // Parses a subset of the Lucene query syntax. The rest of that syntax is an error, because reading
 // it as text would give a verified answer to a different question.
 import { QedError } from '../base/errors.ts';
+import { isDecimal } from './decimal.ts';
 import { compilePattern, type Pattern } from './pattern.ts';
 
 export const QUERY_CHARS_MAX = 8_192;
@@ -21,7 +22,7 @@ export type Term =
       readonly type: 'compare';
       readonly field: string;
       readonly operator: Comparison;
-      readonly number: number;
+      readonly number: string;
     };
 
 /** The empty query is an AND without operands. */
@@ -144,8 +145,8 @@ class Parser {
     const start = this.#at;
     const operator = COMPARISONS.find((symbol) => this.#text.startsWith(symbol, start));
     if (operator) {
-      const number = numberOf(this.#take(VALUE).slice(operator.length));
-      if (!Number.isNaN(number)) return { type: 'compare', field, operator, number };
+      const number = this.#take(VALUE).slice(operator.length);
+      if (isDecimal(number)) return { type: 'compare', field, operator, number };
       throw new QueryError(
         start + operator.length,
         `expected a number after ${operator}`,
@@ -214,11 +215,6 @@ function splitWord(word: string, start: number): readonly string[] {
     at += length + 1;
     return literal.replace(/\\([^\p{L}\d])/gu, '$1');
   });
-}
-
-/** NaN unless the text is a decimal number. */
-export function numberOf(text: string): number {
-  return /^[+-]?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN;
 }
 
 export function termsOf(query: Query): readonly Term[] {

@@ -37,7 +37,7 @@ function termTruth(term: Term, event: ReferenceEvent): number {
   }
   const isFound = values.some((value) => {
     if (term.type === 'pattern') return fits(term.pattern.literals, value);
-    const sign = /^[\d.eE+-]+$/.test(value) ? Math.sign(Number(value) - term.number) : NaN;
+    const sign = /^[\d.eE+-]+$/.test(value) ? Math.sign(Number(value) - Number(term.number)) : NaN;
     return term.operator.includes('<=>'[sign + 1] ?? 'no number');
   });
   if (isFound) return 1;

@@ -40,7 +40,7 @@ export async function* readExport(
 
 function* readLines(onEvents: (events: readonly VerifiedEvent[]) => void): LineReader<void> {
   const header = readHeader((yield) ?? '');
-  if (header.kind !== 'range' && header.kind !== 'label')
+  if (!['range', 'label', 'matches'].includes(header.kind))
     throw new QedError('media-unsupported', `a saved proof of kind ${header.kind} has no events`);
   const history = { use: () => undefined, anchor: () => undefined };
   yield* replay(header, {

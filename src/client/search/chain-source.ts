@@ -205,10 +205,13 @@ function createCounter(heads: Heads, { bounds }: SearchRequest, label: string | 
   };
 }
 
-/** Its snapshot can be later than the plan's, so the interval ends with the latter. */
+/**
+ * Its snapshot can be later than the plan's. A file is whole only with the matches in between, but
+ * they must not use up a limit.
+ */
 async function* labelProof(session: Session, request: SearchRequest, clauses: Clauses, heads: Heads) {
   const { bounds, order, limit, signal } = request;
-  const to = Math.min(bounds.to ?? Infinity, heads.first.snapshot.version);
+  const to = limit === Infinity ? bounds.to : Math.min(bounds.to ?? Infinity, heads.first.snapshot.version);
   const tenant = hasTenant(clauses) ? heads.query.tenant : undefined;
   const query = { clauses, tenant, interval: { ...bounds, to }, order, limit, payloads: true };
   for await (const page of runPages(session, labelQuery(query, queryContext(session)), { signal }))

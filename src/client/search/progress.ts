@@ -1,7 +1,7 @@
 // What a search has proven so far, and its description.
 import { checkFromError } from '../../base/verdict.ts';
 import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { explainEmpty, fasterForms } from '../../search/explain.ts';
+import { explainEmpty, fasterForms, isUndated } from '../../search/explain.ts';
 import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
 import { type Session } from '../session.ts';
@@ -127,12 +127,12 @@ export class Progress {
     return rest.from > rest.to ? undefined : { ...rest, since, until };
   }
 
-  #summarize({ scope }: Source): string {
+  #summarize({ scope, owner }: Source): string {
     const { matches, request } = this;
     const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
     const parts = [
-      `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`,
+      `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request, owner)}`,
     ];
     for (const [status, cause] of UNKNOWN_CAUSES) {
       const count = this.unknown[status];
@@ -151,14 +151,18 @@ export class Progress {
     return `Scanning up to ${total} events.${advice}`;
   }
 
-  #hints({ isScopeEmpty, scope, owner }: Source): readonly string[] {
-    return isScopeEmpty ? [`There are no events in ${scope}.`] : explainEmpty(this.request, owner?.history);
+  #hints({ isScopeEmpty, scope, owner, pinned }: Source): readonly string[] {
+    if (isScopeEmpty) return [`There are no events in ${scope}.`];
+    const { version } = pinned.signedSnapshot.snapshot;
+    if (this.from > version) return [`The log ends at version ${version}, before version ${this.from}.`];
+    return explainEmpty(this.request, owner?.history);
   }
 }
 
-function describeTime({ bounds, time }: SearchRequest): string {
-  const ends = (['since', 'until'] as const).map((name) =>
-    bounds[name] === undefined ? '' : ` ${name} ${new Date(bounds[name]).toISOString()}`,
-  );
-  return `by ${time} time${ends.join('')}`;
+function describeTime({ bounds, time }: SearchRequest, owner: Source['owner']): string {
+  const ends = (['since', 'until'] as const)
+    .map((name) => (bounds[name] === undefined ? '' : ` ${name} ${new Date(bounds[name]).toISOString()}`))
+    .join('');
+  if (time === 'log' || isUndated(owner?.history)) return `by log time${ends}`;
+  return ends === '' ? 'by event time' : `by event time or else log time${ends}`;
 }

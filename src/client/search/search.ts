@@ -126,6 +126,7 @@ async function* savedParts(session: Session, progress: Progress): AsyncGenerator
     for await (const page of proof) {
       for (const event of page.events) {
         progress.countPayload(event);
+        if (event.version > source.pinned.signedSnapshot.snapshot.version) continue;
         progress.advance(event.version);
         progress.matches++;
       }

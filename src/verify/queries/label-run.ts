@@ -67,9 +67,9 @@ export function hasTenant(clauses: Clauses): boolean {
   return clauses.flat().every((label) => isTenantKind(kindOfChainName(label) ?? 0));
 }
 
-export function describeQuery(clauses: Clauses): string {
+export function describeQuery(clauses: Clauses, termOf = (label: string) => JSON.stringify(label)): string {
   if (clauses.length === 0) return 'the tenant';
-  const texts = clauses.map((labels) => labels.map((label) => JSON.stringify(label)).join(' OR '));
+  const texts = clauses.map((labels) => labels.map(termOf).join(' OR '));
   return texts
     .map((text, i) => (clauses.length > 1 && clauses[i]!.length > 1 ? `(${text})` : text))
     .join(' AND ');
@@ -102,6 +102,8 @@ export class QueryRun {
   #matches = 0;
   #reached: number | undefined;
   #count: number | undefined;
+  /** Whether a chain has events outside the interval. */
+  #isCut = false;
   #from: number;
   #to: number;
 
@@ -143,6 +145,11 @@ export class QueryRun {
     return this.#isExhausted && !this.#isSingle ? this.#matches : this.#count;
   }
 
+  /** True if neither the interval nor the limit can have excluded a match in the snapshot. */
+  get isWhole(): boolean {
+    return this.#query.limit > 0 && this.#isExhausted && !this.#isCut;
+  }
+
   get #matchesMax(): number {
     return this.#query.limit === 0 && !this.#isSingle ? Infinity : this.#query.limit;
   }
@@ -164,6 +171,7 @@ export class QueryRun {
   }
 
   #narrow({ bounds: { before, after }, snapshot }: VerifiedChain): void {
+    this.#isCut ||= (before ?? after) !== null;
     this.#from = Math.max(this.#from, (before?.version ?? -1) + 1);
     this.#to = Math.min(this.#to, after ? after.version - 1 : snapshot.version);
   }

@@ -78,11 +78,20 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   return {
     content: { kind: 'label', query, tenant, bounds, count: run.count, statement, ...run.span(), ...tally },
     checks: [
-      statement,
+      expected.label === undefined || run.isWhole ? statement : partialResult(statement),
       ...tenantChecks(tenant, tally.eventCount > 0, expected),
       ...(limit === 0 ? [] : [countsCheck(tally.payloads)]),
     ],
     assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
+  };
+}
+
+/** Anyone can narrow the bounds or the limit of a file, and cut off the pages beyond them. */
+function partialResult(statement: Check): Check {
+  return {
+    name: 'label',
+    status: 'incomplete',
+    message: `the file proves only a part of the result: ${statement.message}; to verify that part, name no query or label`,
   };
 }
 

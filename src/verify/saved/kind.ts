@@ -17,7 +17,7 @@ export interface Expected {
   readonly eventDigest?: Uint8Array | undefined;
   /** The expected version. Default: taken from the file. */
   readonly version?: number | undefined;
-  /** The expected label query. Default: taken from the file. */
+  /** The label query whose whole result is expected. Default: taken from the file. */
   readonly label?: LabelQuery | undefined;
   /** The expected search. A file can prove only one that consists of `label:` terms. */
   readonly query?: string | undefined;

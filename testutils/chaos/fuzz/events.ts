@@ -118,7 +118,8 @@ function savedLabelTarget(others: readonly unknown[]): Target {
   return {
     name: 'verifyFile of a label',
     weight: 4,
-    kinds: ['verification', 'caller'],
+    // An edited limit makes the result incomplete.
+    kinds: ['verification', 'caller', 'unavailable'],
     run(random) {
       const found = verifySaved(joinLines(pageInput(random, saved, others)), { label: 'b' }, TRUST, NATIVE);
       if (found.kind !== 'label') throw new Error('accepted a proof of another kind');

@@ -1,0 +1,112 @@
+// Plausible mistakes must not lose data or get a verified answer to another question.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createClient } from '../../src/client/index-node.ts';
+import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
+import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+
+const withLog = useMemoryServer();
+const fileOf = ({ directory }: MemoryServer) => join(directory, 'file');
+const clientOf = ({ url, vkey }: MemoryServer) =>
+  createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey });
+
+function qed(log: MemoryServer, line: string, transport = fetchTransport()) {
+  const words = line.replace('FILE', fileOf(log)).split(' ');
+  return runQed([...words, '-e', log.url, '-k', API_KEY, '--trust', log.vkey], { network: { transport } });
+}
+
+beforeAll(() =>
+  withLog(async (log) => {
+    const client = clientOf(log);
+    for (const n of [0, 1, 2]) await client.add({ verb: 'delete', n }, { labels: ['actor:alice'] });
+    await client.addBulk(
+      Array.from({ length: 101 }, (_, n) => `${n}`),
+      { labels: Array.from({ length: 101 }, () => ['many']) },
+    );
+    await client.add('hello', { tenant: 'acme' });
+  }),
+);
+
+it.each(['search', 'client get'])('%s --save replaces only a proof or an empty file', (command) =>
+  withLog(async (log) => {
+    writeFileSync(fileOf(log), 'my log\n');
+    expect((await qed(log, `${command} --save FILE`)).err).toContain('is not a saved proof');
+    expect(readFileSync(fileOf(log), 'utf8')).toBe('my log\n');
+    writeFileSync(fileOf(log), '');
+    for (let i = 0; i < 2; i++) expect((await qed(log, `${command} --save FILE`)).exitCode).toBe(0);
+  }),
+);
+
+it('does not accept a part of the result for a named query', () =>
+  withLog(async (log) => {
+    for (const bound of [
+      '-n 2',
+      '-n 2 --order desc',
+      '--since 1',
+      '--until 1',
+      '--since 2999-01-01',
+      '--until 2001-01-01',
+    ]) {
+      await qed(log, `search --default-tenant label:actor:alice ${bound} --save FILE`);
+      for (const named of ['--query label:actor:alice', '--label actor:alice'])
+        expect(await qed(log, `verify FILE ${named}`)).toMatchObject({ out: '', exitCode: 2 });
+      expect((await qed(log, 'verify FILE')).exitCode).toBe(0);
+    }
+  }));
+
+it.each(['"limit":100', '"limit":0', '"to":99'])(
+  'rejects a file that is cut off after an edit to %s',
+  (edit) =>
+    withLog(async (log) => {
+      await qed(log, 'search --default-tenant label:many --save FILE');
+      const [header = '', page = ''] = readFileSync(fileOf(log), 'utf8').split(/(?<=\n)/);
+      writeFileSync(fileOf(log), header.replace(edit.replace(/\d+/, 'null'), edit) + page);
+      const exitCode = edit === '"limit":100' ? 2 : 1;
+      expect(await qed(log, 'verify FILE --query label:many')).toMatchObject({ out: '', exitCode });
+    }),
+);
+
+it('saves the whole result of a label that grows meanwhile', () =>
+  withLog(async (log) => {
+    const busy: Transport = async (...request) => {
+      await clientOf(log).add('more', { labels: ['busy'] });
+      return fetchTransport()(...request);
+    };
+    await qed(log, 'search --default-tenant label:busy --save FILE', busy);
+    expect((await qed(log, 'verify FILE --query label:busy')).exitCode).toBe(0);
+  }));
+
+it.each([
+  ['out', 'Query: label:actor:alice\n'],
+  ['err', 'rows show log time'],
+] as const)('verify writes to %s: %s', (stream, text) =>
+  withLog(async (log) => {
+    await qed(log, 'search --default-tenant label:actor:alice -n 3 --until 2 --save FILE');
+    expect((await qed(log, 'verify FILE --query label:actor:alice'))[stream]).toContain(text);
+  }),
+);
+
+it.each([
+  ['--default-tenant --since 2001-01-01', /by log time since/, 0],
+  ['--until 2001-01-01', /or else log time until[^]*--date date=/, 0],
+  ['verb=delete', /write verb:delete/, 0],
+  ['tenant:acme', /--tenant/, 0],
+  ['writer:local:default', /writer of an event is not a field/, 0],
+  ['--since 900', /The log ends at version/, 0],
+  ['--since 20260302', /--since: 20260302 is read as a version/, 64],
+  ['--until 1772409600', /--until: 1772409600 is read as a version/, 64],
+  ['--since 20260302 --cursor FILE', /is read as a version/, 64],
+])('explains search %s', (line, message, exitCode) =>
+  withLog(async (log) => {
+    const err = expect.stringMatching(message) as string;
+    expect(await qed(log, `search ${line}`)).toMatchObject({ err, exitCode });
+  }),
+);
+
+it('imports saved matches into their tenant', () =>
+  withLog(async (log) => {
+    await qed(log, 'search hello --save FILE');
+    expect(await qed(log, 'import FILE --format export')).toMatchObject({ exitCode: 0 });
+    expect((await qed(log, 'search hello --tenant acme --count')).out).toBe('2\n');
+  }));

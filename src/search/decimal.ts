@@ -1,0 +1,39 @@
+// Compares numbers by their text, because a double cannot tell 64-bit identifiers apart.
+
+const DECIMAL = /^([+-]?)(\d+)(?:\.(\d+))?(?:e([+-]?\d+))?$/i;
+
+export function isDecimal(text: string): boolean {
+  return DECIMAL.test(text);
+}
+
+/** Has the sign of `a - b`. Both must be decimal numbers. */
+export function compareDecimals(a: string, b: string): number {
+  // Rounding keeps the order, so only a tie needs the digits.
+  return Number(a) - Number(b) || compareDigits(normalize(a), normalize(b));
+}
+
+/** The number is sign × 0.digits × 10^exponent. */
+interface Decimal {
+  readonly sign: number;
+  readonly digits: string;
+  readonly exponent: number;
+}
+
+function normalize(text: string): Decimal {
+  const [, sign, whole = '', fraction = '', exponent = '0'] = DECIMAL.exec(text)!;
+  const digits = (whole + fraction).replace(/^0+/, '');
+  if (digits === '') return { sign: 0, digits, exponent: 0 };
+  return {
+    sign: sign === '-' ? -1 : 1,
+    digits,
+    exponent: Number(exponent) + digits.length - fraction.length,
+  };
+}
+
+function compareDigits(a: Decimal, b: Decimal): number {
+  if (a.sign !== b.sign) return a.sign - b.sign;
+  if (a.exponent !== b.exponent) return a.sign * (a.exponent - b.exponent);
+  const [left, right] = [a.digits.padEnd(b.digits.length, '0'), b.digits.padEnd(a.digits.length, '0')];
+  if (left === right) return 0;
+  return left > right ? a.sign : -a.sign;
+}
