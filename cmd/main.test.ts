@@ -43,3 +43,7 @@ it.each(['', 'relative'])('ignores XDG_CONFIG_HOME="%s"', (value) => {
   process.env = env;
   expect(configHome).toMatch(/^\/.*\.config$/);
 });
+
+it('points to qed status for the list of members', async () => {
+  expect(await captureOutput(() => run(['member', '--help']))).toContain('run qed status');
+});

@@ -96,7 +96,9 @@ export function addMember(main: Argv, context: ProcessContext): Argv {
   return main.command('member', 'Remove a member, transfer leadership, or print a policy', (member) => {
     addCommand(member, policy, context);
     addCommand(member, remove, context);
-    return addCommand(member, transfer, context).demandCommand(1);
+    return addCommand(member, transfer, context)
+      .demandCommand(1)
+      .epilogue('To list the members, run qed status.');
   });
 }
 

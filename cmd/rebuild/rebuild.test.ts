@@ -1,7 +1,9 @@
+import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { takeRebuildRequest } from '../../src/node/startup/rebuild.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
 import { addRebuild } from './rebuild.ts';
 
 it('applies to one start, and only to a data directory', () =>
@@ -9,7 +11,42 @@ it('applies to one start, and only to a data directory', () =>
     await cluster.start('a');
     const path = join(cluster.path, 'a');
     expect((await runCommand(addRebuild, ['rebuild', '-p', cluster.path])).exitCode).toBe(64);
-    expect(await takeRebuildRequest(path)).toBe(false);
+    expect(await takeRebuildRequest(path, true)).toBe(false);
     expect((await runCommand(addRebuild, ['rebuild', '-p', path])).exitCode).toBe(0);
-    expect([await takeRebuildRequest(path), await takeRebuildRequest(path)]).toEqual([true, false]);
+    // A start without --join-addr does not count.
+    expect(await takeRebuildRequest(path, false)).toBe(true);
+    expect([await takeRebuildRequest(path, true), await takeRebuildRequest(path, true)]).toEqual([
+      true,
+      false,
+    ]);
   }));
+
+it(
+  'deletes the old data once the node has caught up, also after a restart',
+  () =>
+    withTestCluster(async (cluster) => {
+      const a = await cluster.start('a');
+      const b = await cluster.start('b', joining(a));
+      await until('b votes', () => b.node.cluster.members().filter(({ isVoter }) => isVoter).length === 2);
+      await cluster.stop(a, b);
+      const path = join(cluster.path, 'b');
+      for (const prefix of ['db.', 'segments.', 'raft.', 'raft/', 'other.'])
+        mkdirSync(join(path, `${prefix}set-aside-1970-01-01T00-00-00-000Z`));
+      const remaining = () =>
+        [...readdirSync(path), ...readdirSync(join(path, 'raft'))].filter((name) =>
+          name.includes('set-aside'),
+        );
+
+      await cluster.stop(await cluster.start('b'));
+      expect(remaining()).toHaveLength(5);
+
+      const events: string[] = [];
+      await Promise.all([
+        cluster.start('a'),
+        cluster.start('b', { onEvent: ({ kind }) => void events.push(kind) }),
+      ]);
+      await until('the old data is deleted', () => events.includes('old-data-deleted'));
+      expect(remaining()).toEqual([expect.stringMatching(/^other/)]);
+    }),
+  40_000,
+);

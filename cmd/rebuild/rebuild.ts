@@ -17,7 +17,8 @@ export const addRebuild = commandAdder({
   async run({ path }, context) {
     await requestRebuild(path);
     context.out(
-      'Restart the node, with --join-addr unless it uses etcd. Follow its progress with qed status.',
+      'Restart the node, with --join-addr unless it uses etcd. Follow its progress with qed status.\n' +
+        'It deletes its old data once it has caught up. To keep evidence, copy the data before the start.',
     );
   },
 });

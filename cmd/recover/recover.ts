@@ -109,7 +109,7 @@ function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: st
     acceptsDataLoss && 'Logged API keys are suspended. Review qed key list, then run qed key confirm.',
     isRevoked && 'Replace the node keys and API keys that were exposed.',
     'Run qed audit on the new archive.',
-    'Delete the old key. Delete the old archive, etcd records and set-aside data: later erasures do not reach them.',
+    'Delete the old key. Delete the old archive and etcd records: later erasures do not reach them.',
   ].filter((step) => step !== false);
 }
 

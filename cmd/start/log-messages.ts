@@ -62,6 +62,15 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
     case 'join-ignored':
       logger.info('--join-addr is not needed: this node is a member of its cluster already');
       return;
+    case 'old-data-deleted':
+      logger.info(`the rebuild is complete; deleted ${event.places.join(', ')}`);
+      return;
+    case 'old-data-kept':
+      logger.error(
+        { err: event.error },
+        'cannot delete the set-aside directories; delete them, because erasures do not reach them',
+      );
+      return;
     case 'data-moved-aside':
       logger.warn(`the data of this node was set aside: ${event.places.join(', ') || 'there was none'}`);
       return;

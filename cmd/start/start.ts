@@ -142,6 +142,7 @@ async function runServer(flags: StartFlags): Promise<void> {
   const pages = flags.console ? readConsole() : undefined;
   if (flags.console && !pages) logger.info('the console is not built: run npm run build');
   const stopping = new AbortController();
+  const cluster = readJoin(flags, tls !== undefined);
   const stopped = waitForShutdown().then(() => stopping.abort());
   const starting = startServer({
     ...(await readNodeOptions(flags)),
@@ -150,11 +151,11 @@ async function runServer(flags: StartFlags): Promise<void> {
     onEvent: throttleEvents((event) => logEvent(logger, event)),
     ...listeners,
     advertisedHost: readHost(flags['advertise-host']),
-    join: readJoin(flags, tls !== undefined),
+    join: cluster,
     engine: flags.engine,
     signal: stopping.signal,
     hasDrills: flags.drills,
-    isRebuilt: await takeRebuildRequest(flags.path),
+    isRebuilt: await takeRebuildRequest(flags.path, cluster !== undefined || flags.engine === 'etcd'),
     gossip: readGossip(flags),
     bootstrapFrom: await readBootstrap(flags),
     access: () => access,

@@ -65,16 +65,16 @@ export function diagnose(responses: Responses): Diagnosis {
   const { members, leaderId, status } = newestReport(responses);
   const events = Math.max(...[...responses.values()].map((one) => ('status' in one ? one.status.events : 0)));
   const nodes = members.map((member) => summarize(member, responses.get(member.nodeId)!, leaderId, events));
+  const isAvailable = nodes.some(({ state }) => state === 'ready');
   const problems = [...responses].flatMap(([nodeId, response]) => {
     const node = nodes.find((one) => one.nodeId === nodeId);
     return faultsOf(node, response).map((fault) => ({
       nodeId,
       code: fault.code,
       message: fault.message,
-      next: nextStep(nodeId, fault),
+      next: nextStep(nodeId, fault, isAvailable),
     }));
   });
-  const isAvailable = nodes.some(({ state }) => state === 'ready');
   const all = [...problems, ...(leaderId === null ? [NO_LEADER] : [])];
   const archived = nodes.find(({ role }) => role === 'leader')?.status?.archivedEvents ?? null;
   return {
@@ -131,10 +131,14 @@ function faultsOf(node: NodeSummary | undefined, response: Report | Fault): read
   return [...faults, ...warnings];
 }
 
-function nextStep(nodeId: string, { code, hint }: Fault): string {
+function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean): string {
   switch (code) {
-    case 'unreachable':
-      return `Run qed start on ${nodeId}, or check the network. If it is lost, run qed member remove ${nodeId}.`;
+    case 'unreachable': {
+      const restart = `Run qed start on ${nodeId}, or check the network.`;
+      return isAvailable ? `${restart} If it is lost, run qed member remove ${nodeId}.` : restart;
+    }
+    case 'key-unconfirmed':
+      return `Repeat qed status with a local key of ${nodeId}.`;
     case 'no-leader':
       return `Check that ${nodeId} can reach a majority of the nodes at their --raft-addr, or etcd.`;
     case 'catching-up':

@@ -1,3 +1,4 @@
+import { QedError } from '../../src/base/errors.ts';
 import { type NodeStatus } from '../../src/server/node-status.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
@@ -74,6 +75,34 @@ it.each<[Partial<NodeStatus>, string]>([
     problems: [{ nodeId: 'b', next: expect.stringContaining(next) as string }],
   });
 });
+
+it('does not suggest a removal without a majority', () => {
+  const { problems } = diagnosisOf({
+    a: report('a', { error: fault('no-leader') }, { leaderId: null }),
+    b: fault('unreachable'),
+  });
+  expect(problems[1]?.next).toBe('Run qed start on b, or check the network.');
+});
+
+it.each([
+  ['--mgmt-endpoint', 'mgmtAddr'],
+  ['-e', 'httpAddr'],
+] as const)('prints the table with %s although the database fails', (flag, address) =>
+  withTestCluster(async (cluster) => {
+    const { node, addresses } = await cluster.start('a');
+    Object.assign(node.cluster, {
+      eventsBehind: () => Promise.reject(new QedError('store-full', 'no space')),
+    });
+    const { out } = await runCommand(addStatus, [
+      'status',
+      '-k',
+      OPERATOR_KEY,
+      flag,
+      `http://${addresses[address]}`,
+    ]);
+    expect(out).toContain('DISK FREE');
+  }),
+);
 
 it('prefers the newest membership to that of a former leader', () => {
   const current = { a: report('a'), b: report('b') };

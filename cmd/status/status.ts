@@ -23,12 +23,24 @@ import {
 const MEMBERS_MAX = 64;
 const EXIT_CODES = { healthy: 0, degraded: 1, unavailable: EXIT_INCOMPLETE };
 
+const options = {
+  ...mgmtOptions,
+  'mgmt-endpoint': {
+    ...mgmtOptions['mgmt-endpoint'],
+    alias: 'e',
+    describe:
+      'API or management addresses, tried in order; other members are asked at their management address',
+  },
+} as const;
+
 export const addStatus = commandAdder({
   command: 'status',
   describe: 'Show the state of each node, and the next step for each problem',
-  options: mgmtOptions,
+  options,
   positional: (command) =>
-    command.epilogue('Exit codes: 0 healthy, 1 degraded, 2 unavailable or unknown, 64 usage error.'),
+    command
+      .epilogue('Without a leader, use a local key.')
+      .epilogue('Exit codes: 0 healthy, 1 degraded, 2 unavailable or unknown, 64 usage error.'),
   examples: [
     ['$0 status -k "$KEY"', 'show the cluster of the node at 127.0.0.1:8700'],
     ['$0 status -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],

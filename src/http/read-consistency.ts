@@ -7,11 +7,8 @@ import { decodeDecimal } from '../crypto/encoding.ts';
 import { isWritePermission, type Access, type Permission } from './auth.ts';
 import { validate } from './validation.ts';
 
-/**
- * - `stale`: local state. A logged key or a token counts only if the leader confirms it.
- * - `diagnostic`: local state, for credentials too. Only for routes that reveal no log content.
- */
-export type Consistency = 'linearizable' | 'stale' | 'diagnostic';
+/** `stale` reads local state. A logged key or a token counts only if the leader confirms it. */
+export type Consistency = 'linearizable' | 'stale';
 
 const staleQuery = z.object({
   stale: z

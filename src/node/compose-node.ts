@@ -60,6 +60,7 @@ export interface NodeParts {
   /** The file in which the clock guard saves its state. */
   readonly clockPath?: string;
   readonly reserve?: DiskReserve | undefined;
+  readonly startCleanup?: (node: Node, context: NodeContext) => BackgroundTask;
 }
 
 /**
@@ -146,6 +147,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     options.onApplied?.();
   });
   startTasks(context, runtime, node);
+  if (parts.startCleanup) runtime.tasks.push(parts.startCleanup(node, context));
   registerMetrics(context, parts);
   return node;
 }

@@ -53,6 +53,8 @@ export type NodeEvent =
   /** Appends have stalled for this reason. Undefined when the reason no longer applies. */
   | { readonly kind: 'stall'; readonly error: QedError | undefined }
   | { readonly kind: 'join-ignored' }
+  | { readonly kind: 'old-data-kept'; readonly error: unknown }
+  | { readonly kind: 'old-data-deleted'; readonly places: readonly string[] }
   | { readonly kind: 'data-moved-aside'; readonly places: readonly string[] }
   | { readonly kind: 'join-retried'; readonly why: string; readonly tries: number }
   | { readonly kind: 'join-accepted'; readonly members: readonly string[] }

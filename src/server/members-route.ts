@@ -37,7 +37,7 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
   app.get(
     '/members',
     {
-      config: { scope: 'admin', consistency: 'diagnostic' },
+      config: { scope: 'admin', consistency: 'stale' },
       schema: {
         tags: ['node'],
         summary: 'Get the status of this node, and its view of the cluster members',
@@ -59,7 +59,8 @@ async function describeMembers(node: Node, options: StatusOptions): Promise<unkn
     isLeader: member.isLeader,
     roundTripMs: member.roundTripMs ?? null,
     matchIndex: member.matchIndex ?? null,
-    eventsBehind: (await node.cluster.eventsBehind(member)) ?? null,
+    // This needs the database, whose failure must not hide the status that reports it.
+    eventsBehind: (await node.cluster.eventsBehind(member).catch(() => undefined)) ?? null,
   });
   const members = await Promise.all(node.cluster.members().map(describe));
   const { term, committed } = node.cluster.status();

@@ -102,7 +102,8 @@ export function createCaller(options: CallerOptions): Caller {
       const result = await tryNode(node!, request, Math.min(timeoutMs, remainingMs), isJson);
       if (result.kind === 'success') return result;
       // An attempt that the deadline cut short must not hide why the earlier ones failed.
-      if (!error || !(result.isTimeout === true && remainingMs < timeoutMs)) error = result.error;
+      const isCutShort = result.isTimeout === true && remainingMs < timeoutMs;
+      if (!error || !(isCutShort || hidesOutage(result, error, request))) error = result.error;
       queue = others;
       if (result.isRateLimit === true) [queue, failures] = [[], []];
       if (result.kind === 'invalid' && mayLag(result.error, request)) {
@@ -203,6 +204,11 @@ function timerOf(sleep: RetryDependencies['sleep']): Clock['after'] {
     // Without a reason, `abort` would create an exception with a stack trace.
     return () => cancelled.abort('cancelled');
   };
+}
+
+/** Without a majority some nodes are down, but only a running one reports the cause and remedy. */
+function hidesOutage({ error }: Failure, earlier: QedError, { isWrite }: ApiRequest): boolean {
+  return !isWrite && error.code === 'unreachable' && earlier.code === 'no-leader';
 }
 
 function isLast({ once, signal, atMostOnce }: ApiRequest, maybeDone: boolean): boolean {

@@ -89,7 +89,11 @@ function isDiskFull(error: unknown): error is QedError {
 }
 
 function belowReserve(nodeIds: readonly string[]): QedError {
-  return new QedError('store-full', `cannot append: the disk of ${nodeIds.join(', ')} is nearly full`, {
-    hint: 'Enlarge the disk, delete other files, or run qed erase. Appends resume automatically.',
-  });
+  return new QedError(
+    'store-full',
+    `cannot append: the disk of ${nodeIds.join(', ')} has only reserved space left`,
+    {
+      hint: 'Enlarge the disk, delete other files, or run qed erase. Appends resume automatically.',
+    },
+  );
 }

@@ -5,7 +5,7 @@
 //   state.json         see directory-state.ts
 import { existsSync, statSync } from 'node:fs';
 import { lstat, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
@@ -156,7 +156,7 @@ const isInWalDirectory = (name: string): boolean =>
   isWalFile(name) || /^(lost\+found$|set-aside-\d{4}-)/.test(name);
 
 /**
- * Throws unless the WAL's directory can be set aside. Operators delete what was set aside, so it
+ * Throws unless the WAL's directory can be set aside. What is set aside is deleted later, so it
  * must not contain anything else, such as a key or an archive.
  */
 export async function checkOnlyWal(raftPath: string): Promise<void> {
@@ -193,6 +193,18 @@ export async function setAsideDirectory(directory: string, now: number): Promise
       cause,
     });
   }
+}
+
+/** The results of all earlier calls of `setAsideDirectory` for this directory. */
+export async function findSetAside(directory: string): Promise<readonly string[]> {
+  const target = existsSync(directory) ? await realpath(directory) : directory;
+  async function find(parent: string, prefix: string): Promise<string[]> {
+    const names = existsSync(parent) ? await readdir(parent) : [];
+    return names
+      .filter((name) => /^(.*)set-aside-[\d-]{10}T[\d-]{12}Z$/.exec(name)?.[1] === prefix)
+      .map((name) => join(parent, name));
+  }
+  return [...(await find(dirname(target), `${basename(target)}.`)), ...(await find(target, ''))];
 }
 
 /** Oldest segment first, so that an interruption leaves the latest votes and records in place. */

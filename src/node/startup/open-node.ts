@@ -45,7 +45,7 @@ import {
 } from '../../http/listen.ts';
 import { checkRestoreFinished, clearState, readOnlyError, stateOf } from './directory-state.ts';
 import { openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
-import { composeNode } from '../compose-node.ts';
+import { composeNode, type NodeParts } from '../compose-node.ts';
 import { type Node, type NodeOptions } from '../node.ts';
 import {
   checkEngine,
@@ -60,7 +60,7 @@ import {
   type EngineName,
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
-import { checkStopped, setAside } from './rebuild.ts';
+import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
@@ -192,7 +192,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
               onFailure: (error) => onEvent({ kind: 'trace-failed', error }),
             }),
           );
-    const parts = {
+    const parts: NodeParts = {
       identity,
       state,
       tracing,
@@ -203,6 +203,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       reserve,
       clockPath: join(path, 'clock.json'),
       isReadOnly,
+      startCleanup: (...running) => startCleanup({ path, raftPath }, ...running),
     };
     const node = await composeNode(parts, options);
     store.verifyDeferred().catch((error: unknown) => {
@@ -232,7 +233,7 @@ async function discardData(
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
     throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr', {
-      hint: 'The data is unchanged. Repeat qed rebuild before the next start.',
+      hint: `The data is unchanged. To cancel the rebuild, delete ${REQUEST_FILE} in ${path}.`,
     });
   const cluster = join && (await findCluster(join, createJoinContext(options)));
   const identity = openIdentity({

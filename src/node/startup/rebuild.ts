@@ -1,14 +1,19 @@
 // Moves a node's data aside to be refetched from the cluster. The database, segments, tree
-// images and log are renamed, not deleted, to allow inspection. Keys, identity and the outbox stay.
+// images and log are renamed, and deleted after the catch-up. Keys, identity and the outbox stay.
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { withTimeout } from '../../base/clock.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { nodeDisk } from '../../storage/disk.ts';
-import { etcdFolder, setAsideDirectory } from './data-directory.ts';
+import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
+import { etcdFolder, findSetAside, setAsideDirectory } from './data-directory.ts';
 import { readIdentity } from './identity.ts';
 
-const REQUEST_FILE = 'rebuild-requested';
+export const REQUEST_FILE = 'rebuild-requested';
+const POLL_MS = 1_000;
+const TIMEOUT_MS = 5_000;
 
 export async function requestRebuild(path: string): Promise<void> {
   if (!readIdentity(path))
@@ -20,11 +25,14 @@ export async function requestRebuild(path: string): Promise<void> {
   });
 }
 
-/** A request applies to one start, so a node whose rebuild is refused can still use its data. */
-export async function takeRebuildRequest(path: string): Promise<boolean> {
+/**
+ * A request applies to one start that names a cluster, so a node whose rebuild the cluster refuses
+ * can still use its data.
+ */
+export async function takeRebuildRequest(path: string, hasCluster: boolean): Promise<boolean> {
   const file = join(path, REQUEST_FILE);
   if (!existsSync(file)) return false;
-  await rm(file);
+  if (hasCluster) await rm(file);
   return true;
 }
 
@@ -46,13 +54,48 @@ export async function checkStopped({ path, raftPath }: NodeData): Promise<void> 
 
 /** Returns the new names. Throws `store-locked` while a node runs on this data. */
 export async function setAside({ path, raftPath }: NodeData, now: number): Promise<readonly string[]> {
-  const directories = [raftPath, join(path, 'db'), join(path, 'segments'), join(path, 'hyper')].filter(
-    (directory) => existsSync(directory),
-  );
+  const directories = directoriesOf({ path, raftPath }).filter((directory) => existsSync(directory));
   await checkStopped({ path, raftPath });
   const renamed: string[] = [];
   // The log is renamed first. Without it the node has to join again, even if renaming the rest
   // fails.
   for (const directory of directories) renamed.push(await setAsideDirectory(directory, now));
   return renamed;
+}
+
+function directoriesOf({ path, raftPath }: NodeData): readonly string[] {
+  return [raftPath, join(path, 'db'), join(path, 'segments'), join(path, 'hyper')];
+}
+
+/**
+ * Deletes what was set aside, because erasures do not reach it. It may be the last copy until this
+ * node has stored the log again, which can take several starts.
+ */
+export function startCleanup(data: NodeData, node: Node, { state, onEvent }: NodeContext): BackgroundTask {
+  const stop = new AbortController();
+  const { signal } = stop;
+  const isCaughtUp = (): Promise<boolean> =>
+    withTimeout(TIMEOUT_MS, signal, node.reader.linearize).then(
+      () => node.health.status().isStateUsable,
+      () => false,
+    );
+
+  async function run(): Promise<void> {
+    const places = (await Promise.all(directoriesOf(data).map(findSetAside))).flat();
+    if (places.length === 0) return;
+    while (!(await isCaughtUp())) await sleep(POLL_MS, undefined, { signal });
+    await state.flush({ durable: true });
+    for (const place of places) await rm(place, { recursive: true, force: true });
+    onEvent({ kind: 'old-data-deleted', places });
+  }
+
+  const running = run().catch((error: unknown) => {
+    if (!signal.aborted) onEvent({ kind: 'old-data-kept', error });
+  });
+  return {
+    async close() {
+      stop.abort();
+      await running;
+    },
+  };
 }

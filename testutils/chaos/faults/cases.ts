@@ -156,9 +156,6 @@ async function damage({ cluster, random }: Round): Promise<string> {
   if (cluster.etcd.length > 0) rmSync(join(dataPath(cluster, node), 'db'), { recursive: true });
   await requestRebuild(dataPath(cluster, node));
   await startNode(cluster, node);
-  // Erasure does not cover the data that a rebuild sets aside. The operator removes it.
-  for (const name of readdirSync(dataPath(cluster, node)))
-    if (name.includes('.set-aside-')) rmSync(join(dataPath(cluster, node), name), { recursive: true });
   return `edited ${edited} of ${node.nodeId}, which ${outcome}; then rebuilt it`;
 }
 
