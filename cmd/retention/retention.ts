@@ -16,6 +16,8 @@ import { connect, connectionOptions } from '../client/connect.ts';
 import { adminUrls, apiOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
 import { apiRequest } from '../client/admin-request.ts';
 
+const DAY_MS = 86_400_000;
+
 const tenantOption = {
   type: 'string',
   describe: 'Name of the tenant',
@@ -129,14 +131,35 @@ const show: Command<typeof showOptions> = {
   },
 };
 
-const confirmClock: Command<typeof apiOptions> = {
+const confirmOptions = {
+  date: { type: 'string', describe: "Today's date as YYYY-MM-DD, from a source other than this machine" },
+  ...apiOptions,
+} as const;
+
+/** This machine may share the node's wrong clock, so only the administrator can vouch for it. */
+function checkDate(date: string | undefined, now: number): void {
+  // A day around noon allows for time zones.
+  if (date !== undefined && Math.abs(Date.parse(`${date}T12:00Z`) - now) <= DAY_MS) return;
+  const cause = date === undefined ? '--date is required' : `--date ${date} does not match`;
+  throw usage(`${cause}: this machine's clock shows ${new Date(now).toISOString()}`, {
+    hint: "Confirming permanently deletes every payload that has expired by that time, also from the archive. If the time is wrong, correct the clock. Otherwise pass today's date as --date YYYY-MM-DD.",
+  });
+}
+
+const confirmClock: Command<typeof confirmOptions> = {
   command: 'confirm-clock',
   describe: 'Resume expiry after a clock jump, a long stop or a recovery',
-  options: apiOptions,
+  options: confirmOptions,
   positional: withExitCodes,
-  examples: [['$0 retention confirm-clock -k "$KEY"', "the node's clock must agree with this machine's"]],
+  examples: [
+    [
+      '$0 retention confirm-clock --date 2027-01-31 -k "$KEY"',
+      'permanently deletes the payloads that have expired',
+    ],
+  ],
   async run(flags, context) {
     context.hideArguments('qed retention confirm-clock');
+    checkDate(flags.date, context.now());
     const request = postJson('/retention/confirm-clock', { time: context.now() });
     const target = { ...flags, endpoint: adminUrls(flags, 'endpoint') };
     const { time } = parseResponse(z.object({ time: z.int() }), await apiRequest(target, context, request));

@@ -127,7 +127,7 @@ export interface NodeClock {
   readonly now: () => number;
   /** Undefined while expiry is paused. */
   readonly expiryTime: () => number | undefined;
-  /** A jump that needs an administrator. It does not affect readiness. */
+  /** An unconfirmed jump, or a log dated in the future. It blocks erasure, but not appends. */
   readonly error: () => QedError | undefined;
   /** Accepts the wall clock, if it agrees with the administrator's `time`. */
   readonly confirm: (time: number) => Promise<void>;

@@ -67,10 +67,10 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
         description:
           'Requires the header Qed-Origin: the percent-encoded origin that the versions were read from. ' +
           'Ignores system events and events of other tenants. Fails under a hold or before the minimum age. ' +
-          'Returns 202 if the erasure is in effect on the nodes, but not yet in the archive.',
+          '`archived` is false if the erasure is in effect on the nodes, but not yet in the archive.',
         querystring: nonceQuery,
         body: erasureBody,
-        response: { 201: erasedResponse, 202: erasedResponse, ...errorResponses },
+        response: { 201: erasedResponse, ...errorResponses },
       },
     },
     async (request, reply) => {
@@ -90,10 +90,7 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
       const signed = node.reader.signed(version);
       const ignored = ignoredVersions(node, version, erasure.ranges);
       const archived = await waitForArchive(version, wait);
-      return sendJson(
-        reply.code(archived === false ? 202 : 201),
-        withSnapshot({ version, archived, ignored }, signed),
-      );
+      return sendJson(reply.code(201), withSnapshot({ version, archived, ignored }, signed));
     },
   );
 }

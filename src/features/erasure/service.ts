@@ -1,4 +1,5 @@
 // Erases payloads by appending an erasure event. The retention service then deletes the bytes.
+import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Node } from '../../node/node.ts';
 import { erasureEvent, type Erasure } from '../../protocol/system-events/erasure.ts';
@@ -16,6 +17,11 @@ export async function eraseEvents(
   { ranges, reason, tenant, salt = randomSeed() }: ErasureRequest,
   writer?: string,
 ): Promise<{ readonly version: number }> {
+  // A future date would pass the minimum age, and readers could not verify the erasure until then.
+  // An erasure inherits the time of the last entry, so the check needs the current state.
+  await node.reader.linearize();
+  const wrong = node.clock.error();
+  if (wrong) throw new QedError(wrong.code, `cannot erase while ${wrong.message}`, { hint: wrong.hint });
   const added = await node.writer.addSystemEvent(erasureEvent, { ranges, reason, salt }, writer, tenant);
   return { version: added.versionFirst };
 }

@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { addRetention } from '../../../cmd/retention/retention.ts';
 import { memoryFiles, type MemoryFiles } from '../../../testutils/fakes/memory-files.ts';
+import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { add, isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
@@ -9,6 +10,8 @@ import { createArchiver } from '../../archive/archiver.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { openTileSource } from '../../node/archive/tile-source.ts';
 import { type Server } from '../../server/server.ts';
+import { statusOf } from '../../server/node-status.ts';
+import { eraseEvents } from '../erasure/service.ts';
 import { setRetention } from './service.ts';
 
 const YEAR_MS = 365 * 86_400_000;
@@ -59,6 +62,8 @@ it('dates events correctly during a jump, and confirms only a clock that the cal
         await runCommand(addRetention, [
           'retention',
           'confirm-clock',
+          '--date',
+          new Date().toISOString().slice(0, 10),
           '-e',
           server.addresses.httpAddr!,
           '-k',
@@ -80,4 +85,38 @@ it('dates events correctly during a jump, and confirms only a clock that the cal
     }
     ahead = 0;
     await until('expiry resumes', async () => (await server.node.expiryCutoff()) > 0);
+  }));
+
+it('erases nothing while the clock or the log is ahead, and reports both', () =>
+  withTestCluster(async ({ start }) => {
+    let ahead = 0;
+    const server = await start('a', { now: () => Date.now() + ahead });
+    const { node } = server;
+    await until('it is ready', () => isReady(server));
+    await setRetention(node, { minimumAgeMs: YEAR_MS / 100 });
+    await add(server, 'payment');
+    const attempt = async () => [
+      await codeOfPromise(eraseEvents(node, { ranges: [[1, 1]], reason: 'on request' })),
+      statusOf(node, { software: '' }).warnings[0]?.message,
+    ];
+    ahead = YEAR_MS / 20;
+    const during = await attempt();
+    await add(server, 'dated ahead');
+    ahead = 0;
+    expect([during, await attempt()]).toEqual([
+      ['clock-wrong', expect.stringContaining('expiry is paused')],
+      ['clock-wrong', expect.stringContaining('the log is dated in the future')],
+    ]);
+    expect(await isOn(server)).toBe(true);
+  }));
+
+it('confirms no shared clock unless the administrator states its date', () =>
+  withTestCluster(async ({ start }) => {
+    const { addresses } = await start('a');
+    const words = ['retention', 'confirm-clock', '-e', addresses.httpAddr!, '-k', OPERATOR_KEY];
+    for (const date of [[], ['--date', '2025-01-01'], ['--date', 'today']]) {
+      const { exitCode, err } = await runCommand(addRetention, [...words, ...date]);
+      expect(exitCode).not.toBe(0);
+      expect(err).toMatch(/clock shows \d{4}-.*permanently deletes/s);
+    }
   }));

@@ -18,7 +18,7 @@ import { formatTime } from './clock-skew.ts';
 export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'onEvent'> {
   /** The file for the saved time. */
   readonly path: string | undefined;
-  readonly state: Pick<StateMachine, 'entries' | 'view'>;
+  readonly state: Pick<StateMachine, 'balloon' | 'entries' | 'view'>;
   readonly peers: () => readonly Peer[];
   readonly isCaughtUp: () => boolean;
 }
@@ -49,7 +49,7 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
     return (hasReference ||= options.isCaughtUp());
   }
 
-  function error(): QedError | undefined {
+  function unconfirmedJump(): QedError | undefined {
     const time = observe();
     const matters = time.isMonotonic || (time.isExpiryPaused && state.view.policies.size > 0);
     return matters ? jumpError(now(), time) : undefined;
@@ -71,7 +71,7 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
     if (!findReference()) return;
     if (observe().isExpiryPaused)
       await Promise.allSettled(options.peers().map((peer) => askPeer(peer, signal)));
-    const jump = error();
+    const jump = unconfirmedJump();
     if (isReported !== (jump !== undefined)) options.onEvent?.({ kind: 'clock-jump', error: jump });
     isReported = jump !== undefined;
     const { trusted, isMonotonic } = observe();
@@ -82,7 +82,7 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
     options.metrics.registry,
     'qed_clock_unconfirmed',
     '1 while expiry is paused because the clock has jumped.',
-    () => (error() ? 1 : 0),
+    () => (unconfirmedJump() ? 1 : 0),
   );
 
   return {
@@ -92,7 +92,10 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
       const { isExpiryPaused, timestamp } = observe();
       return isExpiryPaused ? undefined : timestamp;
     },
-    error,
+    error() {
+      findReference();
+      return unconfirmedJump() ?? futureLogError(state.balloon.snapshot?.time ?? 0, now());
+    },
     async confirm(time) {
       const reading = read();
       if (Math.abs(reading.wall - time) > SKEW_MS) throw disagreement(reading.wall, time);
@@ -122,6 +125,17 @@ function jumpError(wall: number, { trusted, isMonotonic }: GuardedTime): QedErro
     'clock-wrong',
     `${effect}: the clock shows ${formatTime(wall)}, but the last trusted time is ${formatTime(trusted)}`,
     { hint: 'Correct the clock. If it is correct, run: qed retention confirm-clock' },
+  );
+}
+
+function futureLogError(lastTime: number, wall: number): QedError | undefined {
+  if (lastTime <= wall + SKEW_MS) return undefined;
+  return new QedError(
+    'clock-wrong',
+    `the log is dated in the future: its last entry has ${formatTime(lastTime)}, but the clock shows ${formatTime(wall)}`,
+    {
+      hint: 'Correct the clock. If it is correct, wait for that date or start a new log: until then, new events inherit the date, their receipts are incomplete, and erasures are rejected.',
+    },
   );
 }
 
