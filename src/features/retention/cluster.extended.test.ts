@@ -66,6 +66,8 @@ it('erases a payload from all files on all nodes, including one that was down', 
       'all are voters',
       () => a.node.cluster.members().filter(({ isVoter }) => isVoter).length === 3,
     );
+    // A node that is still catching up could receive the payloads outside its Raft log.
+    await until('all are ready', () => [a, b, c].every(isReady));
     const [secret, other] = [await addRandom(b), await addRandom(c)];
     for (const folder of ['raft', 'segments'])
       await until(`it is in ${folder}`, () => nodesWith(cluster, secret, folder) === 'abc');

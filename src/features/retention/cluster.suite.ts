@@ -36,12 +36,14 @@ export async function expireAndJoin(cluster: TestCluster, etcd?: { readonly url:
   await until('a is ready', () => isReady(a));
   const permanent = await addRandom(a);
   await setRetention(a.node, { lifetimeMs: 1_000 });
+  const isReplicated = async (bytes: Uint8Array) =>
+    etcd ? isInEtcd(etcd.url, bytes) : nodesWith(cluster, bytes, 'raft') === 'a';
   for (const version of [2, 4]) {
     await add(a, 'repeated');
     await eraseEvents(a.node, { ranges: [[version, version]], reason: 'on request' });
+    // A late purge would also remove the payload that must stay until it expires.
+    await until('its purge ends', async () => !(await isReplicated(Buffer.from('on request'))));
   }
-  const isReplicated = async (bytes: Uint8Array) =>
-    etcd ? isInEtcd(etcd.url, bytes) : nodesWith(cluster, bytes, 'raft') === 'a';
   await until('the erasures purge the replicated log', async () => !(await isReplicated(permanent)));
   const expiring = await addRandom(a);
   expect(await isReplicated(expiring)).toBe(true);
@@ -52,7 +54,8 @@ export async function expireAndJoin(cluster: TestCluster, etcd?: { readonly url:
     async () => nodesWith(cluster, expiring) === '' && !(await isReplicated(expiring)),
   );
   const b = await cluster.start('b', { ...options, ...(etcd ? {} : joining(a)) });
-  await until('b is ready', () => isReady(b) && b.node.reader.version === (etcd ? 6 : 7));
+  // A join that is retried may be logged more than once.
+  await until('b is ready', () => isReady(b) && (b.node.reader.version ?? 0) >= (etcd ? 6 : 7));
   const payloads = await b.node.reader.payloads([0, 1, 2, 3, 4, 5, 6]);
   expect(payloads.flatMap((row) => row?.version ?? [])).toEqual([0, 1, 3, 5]);
   await eraseEvents(a.node, { ranges: [[0, 0]], reason: 'on request' });
