@@ -395,9 +395,9 @@ describe('an honest log', () => {
       await reaches(first.audit, at.size);
       await stop(at);
       at.tiles.splice(0);
-      at.size = last + 1;
       const second = await start(at, { path });
-      expect(second.audit.size).toBe(ends.at(-2)! + 1);
+      expect(second.audit.size).toBe(at.size);
+      at.size = last + 1;
       await reaches(second.audit, last + 1);
       expect(at.tiles.filter((name) => name === 'entries/0')).toEqual([]);
       expect(kinds(at)).toEqual([]);
@@ -412,9 +412,9 @@ describe('an honest log', () => {
         join(path, 'replica', 'full', 'hyper', 'image'),
         'no image at all, but as long as one may be',
       );
-      at.size = last + 1;
       const { audit } = await start(at, { path });
-      expect(audit.size).toBe(ends[6]! + 1);
+      expect(audit.size).toBe(at.size);
+      at.size = last + 1;
       await reaches(audit, last + 1);
       expect([kinds(at), existsSync(join(path, 'replica', 'full', 'hyper', 'image.damaged'))]).toEqual([
         [],
