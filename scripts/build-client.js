@@ -46,6 +46,8 @@ const bundles = await Promise.all([
     entryPoints: ['src/client/index-node.ts'],
     platform: 'node',
     target: 'node20',
+    // On a server, readable stack traces matter more than size.
+    minifyIdentifiers: false,
     outfile: join(PACKAGE, 'node.js'),
   }),
 ]);
