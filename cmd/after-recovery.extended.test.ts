@@ -136,7 +136,7 @@ it.each(['old', 'standby'])('delivers exactly once from a gateway that started w
       // The archive lags, so the gateway retains its events.
       async transport(...request) {
         const response = await log.transport(...request);
-        if (response.status !== 200 || !request[1].includes('/gateways/1?')) return response;
+        if (response.status !== 200 || !request[1].endsWith('/gateways/1')) return response;
         return jsonResponse(200, { ...fieldsOf(decodeJson(response.bytes)), archivedSize: 0 });
       },
     });

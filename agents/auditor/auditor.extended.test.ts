@@ -9,10 +9,10 @@ import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { parseVkey } from '../../src/crypto/vkey.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
 import { keyOfSeed, NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
-const { start, killAll } = qedProcesses();
+const { start, killAll, withDirectory } = qedProcesses();
 const servers: Server[] = [];
 afterEach(async () => {
   await killAll();
@@ -65,7 +65,7 @@ async function fakeStore(): Promise<{
 }
 
 it('replays new entries, resumes after a kill, and saves evidence of a fork', () =>
-  withTempDir(async (directory) => {
+  withDirectory(async (directory) => {
     const [http, mgmt, metrics, gossip, raft, bind, agentMetrics] = await Promise.all(
       Array.from({ length: 7 }, async () => `127.0.0.1:${await freePort()}`),
     );

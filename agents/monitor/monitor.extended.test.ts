@@ -7,10 +7,10 @@ import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 
-const { start, killAll } = qedProcesses();
+const { start, killAll, withDirectory } = qedProcesses();
 afterEach(killAll);
 
 const status = z.looseObject({
@@ -31,7 +31,7 @@ const alerts = z.array(
 const ORIGIN = 'example.org/log';
 
 it('survives a kill, cosigns one history, and saves evidence of a fork', () =>
-  withTempDir(async (directory) => {
+  withDirectory(async (directory) => {
     const ports = new Set<number>();
     while (ports.size < 10) ports.add(await freePort());
     const addresses = Array.from(ports, (port) => `127.0.0.1:${port}`);
@@ -100,7 +100,7 @@ it('survives a kill, cosigns one history, and saves evidence of a fork', () =>
 it(
   'detects a split view through another agent if the log does not gossip',
   () =>
-    withTempDir(async (directory) => {
+    withDirectory(async (directory) => {
       const ports = new Set<number>();
       while (ports.size < 14) ports.add(await freePort());
       const addresses = Array.from(ports, (port) => `127.0.0.1:${port}`);

@@ -6,10 +6,10 @@ import { z } from 'zod';
 import { sinkVersions } from '../../testutils/fixtures/sink-versions.ts';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
 import { logOf, serveStubLog } from '../../testutils/fakes/stub-log.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
-const { start, killAll } = qedProcesses();
+const { start, killAll, withDirectory } = qedProcesses();
 afterEach(killAll);
 
 const status = z.looseObject({
@@ -30,7 +30,7 @@ const linesIn = (path: string): number =>
   existsSync(path) ? readFileSync(path, 'utf8').split('\n').length - 1 : 0;
 
 it('neither loses nor duplicates snapshots when killed', () =>
-  withTempDir(async (directory) => {
+  withDirectory(async (directory) => {
     const log = logOf(400);
     const stub = await serveStubLog(log);
     const later = stub.published.splice(50);
@@ -59,7 +59,7 @@ it('neither loses nor duplicates snapshots when killed', () =>
   }));
 
 it('delivers each append to the store within a second when started out of order', () =>
-  withTempDir(async (directory) => {
+  withDirectory(async (directory) => {
     const ports = new Set<number>();
     while (ports.size < 11) ports.add(await freePort());
     const addresses = Array.from(ports, (port) => `127.0.0.1:${port}`);

@@ -10,7 +10,7 @@ import {
   type ObjectStore,
 } from '../../testutils/e2e/harness/object-store.ts';
 import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { openDirectory } from '../../src/archive/directory.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
@@ -31,10 +31,6 @@ const seed = testSeed();
 const random = seededRandom(seed);
 const processes = qedProcesses();
 afterEach(() => processes.killAll());
-
-/** A running node would create files while its directory is removed. */
-const withProcessDir = (work: (path: string) => Promise<void>) =>
-  withTempDir((path) => work(path).finally(() => processes.killAll()));
 
 const info = z.looseObject({ vkey: z.string(), version: z.number().nullable() });
 const json = { 'content-type': 'application/json' };
@@ -152,14 +148,14 @@ async function survive(
 
 describe(`archives, seed ${seed}`, () => {
   it('survive killed archivers and restores in a directory', () =>
-    withProcessDir((path) => {
+    processes.withDirectory((path) => {
       const target = join(path, 'archive');
       return survive(path, target, openDirectory(target), {}, 2);
     }));
 
   if (noObjectStore === undefined) {
     it('survive killed archivers and restores in an object store', () =>
-      withProcessDir(async (path) => {
+      processes.withDirectory(async (path) => {
         const store: ObjectStore = await startObjectStore(path);
         const location = store.bucket('audit');
         const files = openBucket(location, { isConditional: true });
@@ -175,7 +171,7 @@ describe(`archives, seed ${seed}`, () => {
     it.skip(`survive killed archivers and restores in an object store: ${noObjectStore}`, () => undefined);
 
   it('are followed until a clean shutdown, although the first sync was incomplete', () =>
-    withProcessDir(async (path) => {
+    processes.withDirectory(async (path) => {
       const log = signedLog([payloadRequest(['one'])]);
       const source = join(path, 'source');
       await createArchiver({

@@ -10,7 +10,7 @@ import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { versionsByDigest } from '../../testutils/fixtures/versions-by-digest.ts';
 import { qedProcesses, waitForResponse, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 
 const ADDS = 160;
@@ -83,7 +83,7 @@ async function addAll(client: Client, half: () => Promise<void>): Promise<Map<st
 }
 
 it('neither loses nor duplicates events when the leader is killed in the middle of the appends', () =>
-  withTempDir(async (path) => {
+  processes.withDirectory(async (path) => {
     const nodes = await startCluster(path);
     const road = nodeTransport();
     // The client knows only the node that will be killed.
@@ -129,10 +129,10 @@ it('neither loses nor duplicates events when the leader is killed in the middle 
       });
     }
     await road.close();
-    // The last node has all events by itself.
+    // The last node has all events by itself. Without a quorum, it serves only stale reads.
     await nodes[1]!.process.kill('SIGKILL');
     for (const [event, version] of reported) {
-      const response = await fetch(`${nodes[2]!.url}/events/${version}`, {
+      const response = await fetch(`${nodes[2]!.url}/events/${version}?stale=true`, {
         headers: { 'api-key': 'my-key' },
       });
       expect(await response.json()).toMatchObject({ entries: [{ version, event }] });

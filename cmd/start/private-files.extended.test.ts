@@ -2,9 +2,9 @@
 import { mkdirSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 
-const { start, killAll } = qedProcesses();
+const { start, killAll, withDirectory } = qedProcesses();
 afterEach(killAll);
 
 function readableByOthers(directory: string): string[] {
@@ -14,7 +14,7 @@ function readableByOthers(directory: string): string[] {
 }
 
 it('creates private files in a world-readable directory', () =>
-  withTempDir(async (path) => {
+  withDirectory(async (path) => {
     const [log, store, agent] = ['log', 'store', 'agent'].map((name) => join(path, name)) as [
       string,
       string,

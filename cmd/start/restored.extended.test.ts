@@ -4,7 +4,7 @@ import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
-import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 
 const processes = qedProcesses();
@@ -14,7 +14,7 @@ const json = { 'content-type': 'application/json' };
 const added = z.looseObject({ signedSnapshot: z.unknown() });
 
 it('does not resume from an old copy when a store has a newer checkpoint', () =>
-  withTempDir(async (path) => {
+  processes.withDirectory(async (path) => {
     const [url, store] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
     const data = join(path, 'data');
     const start = (more = '') =>

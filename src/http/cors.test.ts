@@ -43,7 +43,7 @@ const queries: (InjectOptions & { url: string })[] = [
   { url: '/tile/0/000' },
   { url: '/nothing' },
   post('/proofs/membership'),
-  post('/proofs/incremental?linearizable=true'),
+  post('/proofs/incremental?stale=true'),
 ];
 const additions = ['/events', '/events/bulk', '/events/bulk/digests', '/add'];
 

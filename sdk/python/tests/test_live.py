@@ -25,6 +25,7 @@ from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 from http.client import HTTPConnection
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -307,21 +308,22 @@ class LiveTest(unittest.TestCase):
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
-        client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
-        client.add("creates the secret", tenant=name)
-        client = Client(endpoint, vkey=vkey, api_key=api_key)
-        [node] = client._pool.nodes
+        writer, name = Client(endpoint, vkey=vkey, api_key=api_key, stale=True), new_name()
+        writer.add("creates the secret", tenant=name)
 
-        def lagging(*request: Any, send: Send = node.send) -> Response:
-            if request[1] != "/proofs/label":
+        def lagging(send: Send, *request: Any) -> Response:
+            if request[1] != "/proofs/label?stale=true":
                 return send(*request)
             saved = Path(os.environ["QED_SAVE"], "no-secret.json").read_bytes()
             first, page = map(json.loads, saved.splitlines())
             response = page["response"] | {"signedSnapshot": first["head"]}
             return 200, {}, json.dumps(response).encode()
 
-        with patch.object(node, "send", lagging):
-            self.assertEqual(client.tenant(name).name, name)
+        # The writer's head exposes the lag, and a new client's read is linearizable.
+        for client in writer, Client(endpoint, vkey=vkey, api_key=api_key):
+            [node] = client._pool.nodes
+            with patch.object(node, "send", partial(lagging, node.send)):
+                self.assertEqual(client.tenant(name).name, name)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_payload_accounting(self) -> None:

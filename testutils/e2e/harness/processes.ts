@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { programArgs, type ProgramName } from './programs.ts';
+import { withTempDir } from '../../fixtures/temp.ts';
 import { found, until } from '../../fixtures/wait-until.ts';
 
 export interface RunningProcess {
@@ -44,6 +45,8 @@ export interface Processes {
   /** Starts `qed`, or another program. The words of a command line are separated by spaces. */
   readonly start: (commandLine: string | readonly string[], options?: StartOptions) => RunningProcess;
   readonly killAll: () => Promise<void>;
+  /** Like `withTempDir`, but kills all processes first: their writes would fail the removal. */
+  readonly withDirectory: <Result>(work: (path: string) => Promise<Result>) => Promise<Result>;
   /** What all processes have printed, for the message of a failed test. */
   readonly outputs: () => string;
 }
@@ -53,6 +56,9 @@ export function qedProcesses(): Processes {
   const environment = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !name.startsWith('QED_')),
   );
+  async function killAll(): Promise<void> {
+    await Promise.all(started.splice(0).map((one) => one.kill('SIGKILL')));
+  }
   return {
     start(commandLine, { program = 'qed', script, executable, env = {}, stdin, onLine } = {}) {
       const words = typeof commandLine === 'string' ? commandLine.trim().split(/\s+/) : commandLine;
@@ -66,9 +72,8 @@ export function qedProcesses(): Processes {
       return one;
     },
     outputs: () => started.map((one) => one.output()).join('\n---\n'),
-    async killAll() {
-      await Promise.all(started.splice(0).map((one) => one.kill('SIGKILL')));
-    },
+    killAll,
+    withDirectory: (work) => withTempDir((path) => work(path).finally(killAll)),
   };
 }
 
