@@ -120,8 +120,8 @@ it.each<[string, Proxy]>([
   ['retention set --hold', { request: { hold: false }, response: { policy } }],
   ['retention set --hold', { request: { hold: true, tenant: 'acme' } }],
   ['retention set --minimum-age 1d', { request: { minimumAgeMs: 86_400_000, lifetimeMs: 1 } }],
-  ['erase --label x --reason r', { request: { ranges: [[0, 1]], reason: 'r' } }],
-  ['erase --label x --reason r', { request: { ranges: [[0, 0]], reason: 'other' } }],
+  ['erase --query label:x --yes --reason r', { request: { ranges: [[0, 1]], reason: 'r' } }],
+  ['erase --query label:x --yes --reason r', { request: { ranges: [[0, 0]], reason: 'other' } }],
   ['rules set a=/a', { request: { rules: [] } }],
   ['key create new --scope read', { request: { name: 'new', scopes: ['admin'] } }],
   ['key create new --scope read', { response: { key: KEY } }],
@@ -129,9 +129,7 @@ it.each<[string, Proxy]>([
   ['erase --version 0 --reason r --tenant acme', { response: { ignored: [] } }],
 ])('does not confirm %s if it is altered: %j', (line, proxy) =>
   withLog(async (api) => {
-    const { exitCode, out, err } = await withTempDir((directory) =>
-      qed(api, line.includes('--label') ? `${line} --save ${directory}/proof` : line, proxy),
-    );
+    const { exitCode, out, err } = await qed(api, line, proxy);
     expect([exitCode, out + err]).toEqual([2, expect.stringContaining('does not have this change')]);
   }),
 );

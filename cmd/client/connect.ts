@@ -148,6 +148,7 @@ export type ConnectionFlags = InferredOptionTypes<typeof connectionOptions> &
 
 export interface Connection {
   readonly client: Client;
+  readonly clientOptions: ClientOptions;
   /** Undefined with --no-verify. */
   readonly trust: TrustRoot | undefined;
   readonly close: () => Promise<void>;
@@ -195,16 +196,16 @@ export async function connect(
   if (flags.forget && given) forgetHeads(headsPath(flags, context), given);
   const { options: shared, close } = readConnection(flags, context);
   const options = { ...shared, ...extra };
+  const open = (clientOptions: ClientOptions) => ({ client: createClient(clientOptions), clientOptions });
   try {
-    if (!flags.verify)
-      return { client: createClient({ ...options, trust: 'none' }), trust: undefined, close };
+    if (!flags.verify) return { ...open({ ...options, trust: 'none' }), trust: undefined, close };
     // Commands that have --verbose mention the missing trust in their verdict line.
     const isQuiet = 'verbose' in flags && flags.verbose === false && !flags.json;
     const trust = given ?? (await loopbackTrust(options, isQuiet ? undefined : context));
     const heads = given && headsOf(given, flags, context);
     const store = cursor?.headStore(heads) ?? heads;
     const headStore = store && { ...store, setAside: (head: unknown) => saveLostHead(head, context) };
-    return { client: createClient({ ...options, trust, headStore }), trust, close };
+    return { ...open({ ...options, trust, headStore }), trust, close };
   } catch (error) {
     await close();
     throw error;

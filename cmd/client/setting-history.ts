@@ -17,7 +17,8 @@ export async function readRuleHistory(flags: ConnectionFlags, context: ProcessCo
   // The client has no tenant, because the rules of the default tenant are needed too.
   const { secret, tenant } = readWholeCredential(flags['api-key'], readScope(flags).tenant);
   const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
-  return readSettingHistory(client, rulesEvent, tenant).finally(close);
+  const { history, verdict } = await readSettingHistory(client, rulesEvent, tenant).finally(close);
+  return { history, verdict };
 }
 
 /** `client` must have no tenant of its own. `history` lists every value ever in effect. */
@@ -37,6 +38,7 @@ export async function readSettingHistory<Value extends WithSalt>(
   // Each chain's verdict already lists its missing checks as incomplete.
   return {
     history,
+    latestDefault: defaults.values.at(-1),
     verdict: decideVerdict(
       checks.map(({ name }) => name),
       checks,

@@ -75,6 +75,7 @@ const SUBJECTS: Readonly<Record<FileContent['kind'], string>> = {
   snapshot: 'signed snapshot',
   label: 'result of a label query',
   matches: 'proof of inclusion only',
+  erasure: 'proof that these erasures are logged',
   receipt: 'receipt',
   evidence: 'evidence',
   range: 'range of the log',
@@ -166,7 +167,10 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
   const { content, verified, verdict } = checked;
   // The content of a file that does not cover the request could be mistaken for the result.
   const fields = verified || content.kind === 'evidence' ? fieldsOf(content) : {};
-  const hasEvents = content.kind === 'matches' || (content.kind === 'label' && content.bounds.limit > 0);
+  const hasEvents =
+    content.kind === 'matches' ||
+    content.kind === 'erasure' ||
+    (content.kind === 'label' && content.bounds.limit > 0);
   const events = verified && hasEvents ? content.events : undefined;
   if (flags.json) {
     context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
@@ -186,7 +190,8 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
     printFields(flags.isNamed && !flags.verbose ? brief : fields, context);
   }
   // Event time depends on the label rules, which no file proves.
-  const time = (events ?? []).length > 0 ? '; rows show log time, not event time' : '';
+  const time =
+    content.kind !== 'erasure' && (events ?? []).length > 0 ? '; rows show log time, not event time' : '';
   reportVerdict(verdict, summaryOf(checked) + time, flags, context);
 }
 
@@ -237,6 +242,8 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
               'Complete up to version': proven.to,
             }),
       };
+    case 'erasure':
+      return { Erasures: proven.eventCount, 'Versions named': proven.versionCount };
     case 'matches':
       return { Events: proven.eventCount };
     case 'receipt':

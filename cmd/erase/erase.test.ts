@@ -1,23 +1,23 @@
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { readableText } from '../../testutils/reference/compact.ts';
-import { QedError } from '../../src/base/errors.ts';
 import { fieldOf, fieldsOf } from '../../src/base/json.ts';
-import { type Client } from '../../src/client/client.ts';
 import { type TransportResponse } from '../../src/client/transport/transport.ts';
-import { countVersions, eraseLabel, splitErasures } from './erase-label.ts';
+import { countVersions } from '../../src/protocol/system-events/erasure.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { addClient } from '../client/client.ts';
-import { addErase } from './erase.ts';
+import { erasePlanned, planErasure } from './erase-query.ts';
+import { confirm } from './preview.ts';
+import { splitErasures } from './ranges.ts';
 
 const HOUR = 3_600_000;
 const label = 'actor:alice';
@@ -35,19 +35,9 @@ async function setUp(api: TestApi, directory: string, clock: { lagMs: number }) 
     file,
     add: async (text: string, tenant = 'acme', labels = [label]) =>
       (await client.add(text, { tenant, labels })).version,
-    erase: (flags = `--label ${label}`, apiKey = key, endpoint = url) =>
-      runCommand(
-        addErase,
-        `erase -e ${endpoint} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' '),
-      ),
-    verify: async (request = ` --label ${label}`) => {
-      const { exitCode, out } = await runCommand(
-        addClient,
-        `client verify ${file} ${trust}${request} -k ${key} --json`.split(' '),
-      );
-      expect(exitCode).toBe(0);
-      return (JSON.parse(out) as { events: { payload: string }[] }).events.map(({ payload }) => payload);
-    },
+    erase: (flags = '--query alice --yes', apiKey = key, endpoint = url) =>
+      runQed(`erase -e ${endpoint} -k ${apiKey} ${trust} --reason r --save ${file} ${flags}`.split(' ')),
+    verify: (request = '') => runQed(`verify ${file} ${trust}${request}`.split(' ')),
   };
 }
 
@@ -58,149 +48,138 @@ function withLog(work: (setup: Awaited<ReturnType<typeof setUp>>) => Promise<voi
   );
 }
 
-it('erases one label of one tenant, saves a proof, and logs nothing in a dry or repeated run', () =>
-  withLog(async ({ api: { node }, add, erase, verify, file, clock }) => {
-    clock.lagMs = 0;
-    const versions = [await add('a'), await add('a', 'globex'), await add('b', 'acme', []), await add('c')];
+it('previews, requires confirmation, stays in its tenant, and logs nothing when repeated', () =>
+  withLog(async ({ api: { node }, add, erase, verify, file }) => {
+    const versions = [
+      await add('alice'),
+      await add('alice', 'globex'),
+      await add('b'),
+      await add('to Alice'),
+    ];
     const last = versions[3]!;
-    const dry = await erase(`--label ${label} --dry-run`);
-    expect(dry.out).toContain('Would erase 2 payloads');
+    const dry = await erase('--query alice --dry-run');
+    expect(dry.out).toMatch(/2 payloads in 1 tenant.*to Alice\nIndexed fields .*: actor\./s);
+    for (const flags of [
+      '--query alice',
+      '--version 0 --dry-run',
+      '--version 0 --query a',
+      '--query * --yes',
+      '--query \t --yes',
+    ])
+      expect(await erase(flags, 'admin')).toMatchObject({ exitCode: 64 });
     expect([dry.exitCode, node.reader.version, existsSync(file)]).toEqual([0, last, false]);
     for (const count of [2, 0]) {
       const { exitCode, out } = await erase();
       expect(out).toContain(`Erased ${count} payloads`);
-      expect([exitCode, node.reader.version, await verify()]).toEqual([0, last + 1, ['erased', 'erased']]);
+      expect([exitCode, node.reader.version]).toEqual([0, last + 1]);
+      expect((await verify()).out).toContain('Erasures: 1\nVersions named: 2');
     }
-    expect(versions.map(node.reader.erasedBy)).toEqual([last + 1, undefined, undefined, last + 1]);
-    expect(await erase(`--label ${label}`, 'admin')).toMatchObject({ exitCode: 2 });
-    expect(await erase(`--label ${label} --tenant globex`, 'admin')).toMatchObject({ exitCode: 0 });
-    for (const flags of ['--version 0 --dry-run', '--version 0 --label a', '--label qed:erasure'])
-      expect(await erase(flags)).toMatchObject({ exitCode: 64 });
+    expect(await erase('--query * --tenant globex --yes', 'admin')).toMatchObject({ exitCode: 0 });
+    expect(versions.map(node.reader.erasedBy)).toEqual([last + 1, last + 2, undefined, last + 1]);
   }));
 
-it('respects an inherited hold and minimum age, resumes, and saves no remaining payload', () =>
+it('accepts only "yes" from a terminal', async () => {
+  const ask = (line: string, isStdinTerminal = true) =>
+    confirm(
+      { erasable: 1 },
+      { stdin: Readable.from([Buffer.from(line)]), isStdinTerminal, err: () => undefined },
+    );
+  await ask('yes\n');
+  await expect(ask('\n')).rejects.toThrow('not confirmed');
+  await expect(ask('yes\n', false)).rejects.toThrow('not confirmed');
+});
+
+it('respects holds and the minimum age, resumes, and proves the erasures of all runs', () =>
   withLog(async ({ api, add, erase, verify, file, clock }) => {
-    await postAs(api, 'admin', '/retention', { minimumAgeMs: HOUR, hold: true });
-    await add('old');
+    await postAs(api, 'admin', '/retention', { tenant: 'acme', minimumAgeMs: HOUR });
+    await postAs(api, 'admin', '/retention', { hold: true });
+    await add('alice', 'globex');
+    await add('alice');
     const held = await erase();
     expect(held.out).toContain('not erased: legal hold');
-    expect(held.out).toContain('no proof was saved');
     expect([held.exitCode, existsSync(file)]).toEqual([2, false]);
     await postAs(api, 'admin', '/retention', { hold: false });
-    // By the log's clock, the event is still too young.
-    expect((await erase()).out).toMatch(/not erased: .*has not reached the minimum age/);
+    // By the log's clock, the second event is still too young.
+    expect((await erase(undefined, 'admin')).out).toMatch(/^Erased 1 .*has not reached the minimum age/s);
     clock.lagMs = 0;
-    const young = await add('too young');
-    const { exitCode, out } = await erase();
-    expect(out).toContain(`(versions ${young}) not erased: minimum age`);
-    expect([exitCode, await verify('')]).toEqual([2, ['erased']]);
-    expect(readableText(readFileSync(file, 'utf8'))).not.toContain('too young');
+    await add('young alice');
+    const { exitCode, out } = await erase(undefined, 'admin');
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('1 payload not erased: minimum age')]);
+    expect((await verify()).out).toContain('Erasures: 2\n');
+  }));
+
+it('accepts only unchanged erasures as a proof of erasure, and proves no query with it', () =>
+  withLog(async ({ client, add, erase, verify, file }) => {
+    await add('alice');
+    let matches = '';
+    for await (const line of client.search('alice', { order: 'asc' }).save()) matches += line;
+    await erase();
+    expect((await verify()).err).toMatch(/OK: proof that these erasures are logged.*that no copy remains/);
+    expect((await verify(' --query alice')).exitCode).toBe(2);
+    const proof = readFileSync(file, 'utf8');
+    for (const forged of [
+      proof.replace(String.raw`\"r\"`, String.raw`\"x\"`),
+      proof.split('\n').toSpliced(1, 1).join('\n'),
+      matches.replace('"matches"', '"erasure"').replace(/"request":\{.*?\}/, '"request":{}'),
+    ]) {
+      writeFileSync(file, forged);
+      expect((await verify()).exitCode).toBe(1);
+    }
   }));
 
 it('prints one JSON document and exits with 2 if the proof cannot be written', () =>
   withLog(async ({ add, erase, file }) => {
-    await add('a');
+    await add('alice');
     mkdirSync(file);
-    const { exitCode, out, err } = await erase(`--label ${label} --json`);
-    expect([exitCode, JSON.parse(out)]).toMatchObject([
-      2,
-      { complete: false, proof: null, verdict: { status: 'incomplete' } },
-    ]);
-    expect(err).toContain('the proof could not be saved');
+    const { exitCode, out } = await erase('--query alice --yes --json');
+    expect([exitCode, JSON.parse(out)]).toMatchObject([2, { erased: 1, verified: false }]);
   }));
 
-it('reports the unindexed events that it erases', () =>
-  withLog(async ({ api, add, erase, clock }) => {
-    clock.lagMs = 0;
-    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
-    const others = Array.from({ length: 20 }, (_, at) => at);
-    const version = await add(JSON.stringify(['alice', ...others]), 'acme', []);
-    await add(JSON.stringify(others), 'acme', []);
-    await add('alice', 'acme', []);
-    const { out, exitCode } = await erase();
-    expect(out).toContain(`Erased 1 payload (versions ${version}) of 1 event`);
-    expect(out).toContain('Verified: the log serves no payload');
-    // The event is not in the label's chain, so there is no proof for --save.
-    expect([exitCode, out]).toEqual([2, expect.stringContaining('no proof was saved')]);
-    const labelled = await add('labelled');
-    expect(JSON.parse((await erase(`--label ${label} --json`)).out)).toMatchObject({
-      complete: true,
-      erased: [[labelled, labelled]],
-      verdict: { status: 'verified' },
-    });
-  }));
-
-it('stays incomplete after erasing an unindexed event if an event precedes the rule', () =>
-  withLog(async ({ api, add, erase }) => {
-    await add('["alice"]', 'acme', []);
-    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
-    await add(JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]), 'acme', []);
-    const { out, exitCode } = await erase();
-    expect([exitCode, out]).toEqual([2, expect.stringContaining('logged before the rule')]);
-  }));
-
-it('does not report an unindexed event as erased if its payload is only withheld', () =>
+it('erases nothing if a payload is withheld', () =>
   withLog(async ({ api, add }) => {
-    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
-    const event = JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]);
-    const version = await add(event, 'acme', []);
+    await add('alice');
+    const last = await add('hidden');
     const inject = injectTransport(api.app);
-    let isWithheld = false;
     const withhold = (_: string, value: unknown): unknown =>
-      isWithheld && fieldOf(value, 'event') === event
+      fieldOf(value, 'event') === 'hidden'
         ? { ...fieldsOf(value), event: undefined, labels: undefined, tenant: undefined }
         : value;
-    const client = clientOf(api, {
-      apiKey: 'admin',
-      async transport(...request) {
-        const response = await inject(...request);
-        const json: unknown = JSON.parse(readableText(Buffer.from(response.bytes).toString()));
-        return { ...response, bytes: Buffer.from(JSON.stringify(json, withhold)) };
-      },
+    const transport: typeof inject = async (...request) => {
+      const response = await inject(...request);
+      const json: unknown = JSON.parse(readableText(Buffer.from(response.bytes).toString()));
+      return { ...response, bytes: Buffer.from(JSON.stringify(json, withhold)) };
+    };
+    const { exitCode, err } = await runQed('erase --query alice --reason r --yes -k admin'.split(' '), {
+      network: { transport },
     });
-    function erase() {
-      isWithheld = true;
-      return Promise.resolve({ archived: true });
-    }
-    expect(
-      await eraseLabel({ client, tenant: 'acme', label, now: Date.now(), isDryRun: false, erase }),
-    ).toMatchObject({
-      complete: false,
-      events: 1,
-      erased: [],
-      remaining: [{ cause: 'the log has not proven the erasure', ranges: [[version, version]] }],
-    });
+    expect([exitCode, err, api.node.reader.version]).toEqual([
+      2,
+      expect.stringContaining('payload-withheld'),
+      last,
+    ]);
   }));
 
-it('erases expired payloads', () =>
-  withLog(async ({ api, add, erase, verify, clock }) => {
+it('erases expired payloads that the index finds', () =>
+  withLog(async ({ api, add, erase, clock }) => {
     await postAs(api, 'admin', '/retention', { lifetimeMs: HOUR });
-    await add('expired');
+    const version = await add('expired');
     clock.lagMs = 0;
-    expect([(await erase()).exitCode, await verify()]).toEqual([0, ['erased']]);
+    const { exitCode } = await erase(`--query ${label} --yes`);
+    expect([exitCode, api.node.reader.erasedBy(version)]).toEqual([0, version + 1]);
   }));
 
-it('is incomplete if the log only claims an erasure, an event arrives, or the archive lags', () =>
-  withLog(async ({ api, client, add }) => {
-    await add('a');
-    const options = { client, tenant: 'acme', label, now: Date.now(), isDryRun: false };
-    expect(
-      await eraseLabel({ ...options, erase: () => add('b').then(() => ({ archived: true })) }),
-    ).toMatchObject({
-      complete: false,
-      verdict: { status: 'incomplete' },
-      erased: [],
-      remaining: [{ cause: 'the log has not proven the erasure' }, { cause: 'appended during this run' }],
-      proof: undefined,
-    });
-    await expect(
-      eraseLabel({ ...options, erase: () => Promise.reject(new QedError('forbidden', 'denied')) }),
-    ).rejects.toThrow('denied');
-    const erase = (ranges: unknown) =>
-      postAs(api, 'admin', '/erasures', { ranges, reason: 'r', tenant: 'acme' }).then(() => ({
-        archived: false,
-      }));
-    expect(await eraseLabel({ ...options, erase })).toMatchObject({ complete: false, remaining: [] });
+it('is incomplete if a match remains or the archive lags', () =>
+  withLog(async ({ client, add, erase }) => {
+    await add('alice');
+    const selection = { client, tenant: 'acme', query: 'alice', now: Date.now() };
+    const plan = await planErasure(selection);
+    async function statusIf(archived: boolean) {
+      const claim = { version: 9, archived, verdict: { status: 'verified', checks: [] } } as const;
+      return (await erasePlanned(selection, plan, () => Promise.resolve(claim))).verdict.status;
+    }
+    expect(await statusIf(true)).toBe('incomplete');
+    await erase();
+    expect([await statusIf(true), await statusIf(false)]).toEqual(['verified', 'incomplete']);
   }));
 
 it('rejects a final query that is older than the erasure that it confirmed', () =>
@@ -224,40 +203,11 @@ it('rejects a final query that is older than the erasure that it confirmed', () 
     try {
       await once(proxy, 'listening');
       const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-      const { exitCode, err } = await erase(`--label ${label}`, undefined, url);
-      expect([exitCode, err]).toEqual([1, expect.stringContaining('head-rollback')]);
+      const { exitCode, out } = await erase(`--query ${label} --yes --json`, undefined, url);
+      expect([exitCode, out]).toEqual([1, expect.stringContaining('head-rollback')]);
     } finally {
       proxy.close();
     }
-  }));
-
-it('proves the snapshot of its verdict if an event arrives before the query for the proof', () =>
-  withLog(async ({ api, add }) => {
-    await postAs(api, 'admin', '/rules', { rules: [{ name: 'actor', pointer: '/*', type: 'value' }] });
-    await add('["alice"]', 'acme', []);
-    await add(JSON.stringify(['alice', ...Array.from({ length: 20 }, (_, at) => at)]), 'acme', []);
-    let late: Promise<number> | undefined;
-    const find: Client['find'] = (query, options) => {
-      if (options?.keepProof === true) late = add('["alice", "late"]', 'acme', []);
-      return reader.find(query, options);
-    };
-    const inject = injectTransport(api.app);
-    const reader = clientOf(api, {
-      apiKey: 'admin',
-      transport: (...request) => Promise.resolve(late).then(() => inject(...request)),
-    });
-    const { complete, proof } = await eraseLabel({
-      client: { ...reader, find },
-      tenant: 'acme',
-      label,
-      now: Date.now(),
-      isDryRun: false,
-      erase: (ranges) =>
-        postAs(api, 'admin', '/erasures', { ranges, reason: 'r', tenant: 'acme' }).then(() => ({
-          archived: null,
-        })),
-    });
-    expect([complete, proof?.to]).toEqual([true, (await late)! - 1]);
   }));
 
 it('splits versions by both limits of an erasure', () => {

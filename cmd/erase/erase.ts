@@ -7,27 +7,24 @@ import { apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
 import { readSeconds, splitList, usage } from '../cli/flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
-import { reasonOf } from '../../src/base/errors.ts';
-import { decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
-import { type Client } from '../../src/client/client.ts';
+import { openSession, type Client } from '../../src/client/client.ts';
+import { erasureProof } from '../../src/client/search/erasure-proof.ts';
 import { tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
-import { readCredential } from '../../src/client/tenants.ts';
-import { erasureEvent } from '../../src/protocol/system-events/erasure.ts';
-import {
-  countVersions,
-  eraseLabel,
-  mergeRanges,
-  rangesOf,
-  type EraseLabelResult,
-  type Ranges,
-} from './erase-label.ts';
+import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
+import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
+import { erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
+import { confirm, describePlan } from './preview.ts';
+import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
+import { writeOutputParts } from '../cli/output-file.ts';
+import { readQuery } from '../cli/query-flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, givenTrust } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
-import { saveProof } from '../client/save-proof.ts';
+import { checkReplaceable } from '../client/save-proof.ts';
 
 const options = {
   version: {
@@ -36,14 +33,18 @@ const options = {
     nargs: 1,
     describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25',
   },
-  label: { type: 'string', describe: 'Erase all events with this label' },
-  'dry-run': { type: 'boolean', default: false, describe: 'With --label: only report what would be erased' },
-  save: {
+  query: {
     type: 'string',
-    describe: 'With --label: file for the proof',
-    defaultDescription: 'erasure-<time>.qed.json',
+    describe: 'Erase the matches of this search, or with * a whole tenant; not logged',
   },
-  tenant: { type: 'string', describe: 'Tenant of the events; events of other tenants are not erased' },
+  yes: { type: 'boolean', default: false, describe: 'With --query: do not ask for confirmation' },
+  'dry-run': { type: 'boolean', default: false, describe: 'With --query: only show the preview' },
+  save: { type: 'string', describe: 'With --query: file for a proof of the erasures with this reason' },
+  tenant: {
+    type: 'string',
+    describe: 'Tenant of the events',
+    defaultDescription: 'all tenants with --query, else the default tenant',
+  },
   wait: { type: 'number', default: 30, describe: 'Seconds to wait for the archive, if the node has one' },
   reason: {
     type: 'string',
@@ -75,18 +76,15 @@ const erase: Command<typeof options> = {
       '$0 erase --version 17 --reason "request 2026-31 of the data subject" -k "$KEY"',
       'erase payload 17 and log the reason',
     ],
-    [
-      '$0 erase --label actor:alice --reason "request 2026-32"',
-      'erase all payloads of a label and save a proof',
-    ],
+    ['$0 erase --query alice@acme.example --reason "request 2026-32"', 'erase a person in all tenants'],
   ],
   async run(flags, context) {
-    const { version, label } = flags;
+    const { version, query } = flags;
     context.hideArguments('qed erase');
     readSeconds(flags.wait, '--wait', 0, 600);
-    if (typeof label === 'string' && version === undefined) return eraseByLabel(flags, label, context);
-    if (version === undefined || label !== undefined) throw usage('specify either --version or one --label');
-    if (flags['dry-run'] || flags.save !== undefined) throw usage('--dry-run and --save require --label');
+    if (query !== undefined && version === undefined) return eraseByQuery(flags, query, context);
+    if (version === undefined || query !== undefined) throw usage('specify either --version or --query');
+    if (flags['dry-run'] || flags.save !== undefined) throw usage('--dry-run and --save require --query');
     return eraseByVersion(flags, readRanges(version), context);
   },
 };
@@ -173,68 +171,73 @@ async function areErased(
   return erased === claimed.length;
 }
 
-async function eraseByLabel(flags: Flags, label: string, context: ProcessContext): Promise<void> {
-  const { secret, tenant } = readCredential(flags['api-key'], flags.tenant);
-  if (!flags.verify) throw usage('--no-verify cannot be combined with --label');
-  const { client, close } = await connect(
+async function eraseByQuery(flags: Flags, text: string, context: ProcessContext): Promise<void> {
+  const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
+  const query = readSelection(text.trim(), tenant);
+  if (!flags.verify) throw usage('--no-verify cannot be combined with --query');
+  if (flags.save !== undefined) checkReplaceable(flags.save);
+  const { client, clientOptions, close } = await connect(
     { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined },
     context,
   );
-  const { proof, ...result } = await eraseLabel({
-    client,
-    tenant,
-    label,
-    now: context.now(),
-    isDryRun: flags['dry-run'],
-    erase: async (ranges, isLast) =>
-      (await submitErasure({ ...flags, wait: isLast ? flags.wait : 0 }, ranges, context, { client })).json,
-  }).finally(close);
-  const path = flags.save ?? `erasure-${context.now()}.qed.json`;
-  // The erasure is permanent, so its result is printed even if the proof cannot be saved.
-  let saved: { readonly path: string; readonly to: number } | null = null;
   try {
-    if (proof) {
-      saveProof(path, proof.text, context);
-      saved = { path, to: proof.to };
+    const selection = { client, tenant, query, now: context.now() };
+    const plan = await planErasure(selection);
+    if (flags['dry-run']) return printPlan(plan, flags, context);
+    context.err(describePlan(plan));
+    if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
+    const result = await erasePlanned(selection, plan, async (name, ranges, isLast) => {
+      const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0 };
+      return (await submitErasure(request, ranges, context, { client })).json;
+    });
+    const checks = [...result.verdict.checks];
+    if (flags.save !== undefined) {
+      const proof = erasureProof(openSession(clientOptions), tenant, flags.reason, result.erasures);
+      // The erasure is permanent, so its result is printed even if the proof cannot be saved.
+      await writeOutputParts(flags.save, '--save', proof).then(
+        () => context.err(`Saved the proof to ${flags.save}`),
+        (error: unknown) => checks.push(checkFromError('proof', error)),
+      );
     }
-  } catch (error) {
-    context.err(reasonOf(error));
+    const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
+    printResult({ ...result, verdict }, flags, context);
+  } finally {
+    await close();
   }
-  const lacksProof = !saved && !flags['dry-run'] && (proof !== undefined || flags.save !== undefined);
-  const lines = describeResult(result, flags);
-  if (saved) lines.push(`The proof covers the label up to version ${saved.to}.`);
-  const checks = [...result.verdict.checks];
-  if (lacksProof) {
-    const cause = proof
-      ? 'the write failed'
-      : 'it needs an erased, indexed event before any remaining payload';
-    lines.push(`Incomplete: no proof was saved to ${path}: ${cause}.`);
-    checks.push({ name: 'proof', status: 'incomplete', message: `no proof was saved: ${cause}` });
-  }
-  const verdict = { ...result.verdict, ...decideVerdict(['erasure'], checks) };
-  const json = { ...result, complete: verdict.status === 'verified', verdict };
-  print(context, flags.json, { ...json, dryRun: flags['dry-run'], proof: saved }, lines.join('\n'));
-  context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
-function describeResult(
-  { events, erased, remaining, archived, verdict }: Omit<EraseLabelResult, 'proof'>,
-  flags: Flags,
-): string[] {
-  if (events === 0) return ['Incomplete: no event has this label. Check its spelling and --tenant.'];
-  const payloads = (ranges: Ranges): string =>
-    counted(countVersions(ranges), 'payload') +
-    (ranges.length > 0 ? ` (versions ${formatRanges(ranges)})` : '');
+/** An empty search matches everything, which an unset shell variable must not request. */
+function readSelection(text: string, tenant: TenantOption | undefined): string {
+  if (text !== '' && text !== '*') return readQuery(text);
+  if (text === '*' && tenant !== undefined) return '';
+  throw usage('--query selects every event', { hint: "To erase a tenant, use --query '*' --tenant NAME." });
+}
+
+function printPlan(plan: Plan, flags: Flags, context: ProcessContext): void {
+  const json = {
+    matches: plan.status.matches,
+    erasable: Array.from(plan.versions, ([tenant = null, versions]) => ({
+      tenant,
+      ranges: rangesOf(versions),
+    })),
+    blocked: Object.fromEntries(plan.blocked),
+    indexedFields: [...plan.indexedFields],
+  };
+  print(context, flags.json, json, describePlan(plan));
+  if (plan.blocked.size > 0) context.exit(EXIT_INCOMPLETE);
+}
+
+function printResult(result: QueryResult, flags: Flags, context: ProcessContext): void {
+  const { erased, erasures, archived, verdict } = result;
+  const verified = verdict.status === 'verified';
+  const recorded = erasures.length > 0 ? ` (erasure events: ${formatRanges(rangesOf(erasures))})` : '';
   const lines = [
-    `${flags['dry-run'] ? 'Would erase' : 'Erased'} ${payloads(erased)} of ${counted(events, 'event')} with this label.`,
-    ...remaining.map(({ cause, ranges }) => `Incomplete: ${payloads(ranges)} not erased: ${cause}.`),
+    `Erased ${counted(erased, 'payload')}${recorded}.`,
+    verified ? 'Verified: the log serves no payload that matches the query.' : formatVerdict(verdict),
   ];
-  if (verdict.checks.some(({ name, status }) => name !== 'erasure' && status !== 'verified'))
-    lines.push(formatVerdict(verdict));
-  else if (remaining.length === 0 && !flags['dry-run'])
-    lines.push('Verified: the log serves no payload with this label.');
-  if (archived !== null && !flags['dry-run']) lines.push(archiveLine(archived, flags));
-  return lines;
+  if (archived !== null) lines.push(archiveLine(archived, flags));
+  print(context, flags.json, { verified, ...result }, lines.join('\n'));
+  context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
 function archiveLine(archived: boolean | undefined, { wait }: Flags): string {

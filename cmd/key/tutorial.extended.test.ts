@@ -8,10 +8,11 @@ it('runs the tenant tutorial as written', async () => {
   await withTempDir(async (cwd) => {
     const { stdout, stderr } = await runTutorial(cwd, `${readTutorial('tenants.md')}\n${CHECKS}`);
     expect(stdout).toMatch(
-      /writer=acme-app\] {2}alice viewed account 42\n0\n2\nhttp:\S+\/#token=\S+~YWNtZQ~\S+\nRevoked acme-app/,
+      /writer=acme-app\] {2}alice viewed account 42\n0\n2\nhttp:\S+\/#token=\S+~YWNtZQ~\S+\nErased 2 payloads.*\n(?:.*\n)+0\nRevoked acme-app/,
     );
     expect(stdout).toMatch(/^key=qed_[\w-]{43}~YWNtZQ~[0-9a-f]{32}$/m);
     expect(stdout).toContain('revoked=2');
+    expect(stderr).toMatch(/Verify: OK: 0 matches.*2 erased events/);
     expect(stderr).toContain('(unauthorized)');
   });
 });

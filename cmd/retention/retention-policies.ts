@@ -7,13 +7,15 @@ import { readSettingHistory } from '../client/setting-history.ts';
 
 /** `client` must have no tenant of its own. `history` lists every policy ever in effect. */
 export async function readPolicies(client: Client, tenant: TenantOption | undefined, now: number) {
-  const { history, verdict } = await readSettingHistory(client, retentionEvent, tenant);
+  const { history, latestDefault, verdict } = await readSettingHistory(client, retentionEvent, tenant);
   const effective = history.reduce<LoggedPolicy | undefined>(
     (superseded, policy) => ({ ...policy, superseded }),
     undefined,
   );
   return {
     policy: history.at(-1) ?? null,
+    /** The version of a policy whose hold applies. */
+    heldBy: [latestDefault, effective].find((policy) => policy?.hold)?.version ?? null,
     minimumAgeInForceMs: minimumAgeAt(effective, now),
     history,
     verdict,

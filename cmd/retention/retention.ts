@@ -51,7 +51,7 @@ const set: Command<typeof setOptions> = {
   positional: withExitCodes,
   examples: [
     ['$0 retention set --lifetime 365d --minimum-age 90d -k "$KEY"', 'store new payloads for a year'],
-    ['$0 retention set --hold -k "$KEY"', 'place a legal hold'],
+    ['$0 retention set --hold -k "$KEY"', 'place a legal hold on all tenants'],
   ],
   async run(flags, context) {
     const change = {
@@ -72,7 +72,8 @@ const set: Command<typeof setOptions> = {
       async matches(logged, { policy, version }, client) {
         // Omitted settings are compared too, because a proxy could add them to the request.
         const { history, verdict } = await readPolicies(client, flags.tenant, context.now());
-        const previous = history.findLast((one) => one.version < version) ?? NO_POLICY;
+        const last = history.findLast((one) => one.version < version);
+        const previous = { ...NO_POLICY, ...last, hold: last?.tenant === logged.tenant && last.hold };
         return (
           verdict.status === 'verified' &&
           policySchema
@@ -88,9 +89,10 @@ const set: Command<typeof setOptions> = {
       `Logged as event ${version}: ${formatPolicy(policy)}.`,
       'Earlier events keep their expiry, and a lower minimum age applies after seven days.',
     ];
+    if (flags.hold === false) lines.push('Log-wide holds and holds on a tenant are lifted separately.');
     if (unaffectedTenants.length > 0)
       lines.push(
-        `The node reports that it skips tenants with their own policy: ${unaffectedTenants.join(', ')}`,
+        `The node reports that these tenants keep their own lifetime and minimum age: ${unaffectedTenants.join(', ')}`,
       );
     print(context, flags.json, json, [...lines, text].join('\n'));
     context.exit(exitCode);
@@ -109,7 +111,7 @@ const show: Command<typeof showOptions> = {
     const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
     const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
     const result = await readPolicies(client, tenant, context.now()).finally(close);
-    const { policy, minimumAgeInForceMs, history, verdict } = result;
+    const { policy, heldBy, minimumAgeInForceMs, history, verdict } = result;
     const rows = history.map((one) => [
       `${one.version}`,
       new Date(one.time).toISOString(),
@@ -120,6 +122,7 @@ const show: Command<typeof showOptions> = {
     const lines = [
       `Policy: ${policy ? formatPolicy(policy) : 'none; payloads are stored until they are erased'}`,
     ];
+    if (heldBy !== null && !policy?.hold) lines.push(`The log-wide hold of version ${heldBy} applies.`);
     if (minimumAgeInForceMs > (policy?.minimumAgeMs ?? 0))
       lines.push(`An earlier minimum age of ${formatDuration(minimumAgeInForceMs, '0')} still applies.`);
     if (rows.length > 0)

@@ -2,12 +2,7 @@
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type Header } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
-import {
-  effectivePolicy,
-  heldSince,
-  outlivesExpiry,
-  retentionEvent,
-} from '../protocol/system-events/retention.ts';
+import { heldSince, outlivesExpiry, retentionEvent } from '../protocol/system-events/retention.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
 
 /** Applies a retention policy, and ignores other events. */
@@ -24,5 +19,5 @@ export function isHeldIn(
   { expiresAt, tenantId }: Pick<Header, 'expiresAt' | 'tenantId'>,
   now: number,
 ): boolean {
-  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)), now);
+  return outlivesExpiry(expiresAt, heldSince(view, tenantId), now);
 }

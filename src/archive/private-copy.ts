@@ -6,8 +6,7 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
 import { erasureCovers } from '../protocol/system-events/erasure.ts';
-import { type LogView } from '../protocol/system-events/index.ts';
-import { effectivePolicy, heldSince, outlivesExpiry } from '../protocol/system-events/retention.ts';
+import { heldSince, outlivesExpiry } from '../protocol/system-events/retention.ts';
 import { isDefaultTenant, isTenantName } from '../protocol/tenant.ts';
 import { type ReplayedEvent } from '../replay/events.ts';
 import { type NamedPayload, type PayloadItem } from '../replay/log-source.ts';
@@ -232,7 +231,7 @@ function createRewriteCheck(context: CopyContext, to = Infinity): RewriteCheck {
     // It may have expired before the hold was known, so it is only fetched again.
     if (
       status === 'expired' &&
-      outlivesExpiry(header.expiresAt, holdStartOf(viewOf(state), header.tenantId), now())
+      outlivesExpiry(header.expiresAt, heldSince(viewOf(state), header.tenantId), now())
     )
       state.withheld.add(groupOf(version));
     return status === 'withheld' && !state.withheld.has(groupOf(version));
@@ -275,15 +274,11 @@ function rangeOf(events: readonly ReplayedEvent[]): { readonly from: number; rea
   return { from: events[0]!.version, to: events.at(-1)!.version + 1 };
 }
 
-function holdStartOf(view: LogView, tenantId: Uint8Array): number | null {
-  return heldSince(effectivePolicy(view, tenantId));
-}
-
 /** Records a missing payload that is past its expiry. Returns true if a known hold covers it. */
 function trackExpired(state: SyncState, { version, header }: ReplayedEvent, now: number): boolean {
   const group = groupOf(version);
   state.missingUntil.set(group, Math.max(state.missingUntil.get(group) ?? 0, header.expiresAt));
-  return outlivesExpiry(header.expiresAt, holdStartOf(viewOf(state), header.tenantId), now);
+  return outlivesExpiry(header.expiresAt, heldSince(viewOf(state), header.tenantId), now);
 }
 
 function trackConfig(state: SyncState, event: ReplayedEvent, now: number): void {
@@ -339,7 +334,7 @@ export async function expireGroup(context: CopyContext, group: number, before: n
     for (const event of events) {
       const { expiresAt, tenantId } = event.header;
       if (expiresAt === 0 || expiresAt > before) scheduleExpiry(state, event);
-      else if (holdStartOf(view, tenantId) !== null) state.held.add(group);
+      else if (heldSince(view, tenantId) !== null) state.held.add(group);
       else expired.add(event.version);
     }
     const itemAt = (version: number, stored: PayloadItem) =>

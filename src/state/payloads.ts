@@ -8,7 +8,7 @@ import { HEADER_EXPIRES_AT, HEADER_STORED_AT, HEADER_TENANT_AT } from '../protoc
 import { KIND } from '../protocol/entry-kinds.ts';
 import { erasureEvent } from '../protocol/system-events/erasure.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
-import { effectivePolicy } from '../protocol/system-events/retention.ts';
+import { holdOn } from '../protocol/system-events/retention.ts';
 import { blindAll, TENANT_ID_BYTES } from '../protocol/tenant.ts';
 import {
   type EntrySegments,
@@ -105,8 +105,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       // During an import, a payload can precede its header.
       isHeld: (version) =>
         (hasHold || view().policies !== initial) &&
-        (version >= entries.size ||
-          effectivePolicy(view(), tenantIdIn(entries.header(version)))?.hold === true),
+        (version >= entries.size || holdOn(view(), tenantIdIn(entries.header(version))) !== undefined),
     };
   }
 

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { modules } from '../../cmd/main.ts';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { rangesOf } from '../../cmd/erase/erase-label.ts';
+import { rangesOf } from '../../cmd/erase/ranges.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
 import { LABEL, TENANTS_API_KEY } from './logs.ts';
@@ -133,8 +133,18 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     profiles: ['key'],
     async run(c) {
       const connection = ['-e', c.log.url, `--timeout=${TIMEOUT_MS / 1000}`];
-      const out = await qed(c, ['erase', '--label', LABEL, '--dry-run', '--reason=test', ...connection]);
-      return z.object({ events: z.int(), erased: z.array(z.array(z.int())) }).parse(decodeJson(out));
+      const out = await qed(c, [
+        'erase',
+        `--query=label:${LABEL}`,
+        '--dry-run',
+        '--reason=test',
+        ...connection,
+      ]);
+      const tenant = z.object({ ranges: z.array(z.array(z.int())) });
+      const { matches, erasable } = z
+        .object({ matches: z.int(), erasable: z.array(tenant) })
+        .parse(decodeJson(out));
+      return { events: matches, erased: erasable.flatMap(({ ranges }) => ranges) };
     },
     truth: (state) => ({
       events: labelledOf(state).length,

@@ -73,7 +73,7 @@ export class Model {
   ): 'rejected' | 'partial' | 'erased' {
     this.#useTenant(tenant, writer);
     const named = versions.map((version) => this.events[version]!);
-    if (this.policy(tenant).hold || named.some(({ day }) => day + this.#minimumAge(tenant) > this.day))
+    if (this.#isHeld(tenant) || named.some(({ day }) => day + this.#minimumAge(tenant) > this.day))
       return 'rejected';
     const version = this.appendSystem('erasure', writer, tenant);
     const covered = named.filter((one) => one.kind === 'client' && one.tenant === tenant && one.isStored);
@@ -83,7 +83,8 @@ export class Model {
 
   setPolicy(change: Partial<Policy>, writer: string, tenant: Tenant): void {
     this.appendSystem('retention', writer, tenant);
-    this.#policies.push({ ...this.policy(tenant), ...change, tenant, day: this.day });
+    const hold = this.#policies.findLast((policy) => policy.tenant === tenant)?.hold ?? false;
+    this.#policies.push({ ...this.policy(tenant), hold, ...change, tenant, day: this.day });
     this.advance(0);
   }
 
@@ -98,7 +99,11 @@ export class Model {
   }
 
   mustBeDeleted({ day, lifetime, tenant }: ModelEvent): boolean {
-    return lifetime > 0 && day + lifetime < this.day && !this.policy(tenant).hold;
+    return lifetime > 0 && day + lifetime < this.day && !this.#isHeld(tenant);
+  }
+
+  #isHeld(tenant: Tenant): boolean {
+    return this.policy(tenant).hold || this.policy(undefined).hold;
   }
 
   /** The policies that were ever effective for a tenant. */

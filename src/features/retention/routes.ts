@@ -12,7 +12,9 @@ import { setRetention } from './service.ts';
 const policy = z.strictObject({
   lifetimeMs: z.int().min(0).describe('after which new payloads expire; 0 for never'),
   minimumAgeMs: z.int().min(0).describe('for erasure and expiry; a lower value applies after seven days'),
-  hold: z.boolean().describe('suspends erasure and deletion, also for earlier events'),
+  hold: z
+    .boolean()
+    .describe('suspends erasure and deletion, also for earlier events; log-wide without a tenant'),
 });
 
 const retentionBody = policy
@@ -25,7 +27,7 @@ export const retentionResponse = systemEventResponse
     policy,
     unaffectedTenants: z
       .array(z.string())
-      .describe('for the default tenant: the tenants with their own policy'),
+      .describe('for the default tenant: the tenants with their own lifetime and minimum age'),
   })
   .meta({ id: 'RetentionSet' });
 

@@ -92,18 +92,20 @@ it('rejects an erasure under a hold, and for seven days after the minimum age is
     expect(await erase()).toBe('accepted');
   }));
 
-it.each([undefined, 'acme'])('merges concurrent partial changes, and keeps a hold: tenant %s', (tenant) =>
-  withApi({}, async ({ node }) => {
-    await setRetention(node, { tenant: 'other', hold: false });
-    const changes = [{ hold: true }, { tenant, lifetimeMs: 2 }, { tenant, minimumAgeMs: 1 }];
-    const results = await Promise.all(changes.map((change) => setRetention(node, change)));
-    expect(node.reader.version).toBe(4);
-    expect(results.find(({ version }) => version === 4)?.policy).toEqual({
-      hold: true,
-      lifetimeMs: 2,
-      minimumAgeMs: 1,
-    });
-  }),
+it.each([undefined, 'acme'])(
+  'merges concurrent partial changes, and keeps only its own hold: tenant %s',
+  (tenant) =>
+    withApi({}, async ({ node }) => {
+      await setRetention(node, { tenant: 'other', hold: false });
+      const changes = [{ hold: true }, { tenant, lifetimeMs: 2 }, { tenant, minimumAgeMs: 1 }];
+      const results = await Promise.all(changes.map((change) => setRetention(node, change)));
+      expect(node.reader.version).toBe(4);
+      expect(results.find(({ version }) => version === 4)?.policy).toEqual({
+        hold: tenant === undefined,
+        lifetimeMs: 2,
+        minimumAgeMs: 1,
+      });
+    }),
 );
 
 it('sets policies from the command line, and shows them verified', () =>
@@ -129,6 +131,10 @@ it('sets policies from the command line, and shows them verified', () =>
       verified: true,
       policy: { lifetimeMs: 0, minimumAgeMs: 0, hold: false },
       minimumAgeInForceMs: 90 * DAY_MS,
+      heldBy: 3,
     });
+    expect((await run('set --tenant other --lifetime 400d')).exitCode).toBe(0);
+    await run('set --no-hold');
+    expect(await show(' --tenant other')).toMatchObject({ heldBy: null });
     expect((await run(`show --vkey ${testDisks().identity.signer.vkey}`)).exitCode).toBe(1);
   }));

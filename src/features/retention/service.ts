@@ -44,7 +44,8 @@ async function compareAndSet({ reader, writer }: Node, change: RetentionChange, 
   const policy = {
     lifetimeMs: change.lifetimeMs ?? current?.lifetimeMs ?? 0,
     minimumAgeMs: change.minimumAgeMs ?? current?.minimumAgeMs ?? 0,
-    hold: change.hold ?? current?.hold ?? false,
+    // A copy of the log-wide hold would remain after that is lifted.
+    hold: change.hold ?? (current?.tenant === (tenant ?? null) && current.hold),
   };
   const added = await writer.addSystemEvent(
     retentionEvent,

@@ -3,7 +3,7 @@
 import { repeat, sleep } from '../../base/sleep.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
-import { effectivePolicy, heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
+import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
 import { type Node, type NodeContext, type Reader, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { payloadMatches } from './payload-matches.ts';
@@ -80,5 +80,5 @@ export function isOwed(
 ): boolean {
   const { expiresAt, tenantId } = decodeHeader(entries.header(version))!;
   if (expiresAt === 0 || expiresAt > time) return true;
-  return outlivesExpiry(expiresAt, heldSince(effectivePolicy(view, tenantId)), time);
+  return outlivesExpiry(expiresAt, heldSince(view, tenantId), time);
 }

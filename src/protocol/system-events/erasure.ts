@@ -3,7 +3,7 @@ import { assert } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../entry-kinds.ts';
 import { invalid, readList, readNumber, readString, saltedCodec, type Salted } from './codec.ts';
-import { effectivePolicy, minimumAgeAt } from './retention.ts';
+import { effectivePolicy, holdOn, minimumAgeAt } from './retention.ts';
 import { type EventContext, type SystemEvent } from './system-event.ts';
 
 const REASON_BYTES_MAX = 1_024;
@@ -33,9 +33,9 @@ export const erasureEvent: SystemEvent<Salted<Erasure>> = {
   validate(erasure, { version, time, tenantId, referencedTime }, before) {
     const highest = highestVersion(erasure);
     if (highest >= version) return `names version ${highest}, which does not precede it`;
-    const policy = effectivePolicy(before, tenantId);
-    if (policy?.hold) return `violates the legal hold of version ${policy.version}`;
-    const minimum = minimumAgeAt(policy, time);
+    const hold = holdOn(before, tenantId);
+    if (hold) return `violates the legal hold of version ${hold.version}`;
+    const minimum = minimumAgeAt(effectivePolicy(before, tenantId), time);
     if (minimum === 0) return undefined;
     assert(referencedTime !== undefined, `the time of version ${highest} is required`);
     if (time - referencedTime >= minimum) return undefined;
@@ -57,6 +57,10 @@ export function erasureCovers(
   return erasure.ranges.some(([first, last]) => first <= version && version <= last);
 }
 
+export function countVersions(ranges: readonly VersionRange[]): number {
+  return ranges.reduce((sum, [first, last]) => sum + last - first + 1, 0);
+}
+
 function highestVersion({ ranges }: Erasure): number {
   return ranges.at(-1)![1];
 }
@@ -68,7 +72,7 @@ function readRanges(json: unknown): readonly VersionRange[] {
   });
   if (ranges.some(([first, last], i) => first > last || first <= (ranges[i - 1]?.[1] ?? -1)))
     throw invalid('ranges', 'must be ascending and disjoint');
-  const count = ranges.reduce((sum, [first, last]) => sum + (last - first + 1), 0);
+  const count = countVersions(ranges);
   if (count === 0 || count > ERASURE_VERSIONS_MAX)
     throw invalid('an erasure', `must name 1 to ${ERASURE_VERSIONS_MAX} versions`);
   return ranges;

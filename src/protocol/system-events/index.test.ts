@@ -9,7 +9,7 @@ import { credentialEvent, credentialOfKey, credentialStatus } from './credential
 import { erasureEvent } from './erasure.ts';
 import { gatewayClaimEvent } from './gateway-claim.ts';
 import { applySystemEvent, EMPTY_VIEW, referencedVersion, SYSTEM_EVENTS, type SystemEvent } from './index.ts';
-import { expiresAtOf, MINIMUM_AGE_DELAY_MS as WEEK, retentionEvent } from './retention.ts';
+import { expiresAtOf, heldSince, MINIMUM_AGE_DELAY_MS as WEEK, retentionEvent } from './retention.ts';
 import { effectiveRules, rulesEvent } from './label-rules.ts';
 import { tenantSecretEvent } from './tenant-secret.ts';
 
@@ -173,6 +173,25 @@ it('rejects an erasure of future versions, before the minimum age, or under a ho
   log.setPolicy({ hold: true }, 'acme');
   expect(erase('acme')).toContain('legal hold');
   expect(erase()).toBe('ok');
+});
+
+it('adds up the log-wide hold and that of a tenant, and dates them from the last gap', () => {
+  const log = withSecret();
+  const steps = [
+    [false, 'acme', null],
+    [true, undefined, 1],
+    [false, 'acme', 1],
+    [true, 'acme', 1],
+    [false, undefined, 1],
+    [false, 'acme', null],
+    [true, undefined, 6],
+  ] as const;
+  for (const [time, [hold, tenant, since]] of steps.entries()) {
+    log.time = time;
+    log.setPolicy({ hold }, tenant);
+    expect(heldSince(log.view, idOf('acme'))).toBe(since);
+    expect(log.add(erasureEvent, erasure([0, 0]), 'acme')).toContain(since === null ? 'ok' : 'legal hold');
+  }
 });
 
 it('inherits rules unless the tenant has a list, even an empty one', () => {

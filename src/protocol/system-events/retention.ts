@@ -2,6 +2,7 @@
 import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND } from '../entry-kinds.ts';
 import { SKEW_MS } from '../limits.ts';
+import { DEFAULT_TENANT_ID } from '../tenant.ts';
 import { readNumber, readOneOf, readTenant, saltedCodec, type Salted } from './codec.ts';
 import { type SystemEvent } from './system-event.ts';
 import { inherited, type LoggedPolicy, type LogView, type RetentionPolicy } from './log-view.ts';
@@ -48,11 +49,25 @@ export function expiresAtOf(view: LogView, tenantId: Uint8Array, time: number): 
   return Math.min(time + Math.max(policy.lifetimeMs, minimumAgeAt(policy, time)), Number.MAX_SAFE_INTEGER);
 }
 
-/** The start of the unbroken hold that this policy continues, or null without a hold. */
-export function heldSince(effective: LoggedPolicy | undefined): number | null {
-  let since: number | null = null;
-  for (let policy = effective; policy?.hold; policy = policy.superseded) since = policy.time;
-  return since;
+/**
+ * The policy that began the unbroken hold on a tenant. Holds add up: its own and the default
+ * tenant's both apply, and one continues the other if they overlap.
+ */
+export function holdOn(view: LogView, tenantId: Uint8Array): LoggedPolicy | undefined {
+  let own = effectivePolicy(view, tenantId);
+  let logWide = effectivePolicy(view, DEFAULT_TENANT_ID);
+  let start: LoggedPolicy | undefined;
+  while (own?.hold || logWide?.hold) {
+    start = (own?.version ?? -1) > (logWide?.version ?? -1) ? own : logWide;
+    if (own === start) own = own?.superseded;
+    if (logWide === start) logWide = logWide?.superseded;
+  }
+  return start;
+}
+
+/** Null without a hold. */
+export function heldSince(view: LogView, tenantId: Uint8Array): number | null {
+  return holdOn(view, tenantId)?.time ?? null;
 }
 
 /**

@@ -22,6 +22,7 @@ import { encodeEntry } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
 import { passed } from '../checks.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+import { type EventPage, type Query } from './query.ts';
 
 export interface SavedMatches extends SavedEvents {
   readonly kind: 'matches';
@@ -71,6 +72,21 @@ export function formatMatches(
 export function* savedMatches(json: unknown, context: SavedContext): SavedQuery<SavedMatches> {
   const { query, order } = readObject(json, 'request', ['query', 'order']);
   if (order !== 'asc' && order !== 'desc') throw malformed('order', 'is neither asc nor desc');
+  yield* includedPages(order, context);
+  const tally = context.tally();
+  const message = `the log contains the events of this file: ${tally.eventCount}, of which ${tally.payloads.present} with a payload`;
+  return {
+    content: { kind: 'matches', query: readText(query, 'query'), ...tally },
+    checks: [passed('inclusion', message)],
+  };
+}
+
+/** Reads responses up to the empty one. `check` throws for an event that the file must not have. */
+export function* includedPages(
+  order: 'asc' | 'desc',
+  context: SavedContext,
+  check?: (event: ListedEntry) => void,
+): Query<void, EventPage> {
   const sign = order === 'asc' ? 1 : -1;
   let previous = -Infinity;
   for (;;) {
@@ -80,14 +96,9 @@ export function* savedMatches(json: unknown, context: SavedContext): SavedQuery<
       if (sign * version <= previous) throw malformed(`version ${version}`, 'is repeated or out of order');
       previous = sign * version;
     }
+    if (check) events.forEach(check);
     yield { page: { events } };
   }
-  const tally = context.tally();
-  const message = `the log contains the events of this file: ${tally.eventCount}, of which ${tally.payloads.present} with a payload`;
-  return {
-    content: { kind: 'matches', query: readText(query, 'query'), ...tally },
-    checks: [passed('inclusion', message)],
-  };
 }
 
 function openMatches(json: unknown, { hash, snapshot }: SavedContext) {

@@ -130,6 +130,7 @@ export function concludeFile(
   ];
   const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
   if (content.kind === 'matches') caveats.push('completeness');
+  if (content.kind === 'erasure') caveats.push('what the named versions contained', 'that no copy remains');
   const checked = conclude({ trust: { policy } }, requested, results, caveats);
   return { content, heads: history?.heads ?? [], quorumTime, ...checked };
 }

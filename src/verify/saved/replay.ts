@@ -10,6 +10,7 @@ import {
   type Snapshot,
 } from '../../protocol/proofs/proof.ts';
 import { asLogged, type LoggedEvent } from '../logged-event.ts';
+import { savedErasure } from '../queries/erasure.ts';
 import { savedLabel } from '../queries/label.ts';
 import { savedMatches } from '../queries/matches.ts';
 import { savedMembership } from '../queries/membership.ts';
@@ -29,6 +30,7 @@ const KINDS = {
   label: savedLabel,
   range: savedRange,
   matches: savedMatches,
+  erasure: savedErasure,
 };
 
 export type SavedKind = keyof typeof KINDS;

@@ -95,6 +95,12 @@ function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summar
         title: `A signed snapshot of ${formatCount(proven.snapshot.version + 1, 'entry', 'entries')}`,
         detail: `The log signed it; its newest entry was logged at ${formatInstant(proven.snapshot.time, true)}.`,
       };
+    case 'erasure':
+      return {
+        title: `${formatCount(proven.eventCount, 'logged erasure')} of ${formatCount(proven.versionCount, 'version')}`,
+        detail: 'The file does not prove what these versions contained, or that no copy remains.',
+        events: proven.events,
+      };
     case 'matches':
       return {
         title: `${formatCount(proven.eventCount, 'event')}, unchanged; completeness is not proven`,

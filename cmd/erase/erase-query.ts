@@ -1,0 +1,150 @@
+// Erases the matches of a search. The log is the only state, so another run erases what remains.
+import { errorTable, QedError } from '../../src/base/errors.ts';
+import {
+  checkFromError,
+  decideVerdict,
+  type CheckResult,
+  type ScopedVerdict,
+  type Verdict,
+} from '../../src/base/verdict.ts';
+import { type Client } from '../../src/client/client.ts';
+import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
+import { tenantName, type TenantOption } from '../../src/client/session.ts';
+import { countVersions } from '../../src/protocol/system-events/erasure.ts';
+import { counted } from '../client/print-events.ts';
+import { readPolicies } from '../retention/retention-policies.ts';
+import { splitErasures, type Ranges } from './ranges.ts';
+
+const SAMPLES_MAX = 5;
+const FIELDS_MAX = 100;
+const VERSIONS_MAX = 10_000_000;
+
+interface Selection {
+  /** Must throw for an incomplete search, and have no tenant, because policies are inherited. */
+  readonly client: Client;
+  /** Undefined for all tenants. */
+  readonly tenant: TenantOption | undefined;
+  readonly query: string;
+  readonly now: number;
+}
+
+export interface Plan {
+  readonly status: SearchStatus;
+  readonly erasable: number;
+  /** The erasable versions in ascending order, by tenant. */
+  readonly versions: ReadonlyMap<string | undefined, readonly number[]>;
+  /** Counts the other matches that have a payload, by cause. */
+  readonly blocked: ReadonlyMap<string, number>;
+  readonly samples: readonly Match[];
+  readonly indexedFields: ReadonlySet<string>;
+}
+
+export async function planErasure({ client, tenant, query, now }: Selection): Promise<Plan> {
+  const search = client.search(query, { tenant, order: 'asc', system: false });
+  const policies = new Map<string | undefined, Policies>();
+  const versions = new Map<string | undefined, number[]>();
+  const blocked = new Map<string, number>();
+  const indexedFields = new Set<string>();
+  const samples: Match[] = [];
+  let erasable = 0;
+  for await (const match of search) {
+    // An expired payload may still be on a disk.
+    if (match.payload === 'erased' || match.payload === 'not-stored') continue;
+    const name = tenantName(tenant) ?? match.tenant;
+    if (!policies.has(name)) policies.set(name, await readPolicies(client, tenant ?? name, now));
+    const cause =
+      erasable < VERSIONS_MAX ? obstacleTo(match, policies.get(name)!, now) : 'too many for one run';
+    if (cause !== undefined) {
+      blocked.set(cause, (blocked.get(cause) ?? 0) + 1);
+      continue;
+    }
+    if (!versions.has(name)) versions.set(name, []);
+    versions.get(name)!.push(match.version);
+    if (++erasable <= SAMPLES_MAX) samples.push(match);
+    if (indexedFields.size < FIELDS_MAX) for (const field of fieldsOf(match)) indexedFields.add(field);
+  }
+  return { status: search.status, erasable, versions, blocked, samples, indexedFields };
+}
+
+type Policies = Awaited<ReturnType<typeof readPolicies>>;
+
+function obstacleTo({ time }: Match, { heldBy, minimumAgeInForceMs: age }: Policies, now: number) {
+  if (heldBy !== null) return `legal hold of version ${heldBy}`;
+  return age > 0 && time + age > now ? 'minimum age (see qed retention show)' : undefined;
+}
+
+function fieldsOf({ labels = [] }: Match): readonly string[] {
+  return labels.map((label) => label.split(':', 1)[0]!).filter((name) => name !== 'qed');
+}
+
+/**
+ * Logs one erasure, and confirms it through the selection's client, so that the final search cannot
+ * precede it. Only the last one needs to wait for the archive.
+ */
+type Submit = (
+  tenant: string | undefined,
+  ranges: Ranges,
+  isLast: boolean,
+) => Promise<{ readonly version: number; readonly archived: boolean | null; readonly verdict: Verdict }>;
+
+export interface QueryResult {
+  readonly verdict: ScopedVerdict;
+  /** The number of payloads. */
+  readonly erased: number;
+  /** The versions of the confirmed erasure events. */
+  readonly erasures: readonly number[];
+  /** Null without an archive; undefined if this run logged no erasure. */
+  readonly archived: boolean | null | undefined;
+  readonly indexedFields: readonly string[];
+}
+
+/** Erases only what was previewed, and then searches again. */
+export async function erasePlanned(selection: Selection, plan: Plan, submit: Submit): Promise<QueryResult> {
+  const { problems, ...logged } = await submitAll(plan, submit);
+  const remaining =
+    plan.erasable === 0
+      ? checkRemaining(plan)
+      : await planErasure(selection).then(checkRemaining, (error: unknown) => [
+          checkFromError('search', error),
+        ]);
+  const { notChecked } = plan.status.verdict;
+  const verdict = { ...decideVerdict(['search'], [...remaining, ...problems]), notChecked };
+  return { verdict, ...logged, indexedFields: [...plan.indexedFields] };
+}
+
+async function submitAll({ versions }: Plan, submit: Submit) {
+  const requests = [...versions].flatMap(([tenant, own]) =>
+    splitErasures(own).map((ranges) => ({ tenant, ranges })),
+  );
+  const problems: CheckResult[] = [];
+  const erasures: number[] = [];
+  let erased = 0;
+  let archived: QueryResult['archived'];
+  try {
+    for (const [at, { tenant, ranges }] of requests.entries()) {
+      const response = await submit(tenant, ranges, at === requests.length - 1);
+      ({ archived } = response);
+      problems.push(...response.verdict.checks.filter(({ status }) => status !== 'verified'));
+      if (problems.length > 0) break;
+      erasures.push(response.version);
+      erased += countVersions(ranges);
+    }
+  } catch (error) {
+    // The policy has just changed, or the log's clock is behind.
+    if (!(error instanceof QedError) || errorTable[error.code].status !== 409) throw error;
+    problems.push(incomplete(`the request was rejected: ${error.message}`));
+  }
+  if (archived === false) problems.push(incomplete('the archive is behind'));
+  return { erased, erasures, archived, problems };
+}
+
+function checkRemaining({ status, blocked, erasable }: Plan): readonly CheckResult[] {
+  const causes = [...blocked];
+  if (erasable > 0) causes.push(['repeat the command', erasable]);
+  return [
+    ...status.verdict.checks,
+    ...causes.map(([cause, count]) => incomplete(`${counted(count, 'payload')} not erased: ${cause}`)),
+  ];
+}
+
+const incomplete = (message: string): CheckResult => ({ name: 'erasure', status: 'incomplete', message });

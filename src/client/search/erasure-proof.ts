@@ -1,0 +1,51 @@
+// Writes a proof of erasure. It selects erasures by reason, so that it includes those of an
+// interrupted run, whose events no query finds any more.
+import { QedError } from '../../base/errors.ts';
+import { erasureIn } from '../../verify/queries/erasure.ts';
+import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
+import { proofLines, type SavedPart } from '../save.ts';
+import { type Session, type TenantOption } from '../session.ts';
+import { openSource } from './chain-source.ts';
+import { readRequest } from './request.ts';
+
+/** Covers all tenants if none is given. Throws unless the proof has the `required` versions. */
+export async function* erasureProof(
+  session: Session,
+  tenant: TenantOption | undefined,
+  reason: string,
+  required: readonly number[],
+): AsyncGenerator<string, void> {
+  const request = readRequest('label:qed:erasure', { tenant, order: 'asc' }, session.now());
+  const source = await openSource(session, request, false);
+  const { pinned } = source;
+  const size = pinned.signedSnapshot.snapshot.version + 1;
+  const part = (response: object): SavedPart => ({
+    kind: 'erasure',
+    request: {},
+    pinned,
+    inputs: [{ response }],
+  });
+
+  async function* parts(): AsyncGenerator<SavedPart, void> {
+    const found = new Set<number>();
+    for await (const { events, proofs } of source.pages()) {
+      const erasures = events
+        .filter((event) => erasureIn(event)?.reason === reason)
+        .map((event) => ({ ...event, tenant: undefined }));
+      for (const { version } of erasures) found.add(version);
+      for (const group of splitMatches(erasures))
+        yield part(formatMatches(session.primitives.hash, group, proofs(), size));
+    }
+    if (found.size === 0 || !required.every((version) => found.has(version)))
+      throw new QedError(
+        'result-incomplete',
+        'no proof was saved: the log lacks an erasure with this reason',
+        {
+          hint: 'List the erasures with qed search label:qed:erasure.',
+        },
+      );
+    yield part(END_OF_MATCHES);
+  }
+
+  yield* proofLines(session, parts());
+}

@@ -1,0 +1,38 @@
+// A proof of erasure: erasure events and their inclusion. It has no header of an erased event and
+// no tenant key, with which its recipient could test guesses of the erased values.
+import { QedError } from '../../base/errors.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
+import { malformed, readObject } from '../../protocol/proofs/proof.ts';
+import { countVersions, erasureEvent, type Erasure } from '../../protocol/system-events/erasure.ts';
+import { passed } from '../checks.ts';
+import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+import { includedPages } from './matches.ts';
+
+export interface SavedErasure extends SavedEvents {
+  readonly kind: 'erasure';
+  /** The sum of the versions that each erasure names. */
+  readonly versionCount: number;
+}
+
+export function erasureIn({ kind, payload }: ListedEntry): Erasure | undefined {
+  return kind === KIND.erasure && payload ? erasureEvent.decode(payload) : undefined;
+}
+
+export function* savedErasure(json: unknown, context: SavedContext): SavedQuery<SavedErasure> {
+  readObject(json, 'request', []);
+  let versionCount = 0;
+  yield* includedPages('asc', context, (event) => {
+    const erasure = erasureIn(event);
+    if (!erasure)
+      throw new QedError('erasure-mismatch', `version ${event.version} is not proven to be an erasure`);
+    if (event.tenant) throw malformed('an erasure', 'has a tenant key');
+    versionCount += countVersions(erasure.ranges);
+  });
+  const tally = context.tally();
+  if (tally.eventCount === 0) throw malformed('the file', 'has no erasure');
+  return {
+    content: { kind: 'erasure', versionCount, ...tally },
+    checks: [passed('inclusion', `the log contains the erasures of this file: ${tally.eventCount}`)],
+  };
+}
