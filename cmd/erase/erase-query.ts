@@ -11,6 +11,7 @@ import { type Client } from '../../src/client/client.ts';
 import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
 import { tenantName, type TenantOption } from '../../src/client/session.ts';
 import { countVersions } from '../../src/protocol/system-events/erasure.ts';
+import { requireComplete } from '../../src/verify/checks.ts';
 import { counted } from '../client/print-events.ts';
 import { readPolicies } from '../retention/retention-policies.ts';
 import { splitErasures, type Ranges } from './ranges.ts';
@@ -18,9 +19,11 @@ import { splitErasures, type Ranges } from './ranges.ts';
 const SAMPLES_MAX = 5;
 const FIELDS_MAX = 100;
 const VERSIONS_MAX = 10_000_000;
+const INCOMPLETE_HINT =
+  'An incomplete search erases nothing. Try another node, or erase lost payloads with --version.';
 
 interface Selection {
-  /** Must throw for an incomplete search, and have no tenant, because policies are inherited. */
+  /** Must have no tenant of its own, because policies are inherited. */
   readonly client: Client;
   /** Undefined for all tenants. */
   readonly tenant: TenantOption | undefined;
@@ -63,6 +66,7 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
     if (++erasable <= SAMPLES_MAX) samples.push(match);
     if (indexedFields.size < FIELDS_MAX) for (const field of fieldsOf(match)) indexedFields.add(field);
   }
+  requireComplete({ trust: client.trust }, search.status.verdict.checks, INCOMPLETE_HINT);
   return { status: search.status, erasable, versions, blocked, samples, indexedFields };
 }
 

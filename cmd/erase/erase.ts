@@ -183,7 +183,10 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   try {
     const selection = { client, tenant, query, now: context.now() };
     const plan = await planErasure(selection);
-    if (flags['dry-run']) return printPlan(plan, flags, context);
+    if (flags['dry-run']) {
+      printPlan(plan, flags, context);
+      return;
+    }
     context.err(describePlan(plan));
     if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
     const result = await erasePlanned(selection, plan, async (name, ranges, isLast) => {
