@@ -23,7 +23,6 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, givenTrust } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
-import { formatVerdict } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 
 const options = {
@@ -234,10 +233,10 @@ function printResult(result: QueryResult, flags: Flags, context: ProcessContext)
   const { erased, erasures, archived, verdict } = result;
   const verified = verdict.status === 'verified';
   const recorded = erasures.length > 0 ? ` (erasure events: ${formatRanges(rangesOf(erasures))})` : '';
-  const lines = [
-    `Erased ${counted(erased, 'payload')}${recorded}.`,
-    verified ? 'Verified: the log serves no payload that matches the query.' : formatVerdict(verdict),
-  ];
+  const lines = [`Erased ${counted(erased, 'payload')}${recorded}.`];
+  for (const { status, message } of verdict.checks)
+    if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
+  if (verified) lines.push('Verified: the log serves no payload that matches the query.');
   if (archived !== null) lines.push(archiveLine(archived, flags));
   print(context, flags.json, { verified, ...result }, lines.join('\n'));
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
