@@ -42,7 +42,7 @@ it.each([false, true])(
       [2, []],
       [3, [2, 3]],
       [4, [2, 3]],
-      [5, [2]],
+      [5, [2, 3]],
       [6, []],
     ] as const) {
       if (losesState) files.content.delete(SYNC_STATE);
@@ -225,7 +225,7 @@ it('completes a copy of the headers with payloads that are held past their expir
 it.each([
   { runs: [4], withheld: 2 },
   { runs: [3, 4], withheld: 2 },
-  { runs: [5], withheld: 1 },
+  { runs: [5], withheld: 2 },
   { runs: [6], withheld: 0 },
 ])('refetches $withheld held payloads past their expiry after runs $runs', async ({ runs, withheld }) => {
   const held = logWith(4);
@@ -472,17 +472,20 @@ describe.each(['erasure', 'expiry'])('a chunk that is rewritten for an %s', (cau
 });
 
 it('fetches a held payload again that is missing from a rewritten chunk', async () => {
-  const held = signedLog([...batches.slice(0, 5), payloadRequest(['last'])], {
-    timeOf: (index) => (index <= 5 ? START : DUE),
-  });
+  const held = signedLog(
+    [...batches.slice(0, 3), retention({ tenant: 'acme', hold: true }), payloadRequest(['last'])],
+    {
+      timeOf: (index) => (index <= 4 ? START : DUE),
+    },
+  );
   const [files, path] = [memoryFiles(), chunkPath(PAYLOADS, 0)];
-  await archiver(files, 0, { source: filesOfLog(held, 5), now: () => START }).advance();
+  await archiver(files, 0, { source: filesOfLog(held, 4), now: () => START }).advance();
   const items = decodeChunk(PAYLOADS, files.content.get(path)!)!;
-  files.content.set(path, encodeChunk(PAYLOADS, items.with(2, undefined)));
+  files.content.set(path, encodeChunk(PAYLOADS, items.with(3, undefined)));
   const one = archiver(files, 0, { source: filesOfLog(held) });
   await one.advance();
   await one.advance();
-  expect(await storedIn(files)).toEqual([2]);
+  expect(await storedIn(files)).toEqual([3]);
 });
 
 it('does not drop a payload that the source lacks because of a corrupt response', async () => {
