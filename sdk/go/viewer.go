@@ -41,14 +41,10 @@ var jwtPattern = regexp.MustCompile(`^eyJhbGci[\w-]*\.[\w-]+\.[\w-]+$`)
 func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptions) (*ViewerToken, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	tenant, err := c.tenantWithKey(ctx, options.Tenant.or(c.tenant), true)
-	if err != nil {
-		return nil, err
-	}
-	body, fields, suffix := map[string]any{}, url.Values{"vkey": {c.head.key().String()}}, ""
-	if tenant.name != "" {
-		body["tenant"] = tenant.name
-		suffix = fmt.Sprintf("~%s~%x", base64.RawURLEncoding.EncodeToString([]byte(tenant.name)), tenant.key[:])
+	wanted := options.Tenant.or(c.tenant)
+	body, fields, suffix := map[string]any{}, url.Values{}, ""
+	if wanted.Name != "" {
+		body["tenant"] = wanted.Name
 	}
 	if options.Label != "" {
 		// JSON encoding would replace invalid UTF-8, so the token would read another label.
@@ -74,6 +70,15 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	if r.err != nil {
 		return nil, r.err
 	}
+	// After the request, which logs the tenant secret of a new log.
+	tenant, err := c.tenantWithKey(ctx, wanted, true)
+	if err != nil {
+		return nil, err
+	}
+	if tenant.name != "" {
+		suffix = fmt.Sprintf("~%s~%x", base64.RawURLEncoding.EncodeToString([]byte(tenant.name)), tenant.key[:])
+	}
+	fields.Set("vkey", c.head.key().String())
 	// A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
 	// Without a subject, the response is not a token: it could be this client's API key.
 	if claims := tokenClaims(jwt); claims.Sub == "" || claims.Tenant != tenant.name || claims.Label != options.Label {

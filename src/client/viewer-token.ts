@@ -6,7 +6,7 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { TOKEN_PREFIX } from '../protocol/tenant.ts';
 import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
-import { deadline, postJson, type Session, type TenantOption } from './session.ts';
+import { deadline, postJson, tenantName, type Session, type TenantOption } from './session.ts';
 
 export interface ViewerTokenOptions {
   /** Default: the client's tenant. */
@@ -47,11 +47,13 @@ export async function createViewerToken(
 ): Promise<ViewerToken> {
   const { label, ttlSeconds, consoleUrl = endpoint } = options;
   if (!session.head) throw new QedError('vkey-unknown', 'cannot create a viewer token without verification');
-  const tenant = await session.resolveTenant(options.tenant, { refetch: true });
-  const request = postJson('/tokens', { tenant: tenant?.name, label, ttlSeconds });
+  const name = tenantName(options.tenant ?? session.tenant);
+  const request = postJson('/tokens', { tenant: name, label, ttlSeconds });
   const { token: jwt, expiresAt } = fieldsOf(await session.caller.callJson(request, deadline(session)));
   if (typeof jwt !== 'string' || !TOKEN.test(jwt) || typeof expiresAt !== 'number')
     throw new QedError('server-failed', 'malformed response: expected a token and its expiry');
+  // After the request, which logs the tenant secret of a new log.
+  const tenant = await session.resolveTenant(options.tenant, { refetch: true });
   // A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
   // Without a subject, the response is not a token: it could be this client's API key.
   const claims = tokenClaims(jwt);

@@ -160,7 +160,7 @@ describeInBrowser((browserPath) => {
         await page.locator('.rows').getByText('in a tenant').click();
         await panel.locator('.detail-badge').waitFor();
         await press('Export');
-        expect((await download('Verifiable file'))[0]).toBe('events-acme.qed.ndjson');
+        expect((await download('Verifiable file'))[0]).toBe('events.qed.ndjson');
       });
     }, options);
   });

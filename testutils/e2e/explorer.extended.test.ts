@@ -418,7 +418,7 @@ describeInBrowser((browserPath) => {
     expect(await page.evaluate('Object.keys(localStorage)')).toEqual([`qed.viewer-head ${log.vkey}`]);
 
     await page.goto((await client.createViewerToken({ tenant, label: 'actor:ann' })).link);
-    await waitForVerdict(page, 'verified', /^2 events, .* in label actor:ann of tenant acme/);
+    await waitForVerdict(page, 'verified', /^2 events, .* in this part of the audit trail/);
     await search(page, 'two OR three');
     await waitForVerdict(page, 'verified', /^1 event for two OR three/);
     await press(page, /open event/);

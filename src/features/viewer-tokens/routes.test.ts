@@ -194,3 +194,11 @@ it('issues a token for 15 minutes by default', () =>
     const { expiresAt } = (await postAs(api, 'root', '/tokens', {})).json<{ expiresAt: number }>();
     expect((expiresAt - Date.now()) / 60_000).toBeCloseTo(15, 0);
   }));
+
+it('issues a token on an empty log, which then reads the first event', () =>
+  withApi({ api: { access } }, async (api) => {
+    const client = clientOf(api, { apiKey: 'root' });
+    const { token } = await client.createViewerToken({ tenant: 'acme' });
+    await client.add('first', { tenant: 'acme' });
+    expect(await read(api, token, [])).toEqual(['first']);
+  }));

@@ -1,4 +1,4 @@
-// The route that issues viewer tokens. It changes no state.
+// The route that issues viewer tokens. The first one for a tenant may log the tenant secret.
 import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
@@ -57,8 +57,7 @@ export function tokenRoute(app: App, node: Node): void {
       const tenant = tenantFor(credential, requested);
       if (tenant !== undefined) checkTenantName(tenant);
       if (label !== undefined) checkLabelText(label);
-      // This node may lag behind the one from which the client has the secret.
-      if (tenant !== undefined && !node.reader.view.tenantSecret) await node.reader.linearize();
+      if (tenant !== undefined) await node.writer.ensureTenantSecret(credential.name);
       const key = macKey(node, parent, tenant);
       const exp = Math.floor(Date.now() / 1000) + ttlSeconds;
       const { tenantSecret } = node.reader.view;

@@ -1,6 +1,6 @@
 // The page behind a viewer link: the audit trail of one tenant or label. It trusts the link's vkey
 // unless the user has entered a key or trust file. It never uses the operator's API key.
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { createClient, type Client } from '../../client/client.ts';
 import { fetchTransport } from '../../client/transport/transport.ts';
@@ -8,9 +8,9 @@ import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { parseTrust } from '../../verify/trust.ts';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { Explorer } from '../explorer/explorer.tsx';
 import { formatView, parseView, type View } from '../explorer/query.ts';
+import { parseAppearance, type Appearance } from './appearance.ts';
 import { Contradiction, LostHistory } from './components.tsx';
 import { parseRoute, useHead } from './hooks.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
@@ -21,11 +21,15 @@ import { createJobRunner } from '../explorer/worker/worker.tsx';
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
 
+type StyledLink = ViewerLink & Appearance;
+
 /** Moves a link from the address bar to the state of its history entry, which survives a reload. */
-export function takeViewerLink(): ViewerLink | undefined {
+export function takeViewerLink(): StyledLink | undefined {
   if (parseViewerLink(location.hash)) history.replaceState(location.hash, '', location.href.split('#')[0]);
   const state: unknown = history.state;
-  return typeof state === 'string' ? parseViewerLink(state) : undefined;
+  if (typeof state !== 'string') return undefined;
+  const link = parseViewerLink(state);
+  return link && { ...link, ...parseAppearance(state) };
 }
 
 /** In a cross-site iframe, even naming `localStorage` can throw. The head store handles that. */
@@ -83,7 +87,7 @@ function createRenewal(base: string, first: string) {
   return { transport: withToken(fetchTransport(), () => token, renew), listen };
 }
 
-export function Viewer({ base, link }: { readonly base: string; readonly link: ViewerLink }) {
+export function Viewer({ base, link }: { readonly base: string; readonly link: StyledLink }) {
   const [evidence, setEvidence] = useState<Evidence>();
   const [lost, setLost] = useState<unknown>();
   const [attempt, setAttempt] = useState(0);
@@ -115,8 +119,13 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
     }
   }, []);
   const client = connection?.client;
+  useLayoutEffect(() => {
+    document.title = link.title;
+    const root = document.documentElement;
+    for (const [name, value] of Object.entries(link.style)) root.style.setProperty(name, value);
+    return () => root.removeAttribute('style');
+  }, []);
   useEffect(() => {
-    document.title = 'Audit trail';
     const stop = new AbortController();
     if (client) void renewal.listen(stop.signal, () => setTokens((count) => count + 1));
     return () => stop.abort();
@@ -124,12 +133,7 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: V
   return (
     <>
       <header>
-        <h1 class="name">
-          <img src="console.svg" alt="" width="22" height="22" /> Audit trail
-          {client?.tenant !== undefined && ` of ${client.tenant}`}
-          {link.label !== undefined && <bdi class="badge system">{revealControls(link.label)}</bdi>}
-        </h1>
-        <span class="quiet long">{client?.trust?.log.name}</span>
+<h1 class="name long">{link.title}</h1>
       </header>
       <main id="content" class="full">
         {evidence && <Contradiction evidence={evidence} />}
@@ -165,7 +169,8 @@ interface TrailProps {
 
 function Trail({ client, runJob, label, keySource, tokens, hasEvidence, onRestart }: TrailProps) {
   const head = useHead(client);
-  const [view, setView] = useState(() => parseView(parseRoute(location.hash).query));
+  const [view, setView] = useState(() => parseView(parseRoute(location.hash || '#/?zone=local').query));
+  const viewerScope = label === undefined ? 'this audit trail' : 'this part of the audit trail';
   function navigate(next: View): void {
     // A new history entry would lose the token, and take over the Back button of a parent page.
     history.replaceState(history.state, '', `#/?${formatView(next)}`);
@@ -176,7 +181,7 @@ function Trail({ client, runJob, label, keySource, tokens, hasEvidence, onRestar
       client={client}
       head={head}
       hasEvidence={hasEvidence}
-      view={{ ...view, query: { ...view.query, tenant: client.tenant ?? null, label } }}
+      view={{ ...view, query: { ...view.query, tenant: client.tenant ?? null, viewerScope } }}
       runJob={runJob}
       onNavigate={navigate}
       onRestart={onRestart}

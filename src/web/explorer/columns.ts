@@ -1,5 +1,7 @@
 // The fields of loaded events, and the table columns made of them. A field has the values of the
 // labels of that name, or else those at its dotted path.
+import { fieldOf } from '../../base/json.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { type ValueCounts } from '../../client/search/api.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
@@ -10,7 +12,7 @@ import { fieldsOf } from '../../search/display.ts';
 export const SAMPLE_ROWS = 500;
 const TOP_VALUES = 5;
 const DEFAULT_COLUMNS = 3;
-const [WIDTH_MIN, WIDTH_MAX] = [8, 18];
+const [WIDTH_MIN, WIDTH_MAX] = [8, 24];
 /** Titles of the columns that the log fills, in the table and in exports. */
 const BUILT_IN = /^\s*(version|time|writer|message|payload|digest)(\s|$)/i;
 /** Who, what and the result, as common audit formats name them. */
@@ -19,10 +21,12 @@ const ROLES = [
   ['action', 'event.action', 'eventName', 'verb', 'method'],
   ['outcome', 'event.outcome', 'errorCode', 'responseStatus.code', 'status', 'level'],
 ];
+/** The columns of the standard event, with their titles. */
+const STANDARD = new Map([['actor.name', 'Actor'], ['action', 'Action'], ['targets.name', 'Target']]);
 
 /** Writers choose field names, so a name must not pass as a built-in column. */
 export const titleOf = (column: string): string =>
-  revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
+  STANDARD.get(column) ?? revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
 
 /** The name `label` stands for whole labels, so a member of that name is written as a path. */
 export function payloadFields({ event }: LoggedEvent): readonly Field[] {
@@ -45,9 +49,19 @@ function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<string>> 
   return values;
 }
 
-export const cellOf = (event: LoggedEvent, column: string): readonly string[] => [
-  ...(valuesOf(event).get(column) ?? []),
-];
+/** An actor or target without a display name is shown by its identifier. */
+export function cellFields(event: LoggedEvent, column: string): readonly Field[] {
+  const values = valuesOf(event);
+  const fieldsNamed = (name: string) => [...(values.get(name) ?? [])].map((value) => ({ name, value }));
+  const [, role] = /^(actor|targets)\.name$/.exec(column) ?? [];
+  if (role === undefined) return fieldsNamed(column);
+  const parties = [fieldOf(decodeJson(event.text ?? ''), role)].flat();
+  const named = new Set(parties.filter((one) => fieldOf(one, 'name')).map((one) => fieldOf(one, 'id')));
+  return [...fieldsNamed(column), ...fieldsNamed(`${role}.id`).filter(({ value }) => !named.has(value))];
+}
+
+export const cellOf = (event: LoggedEvent, column: string): readonly string[] =>
+  cellFields(event, column).map(({ value }) => value);
 
 /** An empty cell would claim that the event has no such label. */
 export const isUnknown = (event: LoggedEvent, column: string): boolean =>
@@ -85,6 +99,7 @@ export function summarizeFields(rows: readonly LoggedEvent[]): readonly FieldSum
 /** A field for each role, then the most frequent labels. */
 export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] {
   const names = summarizeFields(rows).map(({ name }) => name);
+  if (names.includes('actor.id') && names.includes('action') && !names.includes('actor')) return [...STANDARD.keys()];
   const labelled = new Set(rows.flatMap(labelFields).map(({ name }) => name));
   const roles = ROLES.flatMap((role) => role.find((name) => names.includes(name)) ?? []);
   const labels = names.filter((name) => labelled.has(name) && name !== 'date' && name !== 'qed');

@@ -23,7 +23,7 @@ export function NoMatches({ query, results, onChange }: Props) {
   return (
     <div class="rows nothing">
       <h2>{results.verdict.status === 'verified' ? 'No events match' : 'No events to show'}</h2>
-      {results.scan.hints.map((hint) => (
+      {!query.viewerScope && results.scan.hints.map((hint) => (
         <p key={hint}>{revealControls(sentence(hint))}</p>
       ))}
       {hasRange(query) && (

@@ -11,8 +11,8 @@ export interface ExplorerQuery {
   /** As `client.search` takes it. */
   readonly text: string;
   readonly tenant: Scope;
-  /** The label to which the token confines the search. It is only displayed. */
-  readonly label?: string | undefined;
+  /** Set in a viewer, whose users see this instead of the names of the tenant and label. */
+  readonly viewerScope?: string | undefined;
   /** Inclusive bounds, in Unix milliseconds. */
   readonly since: number | undefined;
   readonly until: number | undefined;
@@ -34,10 +34,10 @@ export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): 
 
 export const hasRange = ({ since, until }: ExplorerQuery): boolean => (since ?? until) !== undefined;
 
-export function describeScope({ tenant, label }: ExplorerQuery): string {
+export function describeScope({ tenant, viewerScope }: ExplorerQuery): string {
+  if (viewerScope !== undefined) return viewerScope;
   if (tenant === undefined) return 'all tenants';
-  const name = tenant === null ? 'the default tenant' : `tenant ${tenant}`;
-  return label === undefined ? name : `label ${label} of ${name}`;
+  return tenant === null ? 'the default tenant' : `tenant ${tenant}`;
 }
 
 /** The text, tenant and time range. */

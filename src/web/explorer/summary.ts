@@ -52,7 +52,7 @@ export function summarize(
     return {
       status: 'pending',
       title: 'No events yet',
-      text: `the first event will confirm the key of ${scope}`,
+      text: `verification of ${scope} starts with its first event`,
     };
   if (verdict.status !== 'verified') {
     const reasons = verdict.checks

@@ -1,7 +1,7 @@
 // The result table. All rows have one height, and only those near the viewport are in the DOM.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
-import { cellOf, isUnknown, titleOf, widthOf } from './columns.ts';
+import { cellFields, isUnknown, titleOf, widthOf } from './columns.ts';
 import { hasOlder, type Results, type Step } from './results.ts';
 import { formatTimestamp, zoneName } from './time.ts';
 import { type Match } from '../../client/search/api.ts';
@@ -137,7 +137,7 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
       >
         <thead>
           <tr aria-rowindex={1}>
-            <th class="time">Time ({zone})</th>
+            <th class="time" title={zone}>Time ({zone})</th>
             {actions.columns.map((column, i) => (
               <th key={column} class="value" title={titleOf(column)} style={{ width: `${widths[i]! + 3}ch` }}>
                 {titleOf(column)}
@@ -178,7 +178,7 @@ interface RowProps extends RowActions {
 
 function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus }: RowProps) {
   const { version, eventTime, payload } = event;
-  const cells = useMemo(() => columns.map((column) => cellOf(event, column)), [event, columns.join('\n')]);
+  const cells = useMemo(() => columns.map((column) => cellFields(event, column)), [event, columns.join('\n')]);
   const timestamp = formatTimestamp(eventTime, utc);
   return (
     <tr
@@ -203,8 +203,8 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus
         <td key={columns[i]} class="value" data-missing={i === 0 ? MISSING[payload] : undefined}>
           <div>
             {isUnknown(event, columns[i]!) && <span class="quiet">(unknown)</span>}
-            {values.slice(0, VALUES_MAX).map((value) => (
-              <Value key={value} name={columns[i]!} value={value} chars={VALUE_CHARS} tabIndex={tabIndex} />
+            {values.slice(0, VALUES_MAX).map((field) => (
+              <Value key={field.value} {...field} chars={VALUE_CHARS} tabIndex={tabIndex} />
             ))}
             {values.length > VALUES_MAX && <span class="quiet">+{values.length - VALUES_MAX}</span>}
           </div>

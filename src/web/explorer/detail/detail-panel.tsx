@@ -38,8 +38,13 @@ function Panel(props: Props) {
   const event = proof?.event ?? row;
   const { version, time, kind, writer, expiresAt = 0, labels = [], text } = event;
   const tenant = query.tenant;
-  const fields = useMemo(() => payloadFields(event), [event]);
-  const tabs = [...(fields.length > 0 ? ['Fields'] : []), 'Payload', 'Surrounding events'];
+  const isViewer = query.viewerScope !== undefined;
+  const fields = useMemo(() => payloadFields(event).filter(({ name }) => !isViewer || name !== 'salt'), [event]);
+  const tabs = [
+    ...(fields.length > 0 ? ['Fields'] : []),
+    ...(isViewer && fields.length > 0 && fields.length <= FIELDS_MAX ? [] : ['Payload']),
+    'Surrounding events',
+  ];
   const [chosen, setChosen] = useState('');
   const tab = tabs.includes(chosen) ? chosen : tabs[0];
   const heading = useRef<HTMLHeadingElement>(null);
@@ -66,7 +71,7 @@ function Panel(props: Props) {
         <dd>{formatInstant(time, utc, true)}</dd>
         {kind !== KIND.client && <Fact name="Type" value={`Administrative: ${kindName(kind) ?? kind}`} />}
         <Fact name="Writer" value={writer} />
-        <Fact name="Tenant" value={event.tenant} />
+        {!isViewer && <Fact name="Tenant" value={event.tenant} />}
         {expiresAt > 0 && event.payload === 'present' && (
           <Fact name="Expires" value={formatInstant(expiresAt, utc)} />
         )}
@@ -92,7 +97,7 @@ function Panel(props: Props) {
           </p>
         </>
       )}
-      {labels.length > 0 && (
+      {labels.length > 0 && !(isViewer && fields.length > 0) && (
         <>
           <h3>Labels</h3>
           <div class="detail-labels">

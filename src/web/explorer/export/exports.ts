@@ -48,8 +48,8 @@ class Parts {
   }
 }
 
-function nameOf({ text, tenant }: ExplorerQuery, { status }: ClientVerdict, extension: string): string {
-  const subject = ['events', tenant ?? [], text || []].flat().join('-');
+function nameOf({ text, tenant, viewerScope }: ExplorerQuery, { status }: ClientVerdict, extension: string): string {
+  const subject = ['events', viewerScope ? [] : (tenant ?? []), text || []].flat().join('-');
   return `${status === 'verified' ? '' : 'INCOMPLETE-'}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
 }
 

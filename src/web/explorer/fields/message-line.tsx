@@ -18,15 +18,16 @@ interface Props {
 
 export function MessageLine({ event, columns }: Props) {
   const { highlight } = useContext(QueryContext);
+  const all = useMemo(() => payloadFields(event), [event]);
   const fields = useMemo(
-    () => messageOf(payloadFields(event), columns, highlight),
+    () => messageOf(all, columns, highlight),
     [event, highlight, columns.join('\n')],
   );
   const { text = '', kind } = event;
   if (text === '' || kind !== KIND.client) return <Content event={event} />;
   return (
     <span class="message">
-      {fields.length === 0 && <Marked value={text} chars={TEXT_CHARS} />}
+      {all.length === 0 && <Marked value={text} chars={TEXT_CHARS} />}
       {fields.map((field, i) => (
         <span key={i} title={revealControls(field.name)}>
           {(i > 0 || !isProse(field.name)) && (

@@ -18,10 +18,12 @@ const LEAD_CHARS = 16;
 /** Resource names differ only after this, and would look equal in a narrow cell. */
 const ARN_PREFIX = /^arn:(?:[^:\s]*:){4}/;
 const PROSE = /(?:message|msg|description|reason|^log|^text)$/i;
-const SUBJECT = /^(?:target|resource|object|details|request(?:Parameters|URI))/;
+const SUBJECT = /^(?:target|resource|object|metadata|details|request(?:Parameters|URI))/;
 const BOOKKEEPING = /(?:version|time|timestamp|date|salt|occurredAt|(?:request|event|audit)_?id)$/i;
+/** The standard event's columns make these redundant. */
+const SUMMARIZED = /^(?:actor\.|targets\.|salt$|occurredAt$)/;
 
-export const isProse = (name: string): boolean => PROSE.test(name);
+export const isProse = (name: string): boolean => name === 'outcome' || PROSE.test(name);
 
 export function messageOf(
   fields: readonly Field[],
@@ -37,6 +39,7 @@ export function messageOf(
   return fields
     .filter(({ name }) => !columns.includes(name))
     .map((field) => ({ field, rank: rankOf(field) }))
+    .filter(({ field, rank }) => rank === 0 || !columns.includes('targets.name') || !SUMMARIZED.test(field.name))
     .sort((a, b) => a.rank - b.rank)
     .slice(0, FIELDS_MAX)
     .map(({ field }) => field);
