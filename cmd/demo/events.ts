@@ -2,34 +2,30 @@
 
 export const DEMO_TENANTS = ['acme', 'globex', 'initech'] as const;
 
-export interface DemoEvent {
-  /** JSON. */
-  readonly event: string;
-  /** `actor:`, `service:`, `action:`, `resource:` and `outcome:`. */
-  readonly labels: readonly string[];
-}
+export type DemoEvent = ReturnType<ReturnType<typeof demoEvents>>;
 
 /** Earlier names and actions are more frequent. */
 const ACTORS = [
-  'deploy-bot',
-  'alice',
-  'priya',
-  'benjamin',
-  'mateo',
-  'yuki',
-  'fatima',
-  'olga',
-  'kwame',
-  'noah',
+  'Deploy bot',
+  'Alice Ng',
+  'Priya Raman',
+  'Benjamin Roth',
+  'Mateo Silva',
+  'Yuki Sato',
+  'Fatima Aziz',
+  'Olga Novak',
+  'Kwame Osei',
+  'Noah Berg',
 ];
 const DOCUMENTS = [
-  'q3-forecast',
-  'roadmap',
-  'payroll',
-  'board-minutes',
-  'vendor-contract',
-  'incident-report',
+  'Q3 forecast',
+  'Roadmap',
+  'Payroll',
+  'Board minutes',
+  'Vendor contract',
+  'Incident report',
 ];
+const INVOICES = Array.from({ length: 25 }, (_, i) => `Invoice ${2_040 + i}`);
 const AGENTS = ['Chrome on macOS', 'Firefox on Linux', 'Edge on Windows', 'Safari on iOS'];
 const NETWORKS = ['192.0.2', '198.51.100', '203.0.113'];
 
@@ -38,16 +34,23 @@ interface Dice {
   readonly pick: <Item>(items: readonly Item[]) => Item;
 }
 
-type Action = readonly [service: string, action: string, describe: (dice: Dice) => [string, object]];
+type Target = Readonly<Record<'type' | 'id' | 'name', string>>;
+type Action = readonly [service: string, action: string, describe: (dice: Dice) => [Target, object]];
 
-const document = ({ pick }: Dice): string => `document/${pick(DOCUMENTS)}`;
-const user = ({ pick }: Dice): string => `user/${pick(ACTORS.slice(1))}`;
-const invoice = ({ below }: Dice): string => `invoice/${2_040 + below(25)}`;
-const app = ({ pick }: Dice): string => `app/${pick(['api', 'web', 'worker'])}`;
+const oneOf =
+  (type: string, names: readonly string[]) =>
+  ({ pick }: Dice): Target => {
+    const name = pick(names);
+    return { type, id: `${type}_${names.indexOf(name)}`, name };
+  };
+const document = oneOf('document', DOCUMENTS);
+const user = oneOf('user', ACTORS);
+const invoice = oneOf('invoice', INVOICES);
+const app = oneOf('app', ['Web app', 'Public API', 'Admin portal']);
 
 const HUMAN_ACTIONS: readonly Action[] = [
   ['documents', 'document.view', (dice) => [document(dice), { revision: 1 + dice.below(40) }]],
-  ['auth', 'session.login', ({ pick }) => ['app/web', { method: pick(['sso', 'passkey', 'password']) }]],
+  ['auth', 'session.login', (dice) => [app(dice), { method: dice.pick(['sso', 'passkey', 'password']) }]],
   ['documents', 'document.update', (dice) => [document(dice), { bytesChanged: dice.below(9_000) }]],
   ['iam', 'role.grant', (dice) => [user(dice), { role: dice.pick(['viewer', 'editor', 'admin']) }]],
   [
@@ -55,7 +58,7 @@ const HUMAN_ACTIONS: readonly Action[] = [
     'invoice.approve',
     (dice) => [invoice(dice), { amount: dice.below(900_000) / 100, currency: 'EUR' }],
   ],
-  ['documents', 'document.share', (dice) => [document(dice), { with: user(dice), access: 'read' }]],
+  ['documents', 'document.share', (dice) => [document(dice), { access: 'read' }]],
   ['iam', 'key.create', (dice) => [app(dice), { scopes: ['read'], expiresInDays: 90 }]],
   ['documents', 'document.export', (dice) => [document(dice), { format: dice.pick(['pdf', 'csv']) }]],
   ['billing', 'invoice.refund', (dice) => [invoice(dice), { reason: 'duplicate charge' }]],
@@ -68,8 +71,8 @@ const BOT_ACTIONS: readonly Action[] = [
   ['deploy', 'release.rollback', (dice) => [app(dice), { reason: 'error rate above 1%' }]],
 ];
 
-/** Returns a function that generates the next event, which occurred at `time` in Unix ms. */
-export function demoEvents(seed: number, tenant: string = DEMO_TENANTS[0]): (time: number) => DemoEvent {
+/** Returns a function that generates the next standard event, at `time` in Unix ms. */
+export function demoEvents(seed: number, tenant: string = DEMO_TENANTS[0]) {
   const random = createRandom(seed);
   const dice: Dice = {
     below: (limit) => Math.floor(random() * limit),
@@ -80,29 +83,28 @@ export function demoEvents(seed: number, tenant: string = DEMO_TENANTS[0]): (tim
       .below(2 ** 32)
       .toString(16)
       .padStart(8, '0');
-  return (time) => {
-    const name = dice.pick(ACTORS);
+  return (time: number) => {
+    const { id, name } = user(dice);
     const home = ACTORS.indexOf(name);
     const isBot = home === 0;
     const [service, action, describe] = dice.pick(isBot ? BOT_ACTIONS : HUMAN_ACTIONS);
-    const [resource, details] = describe(dice);
+    const [target, metadata] = describe(dice);
     const outcome = random() < (service === 'iam' || service === 'auth' ? 0.15 : 0.03) ? 'denied' : 'success';
-    const event = {
-      time: new Date(time).toISOString(),
-      actor: isBot ? { name, type: 'service' } : { name, type: 'user', email: `${name}@${tenant}.example` },
-      service,
+    const email = `${name.split(' ')[0]!.toLowerCase()}@${tenant}.example`;
+    return {
       action,
-      resource,
+      actor: isBot ? { id, name } : { id, name, email },
+      targets: [target],
+      occurredAt: new Date(time).toISOString(),
       outcome,
-      details,
-      client: {
+      metadata,
+      context: {
         ip: `${dice.pick(NETWORKS)}.${10 + 17 * home}`,
         userAgent: isBot ? 'deploy-bot/4.2' : AGENTS[home % AGENTS.length],
+        service,
       },
-      requestId: hex() + hex(),
+      salt: hex() + hex() + hex() + hex(),
     };
-    const labels = Object.entries({ actor: name, service, action, resource, outcome });
-    return { event: JSON.stringify(event), labels: labels.map((pair) => pair.join(':')) };
   };
 }
 

@@ -4,10 +4,13 @@ import { concat, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { issueKey } from '../../src/features/credentials/service.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
+import { PRESETS } from '../../src/features/label-rules/presets.ts';
 import { setRetention } from '../../src/features/retention/service.ts';
 import { type Node } from '../../src/node/node.ts';
 import { RELEASED } from '../../src/node/safety/clock-skew.ts';
 import { type Scope } from '../../src/protocol/system-events/log-view.ts';
+import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
+import { randomSeed } from '../../src/state/request.ts';
 import { DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
 
 const HOUR_MS = 3_600_000;
@@ -16,10 +19,10 @@ const STEP_MS = 10 * 60_000;
 const READY_POLL_MS = 50;
 const LIVE_INTERVAL_MS = 2_000;
 /** This user's events in the first tenant are erased, and no further ones are generated. */
-const ERASED = { tenant: DEMO_TENANTS[0], label: 'actor:noah' };
+const ERASED = { tenant: DEMO_TENANTS[0], name: 'Noah Berg' };
 const [ADMIN, WRITER] = ['operator', 'backend'];
 
-type TenantEvent = DemoEvent & { readonly tenant: string };
+type TenantEvent = { readonly tenant: string; readonly event: DemoEvent };
 
 /** Replaces the node's clock while `time` is defined, because the log dates the events. */
 export interface SimulatedClock {
@@ -37,6 +40,11 @@ export async function appendHistory(node: Node, clock: SimulatedClock, signal: A
   signal.throwIfAborted();
   const key = await create(ADMIN, 'admin', '');
   await create(WRITER, 'append');
+  await node.writer.addSystemEvent(
+    rulesEvent,
+    { rules: PRESETS.audit, tenant: null, salt: randomSeed() },
+    ADMIN,
+  );
   await setRetention(node, { tenant: DEMO_TENANTS[2], lifetimeMs: 48 * HOUR_MS }, ADMIN);
   const generate = createGenerator(1);
   const erased: number[] = [];
@@ -74,23 +82,22 @@ function createGenerator(seed: number): (time: number, length: number) => Tenant
   return (time, length) =>
     Array.from({ length }, () => {
       const { tenant, next } = sources[[0, 1, 0, 2, 0, 1][count++ % 6]!]!;
-      return { tenant, ...next(time) };
+      return { tenant, event: next(time) };
     });
 }
 
-function isErased({ tenant, labels }: TenantEvent): boolean {
-  return tenant === ERASED.tenant && labels.includes(ERASED.label);
+function isErased({ tenant, event }: TenantEvent): boolean {
+  return tenant === ERASED.tenant && [event.actor, ...event.targets].some(({ name }) => name === ERASED.name);
 }
 
 /** Returns the first version. */
 async function append(node: Node, events: readonly TenantEvent[]): Promise<number> {
-  const payloads = events.map(({ event }) => encodeUtf8(event));
+  const payloads = events.map(({ event }) => encodeUtf8(JSON.stringify(event)));
   const { versionFirst } = await node.writer.add({
     key: undefined,
     writer: WRITER,
     eventDigests: concat(...payloads.map((payload) => nativeDigest(payload))),
     events: payloads,
-    labels: events.map(({ labels }) => labels),
     tenants: events.map(({ tenant }) => tenant),
   });
   return versionFirst;

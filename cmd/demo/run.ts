@@ -136,7 +136,7 @@ Or sign in as the operator, to see all tenants and the administrative events:
   api key  ${apiKey}
 
 An auditor replays the log and cosigns it. To require its cosignature:
-  qed search --endpoint ${url} -k ${apiKey} --trust ${trustPath} --tenant ${tenant} actor:benjamin service:iam
+  qed search --endpoint ${url} -k ${apiKey} --trust ${trustPath} --tenant ${tenant} action:role.grant benjamin
 
 Press Ctrl-C to stop and delete the log.`;
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Browser, type Page } from 'playwright-core';
 import { createClient, type Client } from '../../src/client/client.ts';
-import { demoEvents } from '../../cmd/demo/events.ts';
+import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
@@ -67,7 +67,7 @@ async function visit<Result>(
 
 /** Bypasses the client, whose verification of each receipt is not under test. */
 function* fillRequests(size: number): Generator<Buffer> {
-  const next = demoEvents(1);
+  const next = labelledEvents(1);
   for (let left = size; left > 0; left -= BULK_EVENTS) {
     const batch = Array.from({ length: Math.min(left, BULK_EVENTS) }, () => ({
       ...next(Date.now()),

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { createClient } from '../../src/client/client.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
-import { demoEvents } from '../../cmd/demo/events.ts';
+import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 import { editEvents, withhold, withPageAt } from './browser.ts';
 import { describeInBrowser, findA11yViolations, waitForText, builtConsole } from './pages.ts';
@@ -49,7 +49,7 @@ describeInBrowser((browserPath) => {
     };
     await withTestServer(async ({ url, vkey }) => {
       const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY, now: () => now });
-      const next = demoEvents(1);
+      const next = labelledEvents(1);
       // Hour h has h + 1 events.
       for (let hour = 0; hour < 24; hour++) {
         now = START + hour * HOUR;

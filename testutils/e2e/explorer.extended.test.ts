@@ -9,7 +9,7 @@ import { sleep } from '../../src/base/sleep.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { createCosigner, createLogSigner } from '../../src/crypto/signer.ts';
 import { singleKey } from '../../src/http/auth.ts';
-import { demoEvents } from '../../cmd/demo/events.ts';
+import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { API_KEY, NOW, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { editEvents, EVENT_ROUTES, startBrowser, withhold, type Row } from './browser.ts';
@@ -22,7 +22,7 @@ import {
   waitForVerdict,
 } from './pages.ts';
 
-const generate = demoEvents(1);
+const generate = labelledEvents(1);
 const EVENTS = Array.from({ length: 600 }, (_, i) => generate(NOW + 1_000 * i));
 const countOf = (...wanted: string[]): number =>
   EVENTS.filter(({ labels }) => wanted.every((label) => labels.includes(label))).length;

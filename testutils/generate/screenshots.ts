@@ -6,7 +6,7 @@ import { type Browser, type Page } from 'playwright-core';
 import { createClient } from '../../src/client/client.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
-import { demoEvents } from '../../cmd/demo/events.ts';
+import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { ROOT } from '../project/sources.ts';
 import { seededRandom } from '../fixtures/random.ts';
@@ -33,7 +33,7 @@ async function fill(url: string, vkey: string): Promise<void> {
     now: () => now,
   });
   const begin = now;
-  const generate = demoEvents(3);
+  const generate = labelledEvents(3);
   for (let hour = 0; hour < HOURS; hour++) {
     now = begin + (hour * 30 * DAY) / HOURS + random.below(DAY / 24);
     const date = new Date(now);

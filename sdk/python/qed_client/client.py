@@ -145,10 +145,13 @@ class Client:
         `console_url` is the node's URL as browsers reach it; the default is the first endpoint.
         """
         deadline = self._deadline()
-        resolved = self._resolve(tenant, deadline, refetch=True)
-        fields = {"tenant": resolved and resolved.name, "label": label, "ttlSeconds": ttl_seconds}
+        tenant = self._tenant if tenant is None else tenant
+        tenant_name = tenant.name if isinstance(tenant, Tenant) else tenant
+        fields = {"tenant": tenant_name, "label": label, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
+        # After the request, which logs the tenant secret of a new log.
+        resolved = self._resolve(tenant, deadline, refetch=True)
         url = console_url or self._console_url
         return read_viewer_token(response, resolved, label, self._head.live_key.vkey, url)
 

@@ -35,6 +35,7 @@ function readableAccent(rgb: Uint8Array): string {
 }
 
 function luminance([red = 0, green = 0, blue = 0]: Uint8Array): number {
-  const linear = (value: number) => (value <= 10 ? value / 255 / 12.92 : ((value / 255 + 0.055) / 1.055) ** 2.4);
+  const linear = (value: number) =>
+    value <= 10 ? value / 255 / 12.92 : ((value / 255 + 0.055) / 1.055) ** 2.4;
   return 0.2126 * linear(red) + 0.7152 * linear(green) + 0.0722 * linear(blue);
 }

@@ -133,7 +133,7 @@ export function Viewer({ base, link }: { readonly base: string; readonly link: S
   return (
     <>
       <header>
-<h1 class="name long">{link.title}</h1>
+        <h1 class="name long">{link.title}</h1>
       </header>
       <main id="content" class="full">
         {evidence && <Contradiction evidence={evidence} />}

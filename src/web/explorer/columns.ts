@@ -22,7 +22,11 @@ const ROLES = [
   ['outcome', 'event.outcome', 'errorCode', 'responseStatus.code', 'status', 'level'],
 ];
 /** The columns of the standard event, with their titles. */
-const STANDARD = new Map([['actor.name', 'Actor'], ['action', 'Action'], ['targets.name', 'Target']]);
+const STANDARD = new Map([
+  ['actor.name', 'Actor'],
+  ['action', 'Action'],
+  ['targets.name', 'Target'],
+]);
 
 /** Writers choose field names, so a name must not pass as a built-in column. */
 export const titleOf = (column: string): string =>
@@ -99,7 +103,8 @@ export function summarizeFields(rows: readonly LoggedEvent[]): readonly FieldSum
 /** A field for each role, then the most frequent labels. */
 export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] {
   const names = summarizeFields(rows).map(({ name }) => name);
-  if (names.includes('actor.id') && names.includes('action') && !names.includes('actor')) return [...STANDARD.keys()];
+  if (names.includes('actor.id') && names.includes('action') && !names.includes('actor'))
+    return [...STANDARD.keys()];
   const labelled = new Set(rows.flatMap(labelFields).map(({ name }) => name));
   const roles = ROLES.flatMap((role) => role.find((name) => names.includes(name)) ?? []);
   const labels = names.filter((name) => labelled.has(name) && name !== 'date' && name !== 'qed');

@@ -52,7 +52,9 @@ export function Explorer(props: ExplorerProps) {
   const [isLive, setLive] = useState(false);
   const [attempt, setAttempt] = useState(0);
   const query = useMemo(() => ({ ...view.query }), [JSON.stringify(view.query), attempt]);
-  const [showsFields, setShowsFields] = useState(() => !query.viewerScope && matchMedia('(min-width: 64rem)').matches);
+  const [showsFields, setShowsFields] = useState(
+    () => !query.viewerScope && matchMedia('(min-width: 64rem)').matches,
+  );
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
   const loaded = useResults(runJob, query, problem ? undefined : head.newest, isLive);
   // A failed verification in any part of the page stays until the user starts again.

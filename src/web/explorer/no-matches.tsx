@@ -23,9 +23,8 @@ export function NoMatches({ query, results, onChange }: Props) {
   return (
     <div class="rows nothing">
       <h2>{results.verdict.status === 'verified' ? 'No events match' : 'No events to show'}</h2>
-      {!query.viewerScope && results.scan.hints.map((hint) => (
-        <p key={hint}>{revealControls(sentence(hint))}</p>
-      ))}
+      {!query.viewerScope &&
+        results.scan.hints.map((hint) => <p key={hint}>{revealControls(sentence(hint))}</p>)}
       {hasRange(query) && (
         <button type="button" onClick={() => onChange({ since: undefined, until: undefined })}>
           Search all time

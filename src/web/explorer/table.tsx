@@ -137,7 +137,9 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
       >
         <thead>
           <tr aria-rowindex={1}>
-            <th class="time" title={zone}>Time ({zone})</th>
+            <th class="time" title={zone}>
+              Time ({zone})
+            </th>
             {actions.columns.map((column, i) => (
               <th key={column} class="value" title={titleOf(column)} style={{ width: `${widths[i]! + 3}ch` }}>
                 {titleOf(column)}
@@ -178,7 +180,10 @@ interface RowProps extends RowActions {
 
 function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus }: RowProps) {
   const { version, eventTime, payload } = event;
-  const cells = useMemo(() => columns.map((column) => cellFields(event, column)), [event, columns.join('\n')]);
+  const cells = useMemo(
+    () => columns.map((column) => cellFields(event, column)),
+    [event, columns.join('\n')],
+  );
   const timestamp = formatTimestamp(eventTime, utc);
   return (
     <tr

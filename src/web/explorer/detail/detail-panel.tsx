@@ -39,7 +39,10 @@ function Panel(props: Props) {
   const { version, time, kind, writer, expiresAt = 0, labels = [], text } = event;
   const tenant = query.tenant;
   const isViewer = query.viewerScope !== undefined;
-  const fields = useMemo(() => payloadFields(event).filter(({ name }) => !isViewer || name !== 'salt'), [event]);
+  const fields = useMemo(
+    () => payloadFields(event).filter(({ name }) => !isViewer || name !== 'salt'),
+    [event],
+  );
   const tabs = [
     ...(fields.length > 0 ? ['Fields'] : []),
     ...(isViewer && fields.length > 0 && fields.length <= FIELDS_MAX ? [] : ['Payload']),

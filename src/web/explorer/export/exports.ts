@@ -48,7 +48,11 @@ class Parts {
   }
 }
 
-function nameOf({ text, tenant, viewerScope }: ExplorerQuery, { status }: ClientVerdict, extension: string): string {
+function nameOf(
+  { text, tenant, viewerScope }: ExplorerQuery,
+  { status }: ClientVerdict,
+  extension: string,
+): string {
   const subject = ['events', viewerScope ? [] : (tenant ?? []), text || []].flat().join('-');
   return `${status === 'verified' ? '' : 'INCOMPLETE-'}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
 }

@@ -19,10 +19,7 @@ interface Props {
 export function MessageLine({ event, columns }: Props) {
   const { highlight } = useContext(QueryContext);
   const all = useMemo(() => payloadFields(event), [event]);
-  const fields = useMemo(
-    () => messageOf(all, columns, highlight),
-    [event, highlight, columns.join('\n')],
-  );
+  const fields = useMemo(() => messageOf(all, columns, highlight), [event, highlight, columns.join('\n')]);
   const { text = '', kind } = event;
   if (text === '' || kind !== KIND.client) return <Content event={event} />;
   return (

@@ -39,7 +39,9 @@ export function messageOf(
   return fields
     .filter(({ name }) => !columns.includes(name))
     .map((field) => ({ field, rank: rankOf(field) }))
-    .filter(({ field, rank }) => rank === 0 || !columns.includes('targets.name') || !SUMMARIZED.test(field.name))
+    .filter(
+      ({ field, rank }) => rank === 0 || !columns.includes('targets.name') || !SUMMARIZED.test(field.name),
+    )
     .sort((a, b) => a.rank - b.rank)
     .slice(0, FIELDS_MAX)
     .map(({ field }) => field);
