@@ -11,7 +11,7 @@ import { buildStoreApi, createStoreMetrics } from './store/api.ts';
 import { buildWitness } from './witness/serve.ts';
 
 const keys = [singleKey('valid')];
-const options = { access: () => ({ keys, readsNeedKey: false }), logger, software: 'qed test' };
+const options = { access: () => ({ keys }), logger, software: 'qed test' };
 /** No request reaches a handler. */
 const unused = {} as never;
 const PROBES = '/metrics /livez /readyz /healthcheck /status';

@@ -67,7 +67,7 @@ export interface Replayer {
 
 export const PRIVATE_CHECKS = 'headers, links, the label index, retention, erasures and payloads';
 export const READ_KEY_HINT =
-  'A full audit needs the private data, and on a node an unbound API key with the read scope. Pass --public-only to check only the public data.';
+  'A full audit needs the private data, and on a node an unbound API key with the read scope. Set QED_API_KEY, or pass --public-only, for which a private log needs qed start --public-proofs.';
 
 /** The origin that the replica follows. */
 const ORIGIN = encodeUtf8('xo');

@@ -89,7 +89,7 @@ async function storeOf(database = openMemoryStore()) {
     trust: { log },
     http: anywhere,
     metrics: anywhere,
-    access: () => ({ keys: [singleKey('key of the store')], readsNeedKey: false }),
+    access: () => ({ keys: [singleKey('key of the store')] }),
     logger: pino({ level: 'silent' }),
     software: 'qed',
   });

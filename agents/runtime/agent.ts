@@ -222,7 +222,7 @@ async function composeAgent(
   });
   const app = await buildMetricsServer(
     {
-      access: () => ({ keys: [], readsNeedKey: false }),
+      access: () => ({ keys: [] }),
       metrics: { requestSeconds: requestSeconds([registry]) },
       logger,
     },

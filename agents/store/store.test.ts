@@ -54,7 +54,7 @@ async function open(
   const app = await buildStoreApi(
     {
       database,
-      access: () => ({ keys, readsNeedKey: false }),
+      access: () => ({ keys }),
       logger: pino({ level: 'silent' }),
       software: 'qed test',
     },

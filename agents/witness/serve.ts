@@ -97,7 +97,7 @@ export async function buildWitness(
   count: (status: number) => void,
 ): Promise<App> {
   const app = await createApp({
-    access: () => ({ keys: [], readsNeedKey: false }),
+    access: () => ({ keys: [] }),
     // Request metrics belong to the agent's listener. The witness only counts responses.
     metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger: agent.logger,

@@ -276,7 +276,7 @@ async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> 
   });
   // Applications may send a bound key with or without its tenant suffix.
   const keys = key === undefined ? [] : [singleKey(key), singleKey(parseBoundCredential(key).secret)];
-  const app = await buildGatewayApi(gateway, { access: () => ({ keys, readsNeedKey: false }), logger });
+  const app = await buildGatewayApi(gateway, { access: () => ({ keys }), logger });
   try {
     const address = formatAddress(await listen(app, wanted));
     console.log(`${software} takes events for ${to.join(', ')} at http://${address}`);

@@ -40,7 +40,7 @@ export function readLab(): ConsolePages | undefined {
 
 export async function buildLab({ pages, logger }: LabOptions): Promise<App> {
   const app = await createApp({
-    access: () => ({ keys: [], readsNeedKey: false }),
+    access: () => ({ keys: [] }),
     metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger,
   });

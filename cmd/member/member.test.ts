@@ -80,7 +80,7 @@ describe('the policy for a cluster', () => {
     withTempDir(async (path) => {
       const node = await startServer(
         serverOptions(path, {
-          access: () => ({ keys: [singleKey('key')], readsNeedKey: false }),
+          access: () => ({ keys: [singleKey('key')] }),
         }),
       );
       try {

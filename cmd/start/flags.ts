@@ -42,7 +42,10 @@ export const startOptions = {
   },
   'api-keys-file': { type: 'string', describe: 'API key file, one per line: name scopes sha256' },
   'denied-keys-file': { type: 'string', describe: 'Logged keys to reject on this node, one name per line' },
-  'read-key-required': { type: 'boolean', describe: 'Require an API key for checkpoints and proofs too' },
+  'public-proofs': {
+    type: 'boolean',
+    describe: 'Serve tiles and membership proofs without an API key, even with logged keys or tenants',
+  },
   'public-payloads': {
     type: 'boolean',
     describe: 'Serve payloads, headers and label queries without an API key, unless the log has tenants',
@@ -336,18 +339,13 @@ export function readAccess(flags: StartFlags, logger: Logger): Access {
     ...(single === undefined ? [] : [singleKey(single)]),
     ...(file === undefined ? [] : readApiKeys(file)),
   ];
-  const readsNeedKey = flags['read-key-required'] ?? false;
+  const publicProofs = flags['public-proofs'] ?? false;
   const publicPayloads = flags['public-payloads'] ?? false;
-  if (readsNeedKey && publicPayloads) throw usage('--public-payloads conflicts with --read-key-required');
   const { 'denied-keys-file': denied } = flags;
   const deniedKeys = denied === undefined ? undefined : readDeniedKeys(denied);
   const hasKeyFile = file !== undefined;
   if (hasKeyFile && keys.length === 0) logger.warn(`${file} has no keys: only logged keys are accepted`);
-  const access = { keys, hasKeyFile, readsNeedKey, publicPayloads, deniedKeys };
-  if (hasKeys(access) || !readsNeedKey) return access;
-  throw usage('--read-key-required: there is no API key', {
-    hint: 'Set one with --api-key.',
-  });
+  return { keys, hasKeyFile, publicProofs, publicPayloads, deniedKeys };
 }
 
 export function readListeners(

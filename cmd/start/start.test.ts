@@ -82,12 +82,6 @@ describe('reports errors with hints', () => {
       code: 64,
       reports: '--embed-origin: "https://*.example"',
     },
-    {
-      name: '--read-key-required without a key',
-      args: ['--read-key-required'],
-      code: 64,
-      reports: '--api-key',
-    },
   ];
   for (const { name, args, code, reports } of rows) {
     it(name, async () => {

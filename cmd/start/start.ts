@@ -37,7 +37,7 @@ function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
         'api-key',
         'api-keys-file',
         'denied-keys-file',
-        'read-key-required',
+        'public-proofs',
         'public-payloads',
         'allow-unauthenticated',
         'rate-limit',

@@ -71,7 +71,7 @@ export async function runStore(
     ...rest,
     http: readListenAddress('--http-addr', flags['http-addr'], 8888, { isGuarded }),
     metrics: readListenAddress('--metrics-addr', flags['metrics-addr'], 18_888, { allowPortFallback: true }),
-    access: () => ({ keys, readsNeedKey: false }),
+    access: () => ({ keys }),
     logger: createLogger(flags.log),
     software,
   });

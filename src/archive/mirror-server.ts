@@ -26,7 +26,7 @@ const config = { scope: 'read' } as const;
 
 export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptions): Promise<App> {
   const app = await createApp({
-    access: () => ({ keys: eventKeys, readsNeedKey: false }),
+    access: () => ({ keys: eventKeys }),
     metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger,
     allowedHosts: ['*'],

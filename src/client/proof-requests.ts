@@ -184,7 +184,7 @@ async function checkBatch(session: Session, version: number, pinned: AcceptedSna
     await runQuery(session, batchQuery(version, { ...queryContext(session), snapshot: last }), { pinned });
     return [];
   } catch (error) {
-    if (!(error instanceof QedError) || error.code !== 'forbidden') throw error;
+    if (!(error instanceof QedError) || !['unauthorized', 'forbidden'].includes(error.code)) throw error;
     const message = `no permission to read the entry that links version ${version} to this batch; use an unbound read key, or request version ${last.version}`;
     return [{ name: 'batch', status: 'incomplete', code: error.code, message }];
   }

@@ -49,7 +49,7 @@ async function withGateway(
       onEvent: ({ kind }) => void opened.events.push(kind),
       ...options,
     });
-    const access = () => ({ keys: [], readsNeedKey: false });
+    const access = () => ({ keys: [] });
     const app = await buildGatewayApi(gateway, { access, logger: silent });
     try {
       await work(Object.assign(opened, { gateway, app }));

@@ -13,7 +13,7 @@ import { createGateway, type Gateway, type GatewayOptions } from './gateway.ts';
 
 const TIMEOUT_MS = 60_000;
 const labels = ['payments'];
-const open = { storeEvents: true, access: () => ({ keys: [], readsNeedKey: false }) };
+const open = { storeEvents: true, access: () => ({ keys: [] }) };
 const urlOf = ({ addresses }: Server): string => `http://${addresses.httpAddr ?? ''}`;
 
 function transportTo(server: Server): Transport {

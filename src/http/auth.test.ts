@@ -106,7 +106,7 @@ describe('authorization', () => {
   it('accepts a bearer token and sets WWW-Authenticate', async () => {
     const key = 'abcdefghijklmnopqrstuvwxyz';
     const api = await openTestApi({
-      api: { access: () => ({ keys: [singleKey(key)], readsNeedKey: false }) },
+      api: { access: () => ({ keys: [singleKey(key)] }) },
     });
     const request: InjectOptions = { method: 'POST', url: '/events', payload: { event: 'x' } };
     const bearer = await api.app.inject({ ...request, headers: { authorization: `bearer ${key}` } });
@@ -120,7 +120,7 @@ describe('authorization', () => {
   it('rejects a route without a declared scope', async () => {
     const { app, metrics, close } = await openTestApi();
     const bare = await createApp({
-      access: () => ({ keys: [singleKey('k')], readsNeedKey: false }),
+      access: () => ({ keys: [singleKey('k')] }),
       metrics,
       logger: app.log,
     });
@@ -131,7 +131,7 @@ describe('authorization', () => {
 });
 
 it('rejects before reading the body', async () => {
-  const api = await openTestApi({ api: { access: () => ({ keys: [singleKey('k')], readsNeedKey: false }) } });
+  const api = await openTestApi({ api: { access: () => ({ keys: [singleKey('k')] }) } });
   const response = await api.app.inject({
     method: 'POST',
     url: '/events/bulk',

@@ -15,9 +15,10 @@ import { SCOPES, type Scope } from '../protocol/system-events/log-view.ts';
 export type { Scope };
 
 /**
- * What a route requires. `read` covers digests and their proofs, which are public by default.
- * `verify` is the part of them that writers need too. `read-private` covers headers, payloads and
- * index proofs of all tenants.
+ * What a route requires. `verify` covers signed snapshots and consistency proofs. `read` covers
+ * entries, tiles and membership proofs, against which a guessed payload can be tested. `offsets`
+ * covers the progress of gateways. `read-private` covers headers, payloads and index proofs of all
+ * tenants.
  *
  * `append`, `erase` and `read-tenant` admit bound credentials, so their handlers must restrict the
  * request with tenant-access.ts.
@@ -27,6 +28,7 @@ export type Permission =
   | 'anyone'
   | 'any-key'
   | 'verify'
+  | 'offsets'
   | 'read-tenant'
   | 'read-private'
   | 'tenant-secret';
@@ -66,8 +68,10 @@ export interface Access {
   readonly keys: readonly ApiKey[];
   /** True with a key file, even an empty one: removing the last key must not open the node. */
   readonly hasKeyFile?: boolean;
-  /** True if reads also require a key. */
-  readonly readsNeedKey: boolean;
+  /** True if even snapshots need a key: for listeners that serve only their own process or user. */
+  readonly readsNeedKey?: boolean;
+  /** True if `read` needs no key even after the log has logged keys or tenants. */
+  readonly publicProofs?: boolean;
   /** True if headers, payloads and index proofs need no key. Default: they need the read scope. */
   readonly publicPayloads?: boolean;
   /** True once the log has a tenant secret. Private reads and administration then need a key. */
@@ -103,6 +107,7 @@ const SCOPES_FOR: Readonly<Record<Permission, readonly Scope[]>> = {
   erase: ['erase'],
   'any-key': SCOPES,
   verify: SCOPES,
+  offsets: SCOPES,
   'read-tenant': ['read'],
   'read-private': ['read'],
   'tenant-secret': SCOPES,
@@ -218,12 +223,34 @@ export function isPermitted(access: Access, permission: Permission, credential: 
   return !needsKey(access, permission) || hasScopeFor(credential, permission);
 }
 
+function isPrivate({ hasLoggedKeys = false, hasTenants = false }: Access): boolean {
+  return hasLoggedKeys || hasTenants;
+}
+
+/** True if the node has keys, but serves entries without one although no flag asks for that. */
+export function hasImplicitPublicProofs(access: Access): boolean {
+  return hasKeys(access) && endsWithLoggedKey(access, 'read', ANONYMOUS);
+}
+
+/** True if the first logged key would end this access. */
+function endsWithLoggedKey(access: Access, permission: Permission, credential: Credential): boolean {
+  return (
+    isPermitted(access, permission, credential) &&
+    !isPermitted({ ...access, hasLoggedKeys: true }, permission, credential)
+  );
+}
+
 function needsKey(access: Access, permission: Permission): boolean {
   if (permission === 'anyone') return false;
   // Otherwise, on a node started without its local key, anyone could create a key for all tenants.
   if (isAdministrative(permission) && access.hasTenants) return true;
   if (isWritePermission(permission) || permission === 'any-key') return hasKeys(access);
-  if (permission === 'read' || permission === 'verify') return hasKeys(access) && access.readsNeedKey;
+  if (access.readsNeedKey && hasKeys(access)) return true;
+  if (permission === 'verify') return false;
+  if (permission === 'offsets') return isPrivate(access);
+  // Public payloads include their entries.
+  if (permission === 'read')
+    return isPrivate(access) && !access.publicProofs && needsKey(access, 'read-private');
   return access.hasTenants === true || (hasKeys(access) && !access.publicPayloads);
 }
 
@@ -233,15 +260,14 @@ export function checkAccess(access: Access, permission: Permission, credential: 
       hint: 'Use another node. To rejoin this one, stop it and run qed rebuild.',
     });
   }
-  if (access.mayLackKeys && !hasKeys(access) && needsKey({ ...access, hasLoggedKeys: true }, permission)) {
+  if (access.mayLackKeys && endsWithLoggedKey(access, permission, credential)) {
     throw new QedError('busy', 'cannot check whether the log requires an API key: this node is catching up', {
-      hint: 'Retry, use another node, or start this node with a local key.',
+      hint: 'Retry, use another node, or use a local key of this node.',
     });
   }
   if (isPermitted(access, permission, credential)) return;
   if (credential === ANONYMOUS) {
-    const operation = permission.startsWith('read-') ? 'reading events' : 'this request';
-    throw new QedError('unauthorized', `${operation} needs an API key`, {
+    throw new QedError('unauthorized', missingKeyMessage(access, permission), {
       hint: hasKeys(access)
         ? 'Pass it with -k or QED_API_KEY; over HTTP, in the Api-Key or Authorization: Bearer header.'
         : 'The log has tenants, but this node has no key. Restart it with QED_API_KEY.',
@@ -257,6 +283,14 @@ export function checkAccess(access: Access, permission: Permission, credential: 
     'forbidden',
     `the API key does not have the scope ${SCOPES_FOR[permission].join(' or ')}`,
   );
+}
+
+function missingKeyMessage(access: Access, permission: Permission): string {
+  if (permission === 'read' && isPrivate(access) && !access.readsNeedKey) {
+    const cause = access.hasTenants ? 'tenants' : 'logged keys';
+    return `this request needs an API key with the scope read: the log has ${cause}, and the node runs without --public-proofs`;
+  }
+  return `${permission.startsWith('read-') ? 'reading events' : 'this request'} needs an API key`;
 }
 
 /** The first named tenant makes all events private, which would lock out a log without keys. */

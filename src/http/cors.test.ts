@@ -143,7 +143,7 @@ describe('DNS rebinding', () => {
   });
 
   it('requires a key for open reads from an unknown host', () =>
-    withApi({ access: () => ({ keys: [singleKey('key')], readsNeedKey: false }) }, async (send) => {
+    withApi({ access: () => ({ keys: [singleKey('key')] }) }, async (send) => {
       for (const url of ['/events/0', '/snapshots/latest', '/tile/0/000']) {
         const requested = withNames({ url }, names.host);
         expect((await send(requested, names.origin)).statusCode).toBe(421);

@@ -69,7 +69,7 @@ export function checkExpectedBinding({ tenant }: Credential, headers: IncomingHt
 }
 
 /**
- * Membership proofs are public, so an unusable credential is normally ignored. If it was meant to
+ * Where membership proofs are public, an unusable credential is ignored. If it was meant to
  * be bound, the client may lack its tenant, and would prove absence in the default tenant.
  */
 export function checkUnusableBinding({ rejection }: Credential, headers: IncomingHttpHeaders): void {

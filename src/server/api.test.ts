@@ -603,13 +603,6 @@ describe('the log as C2SP tlog-tiles', () => {
       expect(encodeHex(reference.mth(0n, BigInt(size)))).toBe(encodeHex(root));
     }
   });
-
-  it('disables shared caching if reads require a key', async () => {
-    const keyed = await open({ api: { access: () => ({ keys: [], readsNeedKey: true }) } });
-    await add('a', keyed);
-    const tile = await keyed.app.inject({ url: '/tile/0/000.p/1' });
-    expect(tile.headers['cache-control']).toBe('private, max-age=31536000, immutable');
-  });
 });
 
 it('handles an empty log', async () => {

@@ -22,6 +22,7 @@ import { rawAddRoute, tileRoutes } from './tile-routes.ts';
 import { traceRoute } from './trace-route.ts';
 import { type RouteOptions } from '../features/feature.ts';
 import { FEATURES } from '../features/index.ts';
+import { hasImplicitPublicProofs } from '../http/auth.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { privateRoutes } from './private-file-routes.ts';
 import { scheduledReads } from './scheduled-reads.ts';
@@ -39,6 +40,10 @@ export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions, Statu
 export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access, FEATURES) };
   const { outbox, access } = options;
+  if (hasImplicitPublicProofs(access()))
+    options.logger.info(
+      'until the log has a logged key or a tenant, anyone can read digests and confirm a guessed payload; to end that, run qed key create',
+    );
   const app = await createApp(options);
   // Covers forwarded writes too, because all members have the same key.
   app.addHook('onRequest', ({ headers }, _reply, done) => {
@@ -62,7 +67,7 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   traceRoute(app, node);
   if (options.console) consoleRoutes(app, options.console, embeddable(options.embedOrigins));
   privateRoutes(app, node, schedule);
-  tileRoutes(app, node, { isPublic: !options.access().readsNeedKey, outbox, schedule });
+  tileRoutes(app, node, { access, outbox, schedule });
   await app.register((scope, _options, done) => {
     ingestRoute(scope, addTo(node));
     done();

@@ -1,10 +1,11 @@
 // Sends every kind of credential to every registered route. The expectations are independent of
 // the scopes that routes declare, so a new route fails until it is listed here.
-import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
+import { administrators, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../testutils/fixtures/logged-keys.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { logChange } from '../features/credentials/service.ts';
+import { type Access } from '../http/auth.ts';
 import { type App } from '../http/create-server.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { SCOPES } from '../protocol/system-events/log-view.ts';
@@ -26,22 +27,24 @@ const READERS = [...AUDITORS, 'acme', 'globex', ...TOKENS];
 const VALID = [...READERS, 'append', 'erase'];
 const EVERYONE = [...VALID, ...Object.keys(UNUSABLE)];
 
-/** `isPublic` routes need no key by default. */
-const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: string; post?: string }[] = [
+type Group = 'snapshots' | 'offsets' | 'proofs';
+
+/** A mode may open a `group` to everyone. */
+const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: string; post?: string }[] = [
   { allowed: EVERYONE, get: '/info /info/shards /healthcheck /livez /readyz /metrics /openapi.json' },
   {
     allowed: VALID,
-    isPublic: true,
-    get: `/checkpoint /snapshots /snapshots/latest /snapshots/:version
-      /gateways /gateways/:range`,
+    group: 'snapshots',
+    get: '/checkpoint /snapshots /snapshots/latest /snapshots/:version',
     post: '/proofs/incremental /proofs/label',
   },
   {
     allowed: READERS,
-    isPublic: true,
+    group: 'proofs',
     get: '/events /tile/* /format',
     post: '/proofs/membership /proofs/membership/bulk',
   },
+  { allowed: VALID, group: 'offsets', get: '/gateways /gateways/:range' },
   { allowed: VALID, get: '/whoami' },
   { allowed: READERS, post: '/tokens /suggestions/labels' },
   { allowed: AUDITORS, get: '/events/:version /private/*', post: '/suggestions/tenants' },
@@ -60,7 +63,7 @@ const POLICIES: readonly { allowed: readonly string[]; isPublic?: true; get?: st
 ];
 
 const keys: Record<string, string> = { local: 'root', wrong: 'wrong', unknown: `qed_${'A'.repeat(43)}` };
-let readsNeedKey = false;
+let settings: Partial<Access> = {};
 let api: TestApi;
 let listeners: Record<'api' | 'management' | 'metrics', App>;
 
@@ -71,7 +74,7 @@ async function token(parent: string, claims: object): Promise<string> {
 }
 
 beforeAll(async () => {
-  const access = () => ({ ...administrators('root')(), readsNeedKey });
+  const access = () => ({ ...administrators('root')(), ...settings });
   api = await openTestApi({ storeEvents: true, now: Date.now, api: { access } });
   const addresses = () => ({
     httpAddr: null,
@@ -163,40 +166,78 @@ function expectPost(allowed: readonly string[], url: string, body: object, names
   );
 }
 
-describe.each([true, false])('with readsNeedKey = %s', (isRequired) => {
-  beforeAll(() => void (readsNeedKey = isRequired));
+function routesOf(app: App) {
+  expect(app.policies.size).toBeGreaterThan(0);
+  return [...app.policies.keys()].map((route) => {
+    const [method, path] = route.split(' ') as ['GET' | 'HEAD' | 'POST', string];
+    const policy = POLICIES.find(({ get, post }) =>
+      ({ GET: get, HEAD: get, POST: post })[method]?.split(/\s+/).includes(path),
+    );
+    if (!policy) throw new Error(`${route} has no expected policy`);
+    const url = path.replace(/:\w+|\*/, '0');
+    // An unsupported body stops a permitted POST before it has an effect.
+    const body = method === 'POST' ? { body: 'x' } : {};
+    const send: Send = (headers) =>
+      app.inject({ method, url, ...body, headers: { ...headers, 'content-type': 'image/png' } });
+    return { route, method, policy, send };
+  });
+}
+
+async function expectVisitorAccess({ app }: TestApi, open: readonly Group[]): Promise<void> {
+  for (const { route, policy, send } of routesOf(app))
+    await expectOnly(policy.group && open.includes(policy.group) ? EVERYONE : policy.allowed, route, send, [
+      'none',
+    ]);
+  const tile = await app.inject({ url: '/tile/0/000.p/1', headers: headersOf('local') });
+  expect(tile.headers['cache-control']).toMatch(open.includes('proofs') ? /^public,/ : /^private,/);
+}
+
+it('opens every route of a log without keys', () =>
+  withApi({}, async ({ app }) => {
+    for (const { route, send } of routesOf(app)) await expectOnly(EVERYONE, route, send, ['none']);
+  }));
+
+it.each(['logged keys', 'tenants'])('serves proofs to visitors only until the log has %s', (cause) =>
+  withApi({ api: { access: administrators('root') } }, async (own) => {
+    await postAs(own, 'root', '/events', { event: 'a' });
+    await expectVisitorAccess(own, ['snapshots', 'offsets', 'proofs']);
+    if (cause === 'tenants') await postAs(own, 'root', '/events', { event: 'a', tenant: 'acme' });
+    else await createKey(own, 'app', ['read']);
+    await expectVisitorAccess(own, ['snapshots']);
+    expect((await own.app.inject('/events')).body).toContain(`the log has ${cause}`);
+  }),
+);
+
+it('serves no entries to visitors while the node may lack the first logged key', () =>
+  withApi({ api: { access: administrators('root') } }, async ({ app, node }) => {
+    Object.assign(node, { isCatchingUp: () => true });
+    expect((await app.inject('/tile/entries/000')).statusCode).toBe(503);
+    expect((await app.inject({ url: '/format', headers: headersOf('local') })).statusCode).toBe(200);
+  }));
+
+describe.each<[string, Partial<Access>, Group[]]>([
+  ['an embedded log', { readsNeedKey: true }, []],
+  ['--public-proofs', { publicProofs: true }, ['snapshots', 'proofs']],
+  ['the default', {}, ['snapshots']],
+])('with %s', (mode, given, open) => {
+  const isDefault = mode === 'the default';
+  beforeAll(() => void (settings = given));
 
   it.each(['api', 'management', 'metrics'] as const)(
     'enforces the policy of every %s route',
     async (name) => {
-      const app = listeners[name];
-      expect(app.policies.size).toBeGreaterThan(0);
-      for (const route of app.policies.keys()) {
-        const [method, path] = route.split(' ') as ['GET' | 'HEAD' | 'POST', string];
-        const policy = POLICIES.find(({ get, post }) =>
-          ({ GET: get, HEAD: get, POST: post })[method]?.split(/\s+/).includes(path),
-        );
-        if (!policy) throw new Error(`${route} has no expected policy`);
-        const url = path.replace(/:\w+|\*/, '0');
-        // An unsupported body stops a permitted POST before it has an effect.
-        const body = method === 'POST' ? { body: 'x' } : {};
-        const allowed = policy.isPublic && !isRequired ? EVERYONE : policy.allowed;
+      for (const { route, method, policy, send } of routesOf(listeners[name])) {
+        const allowed = policy.group && open.includes(policy.group) ? EVERYONE : policy.allowed;
         // Each restricted route gets all credentials once; its variants get a sample.
-        const isVariant = !isRequired || method === 'HEAD' || allowed === EVERYONE;
-        await expectOnly(
-          allowed,
-          route,
-          (headers) =>
-            app.inject({ method, url, ...body, headers: { ...headers, 'content-type': 'image/png' } }),
-          isVariant ? sample() : EVERYONE,
-        );
+        const isVariant = !isDefault || method === 'HEAD' || allowed === EVERYONE;
+        await expectOnly(allowed, route, send, isVariant ? sample() : EVERYONE);
       }
     },
   );
 
   it('authorizes every selector of a chain query', async () => {
     const expectQuery = (allowed: readonly string[], body: object) =>
-      expectPost(allowed, '/proofs/label', body, isRequired ? sample() : EVERYONE);
+      expectPost(allowed, '/proofs/label', body, isDefault ? EVERYONE : sample());
     const acme = [...AUDITORS, 'acme', 'acme-token'];
     for (const kind of [undefined, KIND.erasure, KIND.retention, KIND.rules]) {
       const readers = kind === KIND.rules ? [...acme, 'label-token'] : acme;

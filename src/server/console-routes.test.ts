@@ -86,7 +86,7 @@ it('restricts members and alerts to admins, and reports failed stores', async ()
     { name: 'http://gone', checkpoint, alerts: () => Promise.reject(new Error('it is gone')) },
     { name: 'http://mirror', checkpoint },
   ];
-  const access = () => ({ keys: [singleKey('secret')], readsNeedKey: false });
+  const access = () => ({ keys: [singleKey('secret')] });
   await withApi({ mirrors, access }, async (app) => {
     for (const url of ['/members', '/alerts']) expect((await app.inject({ url })).statusCode).toBe(401);
     const headers = { 'api-key': 'secret' };
@@ -111,7 +111,7 @@ it('lists an old tampering alert despite newer and malformed alerts', async () =
   const mirrors: readonly Mirror[] = [
     { name: 'store', checkpoint: () => Promise.resolve(undefined), alerts: () => Promise.resolve(stored) },
   ];
-  const access = () => ({ keys: [singleKey('secret')], readsNeedKey: false });
+  const access = () => ({ keys: [singleKey('secret')] });
   await withApi({ mirrors, access }, async (app) => {
     const response = await app.inject({ url: '/alerts', headers: { 'api-key': 'secret' } });
     const { stores } = response.json<{ stores: { alerts: { time: number }[] }[] }>();

@@ -76,7 +76,7 @@ it('streams existing and new events, and resumes after Last-Event-ID', async () 
 });
 
 it('reserves capacity for authenticated readers', async () => {
-  const access = () => ({ keys: [singleKey('key')], readsNeedKey: false });
+  const access = () => ({ keys: [singleKey('key')] });
   await listening({ api: { access, readers: { readersMax: 4 } } });
   const statuses: (number | undefined)[] = [];
   for (const headers of [{}, {}, {}, {}, { 'api-key': 'key' }])

@@ -15,7 +15,7 @@ it('rejects unreachable peer addresses with a hint', async () => {
   // This node listens on a loopback address.
   const { node, metrics } = await openTestNode();
   const app = await buildManagement(node, {
-    access: () => ({ keys: [], readsNeedKey: false }),
+    access: () => ({ keys: [] }),
     metrics,
     logger: silent,
     addresses: () => addresses,

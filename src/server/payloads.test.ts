@@ -27,7 +27,7 @@ const clientWith = (apiKey: string | undefined) =>
   });
 
 beforeAll(async () => {
-  access = { keys, readsNeedKey: false };
+  access = { keys };
   api = await openTestApi({ storeEvents: true, api: { access: () => access } });
   url = await api.app.listen({ host: '127.0.0.1', port: 0 });
   // An append-only key can still prove its own append.
@@ -36,7 +36,7 @@ beforeAll(async () => {
   });
 });
 beforeEach(() => {
-  access = { keys, readsNeedKey: false };
+  access = { keys };
 });
 afterAll(() => {
   // After a cancelled stream, fetch leaves a connection open that would delay the shutdown.
@@ -82,10 +82,7 @@ it.each(['read', 'admin'])('returns payloads for the scope %s', async (apiKey) =
 });
 
 it('returns payloads without a key if they are public, or if the node has no keys', async () => {
-  for (access of [
-    { keys, readsNeedKey: false, publicPayloads: true },
-    { keys: [], readsNeedKey: false },
-  ])
+  for (access of [{ keys, readsNeedKey: false, publicPayloads: true }, { keys: [] }])
     for (const body of await responses()) expect(body).toContain(SECRET);
 });
 
@@ -103,7 +100,7 @@ it('lets an append-only key verify its receipts where all reads need a key', () 
   }));
 
 it('accepts named tenants only with a key, and then needs one for private reads in any configuration', () =>
-  withApi({ api: { access: () => ({ keys: [], readsNeedKey: false }) } }, async ({ app, node }) => {
+  withApi({ api: { access: () => ({ keys: [] }) } }, async ({ app, node }) => {
     const status = async (url: string, body?: object) =>
       (await app.inject(body ? { method: 'POST', url, body } : url)).statusCode;
     expect(await status('/events', { event: 'a' })).toBe(201);

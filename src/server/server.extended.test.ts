@@ -19,5 +19,5 @@ it('serves 1,000 concurrent clients', () =>
       expect(await (await fetch(`${url}/info`)).json()).toMatchObject({ version: 999 });
       agent.destroy();
     },
-    { access: () => ({ keys: [], readsNeedKey: false }) },
+    { access: () => ({ keys: [] }) },
   ));

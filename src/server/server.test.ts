@@ -92,21 +92,18 @@ describe('addresses', () => {
 });
 
 it('serves the API, management and metrics on separate ports', () =>
-  withServer(
-    { access: () => ({ keys: [singleKey('k')], readsNeedKey: false }) },
-    async ({ addresses, node }) => {
-      const { httpAddr, mgmtAddr, metricsAddr } = addresses;
-      for (const address of [httpAddr, mgmtAddr, metricsAddr]) {
-        expect((await fetch(`${urlOf(address)}/healthcheck`)).status).toBe(200);
-      }
-      for (const address of [httpAddr, mgmtAddr]) {
-        const info: unknown = await (await fetch(`${urlOf(address)}/info`)).json();
-        expect(info).toMatchObject({ ...addresses, nodeId: node.identity.nodeId, software: 'qed test' });
-      }
-      expect((await fetch(`${urlOf(mgmtAddr)}/events/0`)).status).toBe(404);
-      expect((await fetch(`${urlOf(httpAddr)}/metrics`)).status).toBe(404);
-    },
-  ));
+  withServer({ access: () => ({ keys: [singleKey('k')] }) }, async ({ addresses, node }) => {
+    const { httpAddr, mgmtAddr, metricsAddr } = addresses;
+    for (const address of [httpAddr, mgmtAddr, metricsAddr]) {
+      expect((await fetch(`${urlOf(address)}/healthcheck`)).status).toBe(200);
+    }
+    for (const address of [httpAddr, mgmtAddr]) {
+      const info: unknown = await (await fetch(`${urlOf(address)}/info`)).json();
+      expect(info).toMatchObject({ ...addresses, nodeId: node.identity.nodeId, software: 'qed test' });
+    }
+    expect((await fetch(`${urlOf(mgmtAddr)}/events/0`)).status).toBe(404);
+    expect((await fetch(`${urlOf(httpAddr)}/metrics`)).status).toBe(404);
+  }));
 
 it('exports metrics', () =>
   withServer({}, async ({ addresses }) => {

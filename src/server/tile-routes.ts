@@ -12,6 +12,7 @@ import { QedError } from '../base/errors.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { parseTilePath } from '../trees/history/tlog-tiles.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
+import { ANONYMOUS, isPermitted, type Access } from '../http/auth.ts';
 import { OCTETS, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
@@ -27,14 +28,12 @@ const CACHE_IMMUTABLE = 'max-age=31536000, immutable';
 const compress = promisify(gzip);
 
 export interface TileOptions {
-  /** True if shared caches may store the responses. */
-  readonly isPublic: boolean;
+  readonly access: () => Access;
   readonly outbox: Pick<Outbox, 'newest'>;
   readonly schedule: ScheduleRead;
 }
 
-export function tileRoutes(app: App, node: Node, { isPublic, outbox, schedule }: TileOptions): void {
-  const caching = `${isPublic ? 'public' : 'private'}, ${CACHE_IMMUTABLE}`;
+export function tileRoutes(app: App, node: Node, { access, outbox, schedule }: TileOptions): void {
   const config = { scope: 'read', consistency: 'stale' } as const;
 
   app.get(
@@ -83,7 +82,8 @@ export function tileRoutes(app: App, node: Node, { isPublic, outbox, schedule }:
     const name = parseTilePath(path);
     if (name === undefined) throw new QedError('not-found', 'invalid tile path');
     const bytes = await schedule(reply, () => node.reader.tile(name));
-    reply.header('content-type', OCTETS).header('cache-control', caching);
+    const audience = isPermitted(access(), 'read', ANONYMOUS) ? 'public' : 'private';
+    reply.header('content-type', OCTETS).header('cache-control', `${audience}, ${CACHE_IMMUTABLE}`);
     if (name.level !== 'entries') return reply.send(bytes);
     reply.header('vary', 'accept-encoding');
     if (!acceptsGzip(request.headers['accept-encoding'])) return reply.send(bytes);

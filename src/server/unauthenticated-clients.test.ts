@@ -20,7 +20,7 @@ function withApi(httpLimits: Partial<HttpLimits>, work: (fixture: Fixture) => Pr
   return withTempDir(async (path) => {
     const server = await startServer(
       serverOptions(path, {
-        access: () => ({ keys: [singleKey(KEY)], readsNeedKey: false }),
+        access: () => ({ keys: [singleKey(KEY)] }),
         httpLimits,
       }),
     );

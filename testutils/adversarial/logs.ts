@@ -91,7 +91,7 @@ async function openLog(name: LogName, now: () => number) {
     now,
     api: {
       ...(name === 'tenants' && {
-        access: () => ({ keys: [singleKey(TENANTS_API_KEY)], readsNeedKey: false }),
+        access: () => ({ keys: [singleKey(TENANTS_API_KEY)] }),
       }),
       outbox: {
         newest: () => published.at(-1),

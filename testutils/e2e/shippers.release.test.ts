@@ -172,7 +172,7 @@ async function shipThroughRestart(
   const options = serverOptions(path, {
     http: { ...anyPort, address: { host: '127.0.0.1', port } },
     storeEvents: true,
-    access: () => ({ keys: [singleKey('my-key')], readsNeedKey: false }),
+    access: () => ({ keys: [singleKey('my-key')] }),
   });
   let server = await startServer(options);
   try {

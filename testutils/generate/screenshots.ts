@@ -98,7 +98,7 @@ await withTestServer(
   {
     origin: 'example.org/audit',
     storeEvents: true,
-    access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: false }),
+    access: () => ({ keys: [singleKey(API_KEY)] }),
     console: pages,
     now: () => now,
   },

@@ -19,7 +19,7 @@ async function status(api: TestApi, key: string, url = '/whoami', body?: object)
 }
 
 it('proves no absence for a bound credential that is unusable', () =>
-  withApi(guarded, async (api) => {
+  withApi({ api: { access: () => ({ ...access(), publicProofs: true }) } }, async (api) => {
     const [bound, unbound] = [
       await createKey(api, 'app', ['read'], 'acme'),
       await createKey(api, 'all', ['read']),

@@ -88,7 +88,7 @@ const receiptBody = z.strictObject({
   limit: z.int().min(1).max(BATCH_EVENTS_MAX).describe('the maximum number of events'),
 });
 
-const config = { scope: 'verify' } as const;
+const config = { scope: 'offsets' } as const;
 
 export function gatewayRoutes(app: App, node: Node, { archivedSize }: RouteOptions): void {
   /** Ranges are never released, so each request resumes the scan here. */

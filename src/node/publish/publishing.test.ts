@@ -30,7 +30,7 @@ async function withServer(post: Post, work: (server: Server) => Promise<void>): 
         gossip: { ...anyPort, join: [] },
         publishIntervalMs: 250,
         witnesses: { policy, isOpen: false, post },
-        access: () => ({ keys: [singleKey(KEY)], readsNeedKey: false }),
+        access: () => ({ keys: [singleKey(KEY)] }),
       }),
     );
     try {

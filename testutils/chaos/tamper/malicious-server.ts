@@ -152,7 +152,7 @@ export async function startMaliciousServer(port = 0): Promise<MaliciousServer> {
   const served = honest();
   const metrics = createMetrics();
   const app = await buildApi(nodeOf(served), {
-    access: () => ({ keys: [], readsNeedKey: false }),
+    access: () => ({ keys: [] }),
     metrics,
     logger: silent,
     limits: {},
