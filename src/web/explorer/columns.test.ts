@@ -33,8 +33,8 @@ it('does not let a label imitate a column that the log fills', () => {
 it('shows standard events by display name, and otherwise by identifier', () => {
   const targets = [{ id: 'd1', name: 'Plan' }, { id: 'd2' }];
   const named = rowOf(JSON.stringify({ action: 'moved', actor: { id: 'u1', name: 'Ann' }, targets }));
-  const erased = rowOf('', 'actor.id:u1', 'action:moved', 'targets.id:d1');
+  const labelled = rowOf('', 'actor.id:u1', 'action:moved', 'targets.id:d1');
   const cells = (row: LoggedEvent) => defaultColumns([row]).map((column) => cellOf(row, column));
   expect(cells(named)).toEqual([['Ann'], ['moved'], ['Plan', 'd2']]);
-  expect(cells(erased)).toEqual([['u1'], ['moved'], ['d1']]);
+  expect(cells(labelled)).toEqual([['u1'], ['moved'], ['d1']]);
 });
