@@ -7,7 +7,7 @@ export const scopeOptions = {
   'public-only': {
     type: 'boolean',
     default: false,
-    describe: 'Check only what needs no read key: no label chains, retention, erasures or payloads',
+    describe: 'Check only tiles and proofs: no label chains, retention, erasures or payloads',
   },
   events: {
     type: 'boolean',

@@ -87,29 +87,32 @@ it("does not accept a tenant's digest that was logged in another tenant", () =>
   }));
 
 it('is incomplete without a query of its events', () =>
-  withMemoryServer(async ({ url, vkey, directory }) => {
-    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
-    await client.add('first', { tenant: 'acme' });
-    const tenant = await client.tenantKey('acme');
-    await client.add(blindingInput('never', tenant));
-    const denied = createClient({ endpoints: [url], trust: vkey, tenant, allowIncomplete: true });
-    const strict = createClient({ endpoints: [url], trust: vkey, tenant });
-    await expect(strict.membership('never')).rejects.toMatchObject({ code: 'tenant-unproven' });
-    await expect(strict.memberships(['never'])).rejects.toMatchObject({ code: 'tenant-unproven' });
-    expect((await denied.memberships(['never'])).verdict.status).toBe('incomplete');
-    expect((await denied.membership('absent')).verified).toBe(true);
+  withMemoryServer(
+    async ({ url, vkey, directory }) => {
+      const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+      await client.add('first', { tenant: 'acme' });
+      const tenant = await client.tenantKey('acme');
+      await client.add(blindingInput('never', tenant));
+      const denied = createClient({ endpoints: [url], trust: vkey, tenant, allowIncomplete: true });
+      const strict = createClient({ endpoints: [url], trust: vkey, tenant });
+      await expect(strict.membership('never')).rejects.toMatchObject({ code: 'tenant-unproven' });
+      await expect(strict.memberships(['never'])).rejects.toMatchObject({ code: 'tenant-unproven' });
+      expect((await denied.memberships(['never'])).verdict.status).toBe('incomplete');
+      expect((await denied.membership('absent')).verified).toBe(true);
 
-    const [file, tlog] = [join(directory, 'proof.json'), join(directory, 'proof.tlog')];
-    const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
-    for (const command of [
-      ['membership', '--save', file, '--save-tlog-proof', tlog],
-      ['verify', file],
-      ['verify', tlog],
-    ]) {
-      const { exitCode, out, err } = await runClient([...command, ...query, '-e', url, '--vkey', vkey]);
-      expect([exitCode, out + err]).toEqual([2, expect.stringContaining('only a receipt or a query')]);
-    }
-  }));
+      const [file, tlog] = [join(directory, 'proof.json'), join(directory, 'proof.tlog')];
+      const query = ['--event', 'never', '--tenant', 'acme', '--tenant-key', encodeHex(tenant.key)];
+      for (const command of [
+        ['membership', '--save', file, '--save-tlog-proof', tlog],
+        ['verify', file],
+        ['verify', tlog],
+      ]) {
+        const { exitCode, out, err } = await runClient([...command, ...query, '-e', url, '--vkey', vkey]);
+        expect([exitCode, out + err]).toEqual([2, expect.stringContaining('only a receipt or a query')]);
+      }
+    },
+    { publicProofs: true },
+  ));
 
 it('saves no proof that contradicts the receipt of the added event', () =>
   withTempDir(async (directory) => {

@@ -64,7 +64,6 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
   const auditorKey = randomUUID();
   const access: Access = {
     keys: [{ name: `${LOCAL_PREFIX}${AUDITOR}`, digest: nativeDigest(auditorKey), scopes: ['read'] }],
-    readsNeedKey: false,
   };
   try {
     const { node, addresses } = keep(

@@ -16,9 +16,9 @@ export type { Scope };
 
 /**
  * What a route requires. `verify` covers signed snapshots and consistency proofs. `read` covers
- * entries, tiles and membership proofs, against which a guessed payload can be tested. `offsets`
- * covers the progress of gateways. `read-private` covers headers, payloads and index proofs of all
- * tenants.
+ * entries and tiles. A guessed payload can be tested against them, or with a `membership` proof.
+ * `offsets` covers the progress of gateways. `read-private` covers headers, payloads and index
+ * proofs of all tenants.
  *
  * `append`, `erase` and `read-tenant` admit bound credentials, so their handlers must restrict the
  * request with tenant-access.ts.
@@ -29,6 +29,7 @@ export type Permission =
   | 'any-key'
   | 'verify'
   | 'offsets'
+  | 'membership'
   | 'read-tenant'
   | 'read-private'
   | 'tenant-secret';
@@ -70,7 +71,7 @@ export interface Access {
   readonly hasKeyFile?: boolean;
   /** True if even snapshots need a key: for listeners that serve only their own process or user. */
   readonly readsNeedKey?: boolean;
-  /** True if `read` needs no key even after the log has logged keys or tenants. */
+  /** True if `read` and `membership` need no key, even with logged keys or tenants. */
   readonly publicProofs?: boolean;
   /** True if headers, payloads and index proofs need no key. Default: they need the read scope. */
   readonly publicPayloads?: boolean;
@@ -108,6 +109,7 @@ const SCOPES_FOR: Readonly<Record<Permission, readonly Scope[]>> = {
   'any-key': SCOPES,
   verify: SCOPES,
   offsets: SCOPES,
+  membership: ['read'],
   'read-tenant': ['read'],
   'read-private': ['read'],
   'tenant-secret': SCOPES,
@@ -220,7 +222,15 @@ export function hasValidKey({ name }: Credential): boolean {
 
 export function isPermitted(access: Access, permission: Permission, credential: Credential): boolean {
   if (isBound(credential) && UNBOUND_ONLY.includes(permission)) return false;
-  return !needsKey(access, permission) || hasScopeFor(credential, permission);
+  if (!needsKey(access, permission)) return true;
+  // Both reveal digests of other tenants. A bound key needs membership proofs for its own events.
+  if (permission === 'read' && isBound(credential)) return false;
+  if (permission === 'membership' && credential.isToken) return false;
+  return hasScopeFor(credential, permission);
+}
+
+export function revealsDigests(permission: Permission): boolean {
+  return permission === 'read' || permission === 'membership';
 }
 
 function isPrivate({ hasLoggedKeys = false, hasTenants = false }: Access): boolean {
@@ -249,7 +259,7 @@ function needsKey(access: Access, permission: Permission): boolean {
   if (permission === 'verify') return false;
   if (permission === 'offsets') return isPrivate(access);
   // Public payloads include their entries.
-  if (permission === 'read')
+  if (revealsDigests(permission))
     return isPrivate(access) && !access.publicProofs && needsKey(access, 'read-private');
   return access.hasTenants === true || (hasKeys(access) && !access.publicPayloads);
 }
@@ -275,7 +285,9 @@ export function checkAccess(access: Access, permission: Permission, credential: 
   }
   if (credential.rejection) throw credential.rejection();
   if (hasScopeFor(credential, permission)) {
-    throw new QedError('forbidden', 'this request needs a key that is not bound to a tenant', {
+    const needed =
+      permission === 'membership' ? 'an API key, not a viewer token' : 'a key that is not bound to a tenant';
+    throw new QedError('forbidden', `this request needs ${needed}`, {
       hint: 'Read the events of one tenant with qed search, or POST /proofs/label.',
     });
   }
@@ -286,7 +298,7 @@ export function checkAccess(access: Access, permission: Permission, credential: 
 }
 
 function missingKeyMessage(access: Access, permission: Permission): string {
-  if (permission === 'read' && isPrivate(access) && !access.readsNeedKey) {
+  if (revealsDigests(permission) && isPrivate(access) && !access.readsNeedKey) {
     const cause = access.hasTenants ? 'tenants' : 'logged keys';
     return `this request needs an API key with the scope read: the log has ${cause}, and the node runs without --public-proofs`;
   }

@@ -25,7 +25,8 @@ type Hooks = Pick<FastifyInstance, 'addHook'>;
 export function allowCrossOriginReads(app: Hooks, origins: readonly string[]): void {
   const readRoutes = new Set<string>();
   app.addHook('onRoute', ({ method, url, config }) => {
-    if (method === 'POST' && (config?.scope === 'read' || config?.scope === 'verify')) readRoutes.add(url);
+    if (method === 'POST' && (config?.scope === 'membership' || config?.scope === 'verify'))
+      readRoutes.add(url);
   });
   const isAll = origins.includes('*');
   app.addHook('onRequest', (request, reply, done) => {

@@ -28,6 +28,7 @@ import {
   isWritePermission,
   hasValidKey,
   isBound,
+  revealsDigests,
   type Access,
   credentialOf,
   type Credential,
@@ -258,7 +259,7 @@ export async function createApp(options: AppOptions) {
     const scope = scopeOf(request);
     request.credential = credential;
     checkAccess(access, scope, request.credential);
-    if (scope === 'append' || scope === 'read') checkExpectedBinding(credential, request.headers);
+    if (scope === 'append' || revealsDigests(scope)) checkExpectedBinding(credential, request.headers);
     const isOpen = !hasKeys(access);
     // DNS rebinding could expose open reads. With TLS, certificate validation prevents it.
     const isPublicRead = scope !== 'anyone' && !options.tls && !hasValidKey(request.credential);

@@ -66,7 +66,7 @@ function apiDocument(app: App): z.output<typeof openApi> {
 const describeRoute: SwaggerTransform = (route) => {
   const { schema: given = {}, scope } = route.route.config ?? {};
   const { body, ...others } = given;
-  const isRead = scope === 'read' || scope === 'verify' || scope === 'offsets';
+  const isRead = ['read', 'membership', 'verify', 'offsets'].includes(scope ?? '');
   // An empty requirement makes the key optional: whether reads need one depends on the node.
   const security = [{ apiKey: [] }, { bearer: [] }, ...(isRead ? [{}] : [])];
   const schema = { ...others, ...(scope === 'anyone' ? {} : { security }) };

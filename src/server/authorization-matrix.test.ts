@@ -38,10 +38,10 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
     get: '/checkpoint /snapshots /snapshots/latest /snapshots/:version',
     post: '/proofs/incremental /proofs/label',
   },
+  { allowed: AUDITORS, group: 'proofs', get: '/events /tile/* /format' },
   {
-    allowed: READERS,
+    allowed: [...AUDITORS, 'acme', 'globex'],
     group: 'proofs',
-    get: '/events /tile/* /format',
     post: '/proofs/membership /proofs/membership/bulk',
   },
   { allowed: VALID, group: 'offsets', get: '/gateways /gateways/:range' },
@@ -109,6 +109,7 @@ beforeAll(async () => {
   keys['label-token'] = await token('acme', { label: 'a' });
   keys['default-token'] = await token('local', {});
   keys['expired'] = await token('acme', { ttlSeconds: 2 });
+  settings = { publicProofs: true };
   // Resolves only when expiry ends the stream.
   const stream = await api.app.inject({
     url: '/events',

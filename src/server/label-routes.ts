@@ -110,7 +110,7 @@ const MEMBERSHIPS_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 2 * MEMBERSHIPS_
 const LABEL_BYTES_MAX = 256 * 1024;
 const LABEL_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 2_000 };
 
-const config = { scope: 'read' } as const;
+const config = { scope: 'membership' } as const;
 
 export function labelRoutes(app: App, node: Node, access: () => Access, schedule: ScheduleRead): void {
   app.post(

@@ -82,7 +82,7 @@ it.each(['read', 'admin'])('returns payloads for the scope %s', async (apiKey) =
 });
 
 it('returns payloads without a key if they are public, or if the node has no keys', async () => {
-  for (access of [{ keys, readsNeedKey: false, publicPayloads: true }, { keys: [] }])
+  for (access of [{ keys, publicPayloads: true }, { keys: [] }])
     for (const body of await responses()) expect(body).toContain(SECRET);
 });
 
@@ -116,5 +116,5 @@ it('accepts named tenants only with a key, and then needs one for private reads 
     expect(await status('/erasures', { ranges: [[0, 0]], reason: 'r' })).toBe(401);
     expect(await status('/events?detail=headers')).toBe(401);
     expect(await status('/proofs/label', { kind: 7 })).toBe(401);
-    expect(await status('/events/1?detail=entries')).toBe(200);
+    expect(await status('/events/1?detail=entries')).toBe(401);
   }));

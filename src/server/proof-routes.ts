@@ -21,7 +21,7 @@ import {
 import { jsonBody } from '../http/request-body.ts';
 import { checkUnusableBinding } from '../http/tenant-access.ts';
 
-const config = { scope: 'read' } as const;
+const config = { scope: 'membership' } as const;
 
 export function proofRoutes(app: App, node: Node): void {
   app.post(

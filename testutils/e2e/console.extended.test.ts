@@ -59,7 +59,7 @@ async function open(
       storeEvents: true,
       console: pages,
       now: Date.now,
-      access: () => ({ keys: [singleKey(API_KEY)], readsNeedKey: false, publicPayloads: true }),
+      access: () => ({ keys: [singleKey(API_KEY)], publicPayloads: true }),
       ...options,
     },
   );

@@ -259,7 +259,6 @@ describe('POST /v1/logs', () => {
       api: {
         access: () => ({
           keys: [{ name: 'a', digest: new Uint8Array(32), scopes: ['append'] }],
-          readsNeedKey: false,
         }),
       },
     });
