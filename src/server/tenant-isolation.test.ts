@@ -7,6 +7,7 @@ import { OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { fieldOf } from '../base/json.ts';
 import { nativeDigest, nativeHash as hash } from '../crypto/hash-node.ts';
+import { singleKey } from '../http/auth.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { indexKey, labelDigest } from '../protocol/labels.ts';
 import { rulesEvent } from '../protocol/system-events/label-rules.ts';
@@ -106,7 +107,9 @@ async function populate(server: Server): Promise<(string | undefined)[]> {
 
 function withTenants(work: (server: Server, attackers: (string | undefined)[]) => Promise<void>) {
   return withTestCluster(async (cluster) => {
-    const server = await cluster.start('a', { tracePath: join(cluster.path, 'trace') });
+    // Named tenants must stay confidential even if entries are public.
+    const access = () => ({ keys: [singleKey(OPERATOR_KEY)], publicProofs: true });
+    const server = await cluster.start('a', { access, tracePath: join(cluster.path, 'trace') });
     await work(server, await populate(server));
   });
 }

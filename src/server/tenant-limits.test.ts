@@ -9,7 +9,9 @@ import { CLAIMS_MAX } from '../features/gateway-ranges/claim-quota.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../protocol/system-events/gateway-claim.ts';
 import { randomSeed } from '../state/request.ts';
 
-const options = { api: { access: administrators('root'), readers: { readersMax: 8 } } };
+// Bound keys can stream entries only if those are public.
+const access = () => ({ ...administrators('root')(), publicProofs: true });
+const options = { api: { access, readers: { readersMax: 8 } } };
 
 async function keyFor(api: TestApi, tenant: string): Promise<string> {
   const body = { name: tenant, tenant, scopes: ['append', 'read'] };
