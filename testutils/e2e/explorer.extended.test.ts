@@ -312,8 +312,8 @@ describeInBrowser((browserPath) => {
     await openSignedIn();
     await press(page, 'Count all 600');
     await waitForText(page, 'Counted in 600 events');
-    const top = page.locator('.top-values li', { hasText: /^benjamin\d+$/ });
-    expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:benjamin')));
+    const top = page.locator('.top-values li', { hasText: /^deploy\d+$/ });
+    expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:deploy')));
 
     await search(page, 'DENIED or (');
     await page.locator('.invalid-query mark').waitFor();
