@@ -5,6 +5,7 @@ import { sleep } from '../../src/base/sleep.ts';
 import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
+import { isAccessDenied } from './pass.ts';
 
 interface ChecksOptions extends Pick<WatchContext, 'log' | 'conditions'> {
   readonly client: Pick<LogClient, 'failover'>;
@@ -51,7 +52,13 @@ export function createChecks({ log, client, conditions, readiness, onFatal }: Ch
         message: `cannot verify the ${what} of ${log.name}: ${error.message}`,
       };
       const isSilent = classifyFailure(error) === 'silent';
-      conditions.set('outage', subject, isSilent ? failure : undefined, OUTAGE_MS);
+      // Waiting does not fix a missing key.
+      conditions.set(
+        'outage',
+        subject,
+        isSilent ? failure : undefined,
+        isAccessDenied(error) ? 0 : OUTAGE_MS,
+      );
       if (!isSilent) conditions.set('inconsistent', subject, failure);
       client.failover();
       return false;
