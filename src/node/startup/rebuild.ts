@@ -69,14 +69,14 @@ function directoriesOf({ path, raftPath }: NodeData): readonly string[] {
 
 /**
  * Deletes what was set aside, because erasures do not reach it. It may be the last copy until this
- * node has stored the log again, which can take several starts.
+ * node has stored the log and all its payloads again, which can take several starts.
  */
 export function startCleanup(data: NodeData, node: Node, { state, onEvent }: NodeContext): BackgroundTask {
   const stop = new AbortController();
   const { signal } = stop;
   const isCaughtUp = (): Promise<boolean> =>
     withTimeout(TIMEOUT_MS, signal, node.reader.linearize).then(
-      () => node.health.status().isStateUsable,
+      async () => node.health.status().isStateUsable && (await state.payloads.withheld(0, 1)).length === 0,
       () => false,
     );
 
