@@ -24,6 +24,7 @@ import {
   type AddOptions,
   type BulkOptions,
 } from './append.ts';
+import { auditPayload, type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
 import { createCoalescer } from './transport/coalesce.ts';
 import { type Info } from './responses.ts';
@@ -146,6 +147,8 @@ export interface ClientOptions {
 }
 
 export interface Client {
+  /** Appends a standard audit event. Each call logs a new event, because it adds a salt. */
+  readonly record: (event: AuditEvent) => Promise<Added>;
   readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
   readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
@@ -227,6 +230,12 @@ export function createClient(options: ClientOptions): Client {
     return result;
   }
   return {
+    async record(one, given?: object) {
+      // The options of `add`, such as a tenant, must not be ignored.
+      known('record', given, {});
+      const payload = auditPayload(one, session.now());
+      return complete(await add(session, payload, { tenant: copyArgument(one.tenant) }), APPEND_HINT);
+    },
     add: async (one, given) => complete(await add(session, one, known('add', given, NAMES.ADD)), APPEND_HINT),
     addBulk: async (events, given) =>
       complete(await addBulk(session, events, known('addBulk', given, NAMES.BULK)), APPEND_HINT),

@@ -46,7 +46,7 @@ export {
 } from '../protocol/proofs/list-proof.ts';
 export { labelDigest } from '../protocol/labels.ts';
 export { canonicalJson } from '../crypto/canonical.ts';
-export { pseudonym, salted } from './guess-resistance.ts';
+export { salted, type AuditEvent } from './audit-event.ts';
 export { openCheckpoint, openCosignatures, type Checkpoint, type Cosignature } from '../crypto/checkpoint.ts';
 export { decodeHex, encodeHex } from '../crypto/encoding.ts';
 export { portableHash, type Hash } from '../crypto/hash.ts';

@@ -4,9 +4,16 @@ import { type LabelRule } from '../../protocol/label-rules/rule.ts';
 const value = (name: string, pointer: string): LabelRule => ({ name, pointer, type: 'value' });
 const date = (pointer: string): LabelRule => ({ name: 'date', pointer, type: 'date' });
 
-export const PRESET_NAMES = ['cloudtrail', 'kubernetes', 'opentelemetry'] as const;
+export const PRESET_NAMES = ['audit', 'cloudtrail', 'kubernetes', 'opentelemetry'] as const;
 
 export const PRESETS: Readonly<Record<(typeof PRESET_NAMES)[number], readonly LabelRule[]>> = {
+  // The events of `record`. Names and addresses are not indexed, so that erasure removes them.
+  audit: [
+    value('actor.id', '/actor/id'),
+    value('action', '/action'),
+    value('targets.id', '/targets/*/id'),
+    date('/occurredAt'),
+  ],
   cloudtrail: [
     value('actor', '/userIdentity/userName'),
     // An assumed role has no userName of its own.

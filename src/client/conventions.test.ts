@@ -1,19 +1,29 @@
 import { readFileSync } from 'node:fs';
-import { encodeHex } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
 import { parseBoundCredential } from './bound-credential.ts';
-import { pseudonym, salted } from './guess-resistance.ts';
+import { auditPayload, salted, type AuditEvent } from './audit-event.ts';
+import { bytesOf } from './session.ts';
 
 const vectors = JSON.parse(
   readFileSync(new URL('../../testutils/vectors/sdk.json', import.meta.url).pathname, 'utf8'),
 ) as {
-  pseudonyms: { secret: string; value: string; pseudonym: string }[];
+  records: { event: AuditEvent; payload: string }[];
+  invalidRecords: { change: object; error: string }[];
   credentials: { text: string }[];
   malformedCredentials: string[];
 };
 
-it('derives the same pseudonyms as the other SDKs, and rejects a short secret', () => {
-  for (const one of vectors.pseudonyms) expect(pseudonym(one.secret, one.value)).toBe(one.pseudonym);
-  expect(() => pseudonym(new Uint8Array(15), 'alice')).toThrow('16 bytes');
+const LOGIN = { action: 'a', actor: { id: 'u' } };
+const encode = (event: AuditEvent): string => decodeUtf8(bytesOf(auditPayload(event, 1_000)))!;
+
+it('encodes and validates audit events like the other SDKs', () => {
+  for (const { event, payload } of vectors.records)
+    expect(encode({ ...event, tenant: 'acme' }).replace(/[0-9a-f]{32}/, '')).toBe(payload);
+  for (const { change, error } of vectors.invalidRecords)
+    expect(() => encode({ ...LOGIN, ...change })).toThrow(error);
+  expect(encode(LOGIN)).toContain('"occurredAt":"1970-01-01T00:00:01.000Z"');
+  expect(() => encode({ ...LOGIN, occurredAt: new Date(NaN) })).toThrow('occurredAt');
+  expect(() => encode({ ...LOGIN, metadata: new Map([[1, 2]]) })).toThrow('metadata');
 });
 
 it('parses bound credentials like the other SDKs', () => {
