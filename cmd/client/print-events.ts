@@ -40,35 +40,6 @@ export function visible(text: string): string {
   );
 }
 
-export function eventJson({
-  version,
-  time,
-  eventDigest,
-  event,
-  text,
-  kind,
-  payload,
-  erasure,
-  labels,
-  tenant,
-  writer,
-}: LoggedEvent): object {
-  const content = text === undefined ? event && { eventBase64: encodeBase64(event) } : { event: text };
-  return {
-    version,
-    time,
-    eventDigest: encodeHex(eventDigest),
-    ...content,
-    kind,
-    payload,
-    erasure,
-    labels,
-    ...(lacksLabels({ payload, labels }) && { labelsMissing: true }),
-    tenant,
-    writer,
-  };
-}
-
 export function counted(count: number, what: string): string {
   return `${count} ${what}${count === 1 ? '' : 's'}`;
 }

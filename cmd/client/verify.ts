@@ -28,7 +28,8 @@ import {
 } from './connect.ts';
 import { compareWithHead } from './compare-head.ts';
 import { readQuery } from '../cli/query-flags.ts';
-import { eventJson, eventLine } from './print-events.ts';
+import { eventJson } from '../../src/verify/logged-event.ts';
+import { eventLine } from './print-events.ts';
 import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery } from '../../src/verify/queries/label-run.ts';

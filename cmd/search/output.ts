@@ -3,7 +3,7 @@ import { formatCsvRow } from '../../src/base/csv.ts';
 import { CSV_COLUMNS, csvCells } from '../../src/client/export.ts';
 import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { eventJson, eventLine, visible } from '../client/print-events.ts';
+import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
 import { type Deliver } from './batches.ts';
 import { type Flags } from './flags.ts';
@@ -18,13 +18,9 @@ export function matchHeader(format: Format): readonly string[] {
 }
 
 export function matchLine(match: Match, format: Format): string {
-  if (format === 'ndjson') return JSON.stringify(matchJson(match));
+  if (format === 'ndjson') return JSON.stringify(match);
   if (format === 'csv') return csvLine([...csvCells(match), new Date(match.eventTime).toJSON()]);
   return eventLine({ ...match, time: match.eventTime });
-}
-
-export function matchJson(match: Match): object {
-  return { ...eventJson(match), eventTime: match.eventTime, verified: match.verified };
 }
 
 export function countLines(values: ValueCounts['values'], format: Format): readonly string[] {

@@ -13,7 +13,7 @@ import { Batches } from './batches.ts';
 import { openCursor } from './cursor.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
-import { countLines, matchHeader, matchJson, matchLine, printer, printStatus } from './output.ts';
+import { countLines, matchHeader, matchLine, printer, printStatus } from './output.ts';
 
 /** One JSON document is built in memory. The other formats stream. */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
@@ -121,11 +121,10 @@ async function collect(search: Search): Promise<object[]> {
   const events: object[] = [];
   let bytes = 0;
   for await (const match of search) {
-    const json = matchJson(match);
-    bytes += JSON.stringify(json).length;
+    bytes += JSON.stringify(match).length;
     if (bytes > JSON_BYTES_MAX)
       throw usage('the result is too large for --json', { hint: 'Use --format ndjson, or --limit.' });
-    events.push(json);
+    events.push(match);
   }
   return events;
 }

@@ -1,14 +1,16 @@
 // Tests add, find, list, follow and export with labelled events against an in-memory node.
 import { editPages } from '../../testutils/reference/compact.ts';
+import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { parseCsvRow } from '../../testutils/reference/csv.ts';
 import { type LoggedEvent } from '../verify/logged-event.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
+import { PRESETS } from '../features/label-rules/presets.ts';
 import { QedError } from '../base/errors.ts';
 import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
 import { verifyFile } from './verify-file.ts';
@@ -19,9 +21,9 @@ let api: TestApi;
 let now = START;
 const opened: TestApi[] = [];
 
-async function open(): Promise<void> {
+async function open(options: Parameters<typeof openTestApi>[0] = {}): Promise<void> {
   now = START;
-  api = await openTestApi({ storeEvents: true, now: () => now });
+  api = await openTestApi({ storeEvents: true, now: () => now, ...options });
   opened.push(api);
 }
 afterEach(async () => {
@@ -55,6 +57,52 @@ async function fill(client: Client, end: number, start = 0): Promise<void> {
 }
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+
+it('records an event whose identifiers the audit preset indexes', async () => {
+  await open({ api: { access: administrators('root') } });
+  const client = clientOf({ apiKey: 'root' });
+  await postAs(api, 'root', '/rules', { rules: PRESETS.audit });
+  const event = { action: 'shared', actor: { id: 'u1', name: 'Alice' }, targets: [{ id: 'd1' }] };
+  const { version } = await client.record({ tenant: 'acme', ...event });
+  const { labels, text } = await client.event(version, { tenant: 'acme' });
+  expect([...labels!].sort()).toEqual([
+    'action:shared',
+    'actor.id:u1',
+    'date:2026-09',
+    'date:2026-09-21',
+    'targets.id:d1',
+  ]);
+  expect(JSON.parse(text!)).toMatchObject({ ...event, occurredAt: new Date(START).toISOString() });
+});
+
+it('accepts times as text and a flat list of labels', async () => {
+  await open();
+  const client = clientOf();
+  await fill(client, 3);
+  expect(await all(client.find(['all', 'user:alice']))).toEqual(['alice 1']);
+  expect(await all(client.find(['all', ['user:bob', 'none']], { since: '1s' }))).toEqual(['bob 2']);
+  expect(await all(client.find('all', { since: '2026-09-21', until: '2026-09-21' }))).toHaveLength(3);
+  const from = new Date(START + 1000).toISOString();
+  expect(await all(client.list({ from, to: '2026-09-21' }))).toEqual(['alice 1', 'bob 2']);
+  for (const label of [undefined, 'all']) {
+    const stream = client.follow({ from, label });
+    expect((await stream.next()).value).toMatchObject({ text: 'alice 1' });
+    await stream.return();
+  }
+  await expect(all(client.find('all', { since: '5' }))).rejects.toThrow('not a time');
+});
+
+it('returns events that can be serialised and cloned', async () => {
+  await open();
+  const client = clientOf();
+  const { eventDigests } = await client.addBulk(['text', Uint8Array.of(255)]);
+  const events = [await client.event(0), await client.event(1, { label: [] })];
+  expect(JSON.parse(JSON.stringify(events))).toMatchObject([
+    { event: 'text', eventDigest: encodeHex(eventDigests[0]!), verified: true },
+    { eventBase64: '/w==', verdict: { status: 'verified' } },
+  ]);
+  expect(structuredClone(events)[0]!.text).toBe('text');
+});
 
 it('finds all events with a label, newest first, and reports the proven range', async () => {
   await open();

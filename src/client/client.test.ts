@@ -310,6 +310,37 @@ describe('network failures', () => {
     }
   });
 
+  it.each([
+    ['add', undefined, 10_000],
+    ['add', 60_000, 60_000],
+    ['addBulk', undefined, 30_000],
+  ] as const)('retries %s with deadlineMs %s for most of %d ms', async (method, deadlineMs, expectedMs) => {
+    for (const jitter of [0, 128, 255]) {
+      const [log, clock] = [logTransport(), fakeClock()];
+      const transport = scripted(log, ...new Array<Step>(100).fill(refusedConnection));
+      const random = (length: number) => new Uint8Array(length).fill(jitter);
+      const client = clientOf(log, { transport, random, deadlineMs, ...clock });
+      const before = clock.now();
+      expect(await codeOf(client[method](['event']))).toBe('unreachable');
+      expect(clock.now() - before).toBeGreaterThan(0.8 * expectedMs);
+      expect(clock.now() - before).toBeLessThanOrEqual(expectedMs);
+    }
+  });
+
+  it('retries an add within the default deadline if the only endpoint hangs', async () => {
+    const log = logTransport();
+    expect(await codeOf(clientOf(log, { transport: scripted(log, silence) }).add('event'))).toBe('accepted');
+  });
+
+  it('does not suggest an idempotency key after record', async () => {
+    const log = logTransport();
+    const client = clientOf(log, { transport: scripted(log, ...new Array<Step>(100).fill(lostResponse)) });
+    await expect(client.record({ action: 'a', actor: { id: 'u' } })).rejects.toMatchObject({
+      code: 'outcome-unknown',
+      hint: expect.stringContaining('Search for it') as string,
+    });
+  });
+
   it('fails at the deadline and reports whether the outcome is unknown', async () => {
     const log = logTransport();
     log.log('here');

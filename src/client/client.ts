@@ -121,7 +121,10 @@ export interface ClientOptions {
   readonly onEvidence?: ((evidence: Evidence) => void) | undefined;
   /** Rejects the latest snapshot if it is older than this. */
   readonly maxAgeMs?: number | undefined;
-  /** Timeout per call, including retries and verification. Default: 30 s. */
+  /**
+   * Timeout per call or page, including retries and verification. Default: 10 s for `record`, `add`
+   * and `createViewerToken`, otherwise 30 s.
+   */
   readonly deadlineMs?: number | undefined;
   /** Timeout per attempt. Default: 10 s. */
   readonly attemptMs?: number | undefined;
@@ -220,11 +223,16 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
 };
 
 const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
+const RECORD_HINT = 'The event may be logged. Search for it before you record it again.';
+
+/** For calls that block a web request. A failover takes longest with etcd, whose lease is 4 s. */
+const INTERACTIVE_DEADLINE_MS = 10_000;
 
 export function createClient(options: ClientOptions): Client {
   const known: typeof rejectUnknownOptions = (subject, given, names) =>
     copyArgument(rejectUnknownOptions(subject, given, names));
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
+  const interactive = { ...session, deadlineMs: options.deadlineMs ?? INTERACTIVE_DEADLINE_MS };
   function complete<Result extends Checked>(result: Result, hint?: string): Result {
     requireComplete(session, result.verdict.checks, hint);
     return result;
@@ -234,9 +242,11 @@ export function createClient(options: ClientOptions): Client {
       // The options of `add`, such as a tenant, must not be ignored.
       known('record', given, {});
       const payload = auditPayload(one, session.now());
-      return complete(await add(session, payload, { tenant: copyArgument(one.tenant) }), APPEND_HINT);
+      const added = add(interactive, payload, { tenant: copyArgument(one.tenant) });
+      return complete(await added.catch(throwWithRecordHint), RECORD_HINT);
     },
-    add: async (one, given) => complete(await add(session, one, known('add', given, NAMES.ADD)), APPEND_HINT),
+    add: async (one, given) =>
+      complete(await add(interactive, one, known('add', given, NAMES.ADD)), APPEND_HINT),
     addBulk: async (events, given) =>
       complete(await addBulk(session, events, known('addBulk', given, NAMES.BULK)), APPEND_HINT),
     addDigests: async (digests, given) =>
@@ -273,7 +283,7 @@ export function createClient(options: ClientOptions): Client {
     info: () => info(session),
     createViewerToken: async (given) =>
       createViewerToken(
-        session,
+        interactive,
         options.endpoints[0]!,
         known('createViewerToken', given, NAMES.VIEWER_TOKEN),
       ),
@@ -284,7 +294,12 @@ export function createClient(options: ClientOptions): Client {
   };
 }
 
-/** All defaults are set here. */
+/** The caller of `record` lacks the salt, so it cannot retry with the same idempotency key. */
+function throwWithRecordHint(error: unknown): never {
+  if (!(error instanceof QedError) || error.code !== 'outcome-unknown') throw error;
+  throw new QedError(error.code, error.message, { hint: RECORD_HINT, cause: error.cause });
+}
+
 export function openSession(options: ClientOptions): Session {
   const { now = Date.now, random = randomBytes, sleep = defaultSleep, maxAgeMs, onEvidence } = options;
   const primitives = options.primitives ?? { hash: portableHash, verify: portableVerify };

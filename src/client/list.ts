@@ -23,9 +23,19 @@ import { type EventPage } from '../verify/queries/query.ts';
 import { listPath, pageQuery, rangeQuery, timeQuery, type Range } from '../verify/queries/range.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
+import { parseTime } from '../search/time.ts';
 
-/** A version of the log, or a time. */
-export type RangeBound = number | Date;
+/** A version, or a time: a date, an age such as `1h`, a UTC day or an RFC 3339 timestamp. */
+export type RangeBound = Bound | string;
+type Bound = number | Date;
+
+export function readBound(
+  { now }: Session,
+  bound: RangeBound | undefined,
+  side: 'since' | 'until',
+): Bound | undefined {
+  return typeof bound === 'string' ? new Date(parseTime(bound, side, now())) : bound;
+}
 
 /** Without a tenant and a label, a read covers the whole log, including system events. */
 export interface Selection {
@@ -72,7 +82,7 @@ export async function event(session: Session, version: number): Promise<EventFou
     inclusionCheck(found.eventDigest, version),
     countsCheck(countPayloads(events)),
   ];
-  return { ...asLogged(found, true), ...conclude(session, ['event', 'payloads'], results) };
+  return Object.assign(asLogged(found, true), conclude(session, ['event', 'payloads'], results));
 }
 
 export async function* list(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
@@ -102,7 +112,8 @@ export async function* listPages(
   session: Session,
   options: ListOptions,
 ): AsyncGenerator<EventPage & SavedPart, Range> {
-  const { from = 0, to, detail = 'payloads' } = options;
+  const { detail = 'payloads' } = options;
+  const [from = 0, to] = [readBound(session, options.from, 'since'), readBound(session, options.to, 'until')];
   checkInterval(from, to);
   const pinned = await latest(session);
   const { snapshot } = pinned.signedSnapshot;
@@ -125,7 +136,8 @@ export const WAIT_S = 20;
 const RETRY_MS = 1_000;
 
 export async function* follow(session: Session, options: FollowOptions): AsyncGenerator<LoggedEvent, void> {
-  const { from, signal, onError, detail = 'payloads' } = options;
+  const { signal, onError, detail = 'payloads' } = options;
+  const from = readBound(session, options.from, 'since');
   const report = createReporter(session, options);
   let next = from === undefined || from instanceof Date ? undefined : from;
   if (next !== undefined) checkVersion(next);
@@ -159,7 +171,7 @@ export function reportRetryable(error: unknown, onError: FollowOptions['onError'
 export const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted === true;
 
 /** Resolves the version at which `follow` starts. */
-export async function startVersion(session: Session, from: RangeBound | undefined): Promise<number> {
+export async function startVersion(session: Session, from: Bound | undefined): Promise<number> {
   try {
     const pinned = await latest(session);
     return await firstVersion(session, from ?? pinned.signedSnapshot.snapshot.version + 1, pinned);
@@ -176,15 +188,14 @@ export function timeOf(date: Date): number {
 }
 
 /** Rejects a reversed interval, which would otherwise look like an empty result. */
-export function checkInterval(from: RangeBound, to: RangeBound | undefined): void {
+export function checkInterval(from: Bound, to: Bound | undefined): void {
   if (to === undefined || typeof from !== typeof to || !(from > to)) return;
-  const name = (bound: RangeBound): string =>
-    bound instanceof Date ? bound.toISOString() : `version ${bound}`;
+  const name = (bound: Bound): string => (bound instanceof Date ? bound.toISOString() : `version ${bound}`);
   throw new QedError('range-reversed', `invalid interval: ${name(from)} is after ${name(to)}`);
 }
 
 /** The first version at or after the bound, in the pinned snapshot. */
-async function firstVersion(session: Session, bound: RangeBound, pinned: AcceptedSnapshot): Promise<number> {
+async function firstVersion(session: Session, bound: Bound, pinned: AcceptedSnapshot): Promise<number> {
   if (!(bound instanceof Date)) {
     checkVersion(bound);
     return bound;
@@ -194,7 +205,7 @@ async function firstVersion(session: Session, bound: RangeBound, pinned: Accepte
 }
 
 /** The last version at or before the bound, or -1 if there is none. */
-async function lastVersion(session: Session, bound: RangeBound, pinned: AcceptedSnapshot): Promise<number> {
+async function lastVersion(session: Session, bound: Bound, pinned: AcceptedSnapshot): Promise<number> {
   if (!(bound instanceof Date)) return firstVersion(session, bound, pinned);
   return (await firstVersion(session, new Date(bound.getTime() + 1), pinned)) - 1;
 }

@@ -10,7 +10,7 @@ import {
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
 import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
-import { checkInterval, timeOf, type RangeBound } from './list.ts';
+import { checkInterval, readBound, timeOf, type RangeBound } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
 import { queryContext, runPages } from './run-query.ts';
 import { type SavedPart } from './save.ts';
@@ -52,7 +52,7 @@ export async function* queryPages(
   labels: LabelQuery,
   options: QueryOptions,
 ): AsyncGenerator<QueryPage, void> {
-  const unresolved = queryOf(labels, options);
+  const unresolved = queryOf(session, labels, options);
   try {
     const tenant = hasTenant(unresolved.clauses) ? await session.resolveTenant(options.tenant) : undefined;
     const query = { ...unresolved, tenant };
@@ -87,8 +87,10 @@ function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
   };
 }
 
-function queryOf(labels: LabelQuery, options: QueryOptions): LabelRequest {
-  const { since, until, order = 'desc', limit = Infinity } = options;
+function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
+  const { order = 'desc', limit = Infinity } = options;
+  const since = readBound(session, options.since, 'since');
+  const until = readBound(session, options.until, 'until');
   const clauses = clausesOf(labels);
   checkInterval(since ?? 0, until);
   const interval: Interval = {

@@ -5,6 +5,7 @@ import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { conclude, inclusionCheck, requireComplete } from '../verify/checks.ts';
 import {
   isAborted,
+  readBound,
   reportRetryable,
   startVersion,
   type EventFound,
@@ -85,7 +86,7 @@ export async function* followSelected(
 ): AsyncGenerator<LoggedEvent, void> {
   const { signal, onError } = options;
   const report = createPageReporter(session, options);
-  let { from } = options;
+  let from = readBound(session, options.from, 'since');
   while (!isAborted(signal)) {
     try {
       from ??= await startVersion(session, undefined);
@@ -129,7 +130,7 @@ export async function selectedEvent(
       inclusionCheck(found.eventDigest, version),
       countsCheck(countPayloads(events)),
     ];
-    return { ...asLogged(found, true), ...conclude(session, ['event', 'payloads'], results) };
+    return Object.assign(asLogged(found, true), conclude(session, ['event', 'payloads'], results));
   }
   throw new QedError('version-unknown', `the tenant or label has no event at version ${version}`);
 }

@@ -24,7 +24,7 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
 
 export interface Log extends Pick<
   Client,
-  'add' | 'addBulk' | 'find' | 'list' | 'export' | 'membership' | 'incremental' | 'snapshot'
+  'record' | 'add' | 'addBulk' | 'find' | 'list' | 'export' | 'membership' | 'incremental' | 'snapshot'
 > {
   /** The key that verifies the log's proofs. */
   readonly vkey: string;
@@ -107,6 +107,7 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
   return {
     vkey,
     // The client would report a transport error as `outcome-unknown`.
+    record: whileOpen(client.record),
     add: whileOpen(client.add),
     addBulk: whileOpen(client.addBulk),
     find: client.find,

@@ -1,9 +1,10 @@
 // Events as the SDK returns them, and the payload counts of a verdict.
-import { decodeUtf8 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeBase64, encodeHex } from '../crypto/encoding.ts';
 import {
   countPayload,
   countPayloads,
   labelsOf,
+  lacksLabels,
   payloadsCheck,
   type PayloadCounts,
   type PayloadStatus,
@@ -12,6 +13,7 @@ import {
 } from '../protocol/proofs/payloads.ts';
 import { type Check } from './checks.ts';
 
+/** `JSON.stringify` gives the format of `qed search --format ndjson`. */
 export interface LoggedEvent {
   readonly version: number;
   /** Unix time in milliseconds, by the log's clock. */
@@ -45,7 +47,7 @@ export interface LoggedEvent {
 /** Copies the bytes, so that a retained event does not retain its page. */
 export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent {
   const { version, time, kind, eventDigest, payload, status, erasure, decodedHeader: header } = event;
-  return {
+  const logged: LoggedEvent = {
     version,
     time,
     kind,
@@ -65,6 +67,42 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
     writer: header?.writer,
     expiresAt: header?.expiresAt,
     verified: isTrusted && status !== 'withheld',
+  };
+  // Not enumerable, because a function cannot be sent to a worker.
+  return Object.defineProperty(logged, 'toJSON', { value: toJSON });
+}
+
+/** Keeps the fields that `search` and `event` add. */
+function toJSON(this: LoggedEvent & { readonly eventTime?: number; readonly verdict?: object }): object {
+  return { ...eventJson(this), eventTime: this.eventTime, verified: this.verified, verdict: this.verdict };
+}
+
+export function eventJson({
+  version,
+  time,
+  eventDigest,
+  event,
+  text,
+  kind,
+  payload,
+  erasure,
+  labels,
+  tenant,
+  writer,
+}: LoggedEvent): object {
+  const content = text === undefined ? event && { eventBase64: encodeBase64(event) } : { event: text };
+  return {
+    version,
+    time,
+    eventDigest: encodeHex(eventDigest),
+    ...content,
+    kind,
+    payload,
+    erasure,
+    labels,
+    ...(lacksLabels({ payload, labels }) && { labelsMissing: true }),
+    tenant,
+    writer,
   };
 }
 

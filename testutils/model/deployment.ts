@@ -78,6 +78,7 @@ export class Deployment {
         discover: false,
         trust: this.trust,
         allowIncomplete: true,
+        deadlineMs: 30_000,
         apiKey,
         primitives: NATIVE,
       });

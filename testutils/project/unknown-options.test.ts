@@ -23,6 +23,7 @@ beforeAll(() => client.add('event'));
 it.each<[string, () => unknown]>([
   ['createClient', () => qed.createClient({ ...options, ...extra })],
   ['the trust of createClient', () => qed.createClient({ ...options, trust: wrong })],
+  ['record', () => Reflect.apply(client.record, client, [{}, extra]) as unknown],
   ['add', () => client.add('event', extra)],
   ['addBulk', () => client.addBulk(['event'], extra)],
   ['addDigests', () => client.addDigests([eventDigest], extra)],

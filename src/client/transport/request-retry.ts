@@ -76,7 +76,6 @@ export interface Caller {
   readonly rotate: () => void;
 }
 
-const BACKOFF = { initialMs: 50, maxMs: 5_000 };
 /**
  * The fraction of the attempt timeout used in the first round if there are several nodes, so that
  * the client fails over quickly from a paused node.
@@ -94,6 +93,7 @@ export function createCaller(options: CallerOptions): Caller {
     let error: QedError | undefined;
     let queue: readonly KnownNode[] = [];
     let failures: readonly Failure[] = [];
+    const backoff = backoffWithin(until - now());
     discover('when old');
     for (let round = 0; ;) {
       if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
@@ -112,7 +112,8 @@ export function createCaller(options: CallerOptions): Caller {
         continue;
       }
       maybeDone ||= request.isWrite === true && result.maybeDone;
-      const wait = queue.length > 0 ? 0 : waitMs([...failures, result], round, options.jitter);
+      const wait =
+        queue.length > 0 ? 0 : waitMs([...failures, result], backoffMs(round, backoff, options.jitter));
       const isOver = result.kind === 'invalid' || isLast(request, maybeDone) || now() + wait >= until;
       if (isOver || wait === Infinity) throw maybeDone ? outcomeUnknown(error, request) : error;
       discover('soon');
@@ -123,8 +124,9 @@ export function createCaller(options: CallerOptions): Caller {
     }
   }
 
-  function timeoutOf({ atMostOnce }: ApiRequest, round: number): number {
-    if (nodes.count === 1 || atMostOnce === true) return attemptMs;
+  function timeoutOf({ atMostOnce, coalescible }: ApiRequest, round: number): number {
+    // One endpoint may be a load balancer, so a small append keeps time for a retry.
+    if ((nodes.count === 1 && !coalescible) || atMostOnce === true) return attemptMs;
     return Math.min(attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round, attemptMs);
   }
 
@@ -235,14 +237,16 @@ function authorization(apiKey: string | undefined): Record<string, string> {
   return apiKey === undefined ? {} : { 'api-key': apiKey };
 }
 
-/**
- * The backoff after a failed round, or Infinity if retrying is pointless. Half of it is jitter, to
- * avoid synchronised retries.
- */
-function waitMs(failures: readonly Failure[], round: number, jitter: () => number): number {
+/** A call ends when its next wait would pass the deadline, so a short one needs short waits. */
+function backoffWithin(totalMs: number) {
+  return { initialMs: 50, maxMs: Math.min(Math.max(totalMs / 6, 1_000), 5_000) };
+}
+
+/** The wait after a failed round, or Infinity if retrying is pointless. */
+function waitMs(failures: readonly Failure[], backoff: number): number {
   if (failures.every(({ kind }) => kind === 'broken')) return Infinity;
   const requestedMs = Math.min(...failures.map(({ retryAfterMs = 0 }) => retryAfterMs));
-  return Math.max(requestedMs, backoffMs(round, BACKOFF, jitter));
+  return Math.max(requestedMs, backoff);
 }
 
 function outcomeUnknown(error: QedError, request: ApiRequest): QedError {

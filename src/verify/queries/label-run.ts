@@ -28,8 +28,11 @@ import { describeInterval, passed, type Check } from '../checks.ts';
 /** An event matches if it has a label of every clause. */
 export type Clauses = readonly (readonly string[])[];
 
-/** A label, `qed:<type>` for system events, or clauses. `[]` selects all events of the tenant. */
-export type LabelQuery = string | Clauses;
+/**
+ * A label, `qed:<type>` for system events, or a list: `['a', ['b', 'c']]` means a AND (b OR c).
+ * `[]` selects all events of the tenant.
+ */
+export type LabelQuery = string | readonly (string | readonly string[])[];
 
 export interface LabelRequest {
   readonly clauses: Clauses;
@@ -56,10 +59,15 @@ export function clausesOf(query: LabelQuery): Clauses {
   const isClause = (clause: unknown) =>
     Array.isArray(clause) && clause.length > 0 && clause.every((label) => typeof label === 'string');
   const isList: boolean = Array.isArray(query);
-  if (isList && query.every(isClause)) return query.map((clause) => clause.map(checkLabel));
-  throw new QedError('bad-request', 'a query must be a label or an array of non-empty label arrays', {
-    hint: "[['a', 'b'], ['c']] means (a OR b) AND c.",
-  });
+  const clauses = isList && query.map((item) => (typeof item === 'string' ? [item] : item));
+  if (clauses && clauses.every(isClause)) return clauses.map((clause) => clause.map(checkLabel));
+  throw new QedError(
+    'bad-request',
+    'a query must be a label, or a list of labels and non-empty label lists',
+    {
+      hint: "['a', ['b', 'c']] means a AND (b OR c).",
+    },
+  );
 }
 
 /** False for the system chains that exist once per log. */
