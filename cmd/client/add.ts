@@ -87,7 +87,7 @@ export const add: Command<typeof options> = {
       exitWith(verdict, flags, context);
       if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
       if (!wantsProof(flags)) return;
-      const found = await client.membership({ event });
+      const found = await client.membership({ event }).catch(explainMissingProof);
       if ((found.version ?? Infinity) > version)
         throw new QedError(
           'hyper-mismatch',
@@ -100,3 +100,11 @@ export const add: Command<typeof options> = {
     }
   },
 };
+
+function explainMissingProof(cause: unknown): never {
+  if (!(cause instanceof QedError) || cause.code !== 'forbidden') throw cause;
+  throw new QedError(cause.code, `the event was added, but its proof was not saved: ${cause.message}`, {
+    hint: 'Do not add it again. Run qed client membership --save with a read key. --save-receipt needs none.',
+    cause,
+  });
+}

@@ -3,7 +3,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
-import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import {
+  API_KEY,
+  useMemoryServer,
+  withMemoryServer,
+  type MemoryServer,
+} from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 
 const withLog = useMemoryServer();
@@ -109,4 +114,13 @@ it('imports saved matches into their tenant', () =>
     await qed(log, 'search hello --save FILE');
     expect(await qed(log, 'import FILE --format export')).toMatchObject({ exitCode: 0 });
     expect((await qed(log, 'search hello --tenant acme --count')).out).toBe('2\n');
+  }));
+
+it('says that the event was added if the key cannot read its proof', () =>
+  withMemoryServer(async (log) => {
+    const key = (await qed(log, 'key create writer --scope append')).out.trim();
+    const { err } = await runQed(['add', 'a', '--save', fileOf(log), '-e', log.url, '-k', key], {
+      network: { transport: fetchTransport() },
+    });
+    expect(err).toMatch(/Do not add it again[^]*--save-receipt/);
   }));

@@ -10,12 +10,13 @@ import { type Trust } from '../protocol/proofs/verify.ts';
 import { encodeHex, concatAll } from '../crypto/encoding.ts';
 import { addSignatures } from '../crypto/note.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
-import { createClient, type Client, type ClientOptions } from './client.ts';
+import { createClient, openSession, type Client, type ClientOptions } from './client.ts';
 import { type TransportResponse } from './transport/transport.ts';
 import { verifyFile, type FileRequest } from './verify-file.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
 import { type SavedKind } from '../verify/saved/replay.ts';
+import { erasureProof } from './search/erasure-proof.ts';
 
 const cosigner = witness(51);
 const eventDigest = digestOf('paid');
@@ -36,8 +37,11 @@ async function publish(): Promise<TransportResponse> {
 }
 
 /** `forged` replaces the responses for some paths. */
-function clientOf(options: Partial<ClientOptions> = {}, forged: Record<string, unknown> = {}): Client {
-  return createClient({
+function optionsOf(
+  options: Partial<ClientOptions> = {},
+  forged: Record<string, unknown> = {},
+): ClientOptions {
+  return {
     endpoints: ['http://log.example'],
     discover: false,
     trust,
@@ -48,8 +52,10 @@ function clientOf(options: Partial<ClientOptions> = {}, forged: Record<string, u
       return pathname === '/snapshots' ? publish() : injectTransport(api.app)(method, url, ...rest);
     },
     ...options,
-  });
+  };
 }
+
+const clientOf = (...given: Parameters<typeof optionsOf>): Client => createClient(optionsOf(...given));
 
 async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const all: Item[] = [];
@@ -66,7 +72,10 @@ beforeAll(async () => {
   const membership = await client.membership('paid');
   const found = client.find('account:42', { keepProof: true });
   await collect(found);
+  const { version } = await client.add('personal');
+  await eraseEvents(api.node, { ranges: [[version, version]], reason: 'r' });
   files = {
+    erasure: (await collect(erasureProof(openSession(optionsOf()), undefined, 'r', []))).join(''),
     receipt: await added.save(),
     membership: await membership.save(),
     snapshot: await (await client.snapshot()).save(),
