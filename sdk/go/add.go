@@ -15,6 +15,8 @@ import (
 	"unicode/utf8"
 )
 
+const unverifiedHint = "The events may or may not be logged. Query their membership before you add them again."
+
 // Event is an event to append.
 type Event struct {
 	Data []byte
@@ -103,7 +105,11 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 	}
 	query.key = idempotencyKey(chosen.key)
 	req := c.addRequest(events, chosen.key)
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	timeout := c.timeout
+	if len(events) == 1 {
+		timeout = c.interactiveTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := c.link(ctx); err != nil {
 		return nil, err
@@ -245,7 +251,7 @@ func wrapUnverified(err error, version int64) error {
 		return err
 	}
 	wrapped := fail(known.Code, "cannot verify that the log accepted the events from version %d on: %s", version, known.Message)
-	wrapped.Hint, wrapped.Cause = "The events may or may not be logged. Query their membership before you add them again.", err
+	wrapped.Hint, wrapped.Cause = unverifiedHint, err
 	return wrapped
 }
 

@@ -58,7 +58,8 @@ type Config struct {
 	PayloadsAsOf time.Time
 	// Now is the verifier's clock. The default is time.Now.
 	Now func() time.Time
-	// Timeout bounds one call, including retries. The default is 30 s.
+	// Timeout bounds one call, including retries. The default is 10 s for appending one event or
+	// creating a viewer token, otherwise 30 s.
 	Timeout time.Duration
 	// HTTPClient customizes TLS or proxies. Redirects are never followed.
 	HTTPClient *http.Client
@@ -77,6 +78,8 @@ type Client struct {
 	digestsOnly bool
 	maxAge      time.Duration
 	timeout     time.Duration
+	// interactiveTimeout is for calls that block a web request. The default outlasts a failover.
+	interactiveTimeout time.Duration
 
 	allowIncomplete bool
 }
@@ -105,10 +108,11 @@ func New(config Config) (*Client, error) {
 		maxAge:      config.MaxAge,
 		timeout:     config.Timeout,
 
-		allowIncomplete: config.AllowIncomplete,
+		interactiveTimeout: config.Timeout,
+		allowIncomplete:    config.AllowIncomplete,
 	}
 	if client.timeout <= 0 {
-		client.timeout = 30 * time.Second
+		client.timeout, client.interactiveTimeout = 30*time.Second, 10*time.Second
 	}
 	httpClient := http.Client{Transport: defaultTransport()}
 	if config.HTTPClient != nil {

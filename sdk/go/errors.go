@@ -66,7 +66,7 @@ var verificationCodes = map[string]bool{
 }
 
 // resultCodes accompany a proven result, so a server must not be able to cause them.
-var resultCodes = map[string]bool{"receipt-time": true, "payload-not-stored": true, "payload-withheld": true}
+var resultCodes = map[string]bool{"receipt-time": true, "payload-not-stored": true, "payload-withheld": true, "result-incomplete": true}
 
 // requireComplete returns the reason why a proven result is incomplete, unless the caller opted in.
 func requireComplete(incomplete error, allowIncomplete bool) error {

@@ -239,19 +239,41 @@ func (r *reader) sentEvent(value any) sentEvent {
 	return event
 }
 
+func (f *savedFile) withSavedBounds(options FindOptions) FindOptions {
+	number := func(name string, unset int64) int64 {
+		if f.request[name] == nil {
+			return unset
+		}
+		return f.number(f.request[name])
+	}
+	options.From, options.Before = number("from", 0), number("to", numberMax)+1
+	options.Since, options.Until = time.UnixMilli(number("since", 0)), time.UnixMilli(number("until", numberMax))
+	options.Limit, options.CountOnly = int(number("limit", 0)), number("limit", numberMax) == 0
+	return options
+}
+
 // Find is like Query for one label.
 func (v Verifier) Find(proof []byte, label string, options FindOptions) (*Found, error) {
 	return v.Query(proof, [][]string{{label}}, options)
 }
 
 // Query runs Client.Query on the pages of a saved proof. The clauses and options must be those with
-// which the proof was saved.
+// which the proof was saved. Without bounds and a limit, the result comes with the error
+// result-incomplete if those of the file exclude events.
 func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (*Found, error) {
-	run, err := newQueryRun(clauses, options, func(tenant Tenant) (keyedTenant, error) { return tenant.or(v.Tenant).withKey() })
+	resolve := func(tenant Tenant) (keyedTenant, error) { return tenant.or(v.Tenant).withKey() }
+	run, err := newQueryRun(clauses, options, resolve)
 	if err != nil {
 		return nil, err
 	}
 	f := v.open(proof, "label", "labels", "tenant", "from", "to", "since", "until", "order", "limit")
+	expectsWhole := run.limit == numberMax && run.first.interval == interval{to: numberMax, until: numberMax}
+	if expectsWhole {
+		if run, err = newQueryRun(clauses, f.withSavedBounds(options), resolve); err != nil {
+			f.malformed("the request has invalid bounds")
+			return nil, f.err
+		}
+	}
 	found, incomplete := run.complete(func(q chainQuery) (*chainPage, error) {
 		chain := f.chain(f.fields(f.nextResponse(), chainFields...))
 		if chain.erasures != nil {
@@ -267,6 +289,11 @@ func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (
 	}
 	if err := f.finish(); err != nil {
 		return nil, err
+	}
+	if expectsWhole && (run.limit == 0 || run.isCut || found.Truncated) {
+		partial := fail("result-incomplete", "the file proves only a part of the result")
+		partial.Hint = "To verify that part, pass the options with which it was saved."
+		incomplete = partial
 	}
 	found.SignedSnapshot, found.Proof, found.Incomplete = f.head, proof, incomplete
 	return found, requireComplete(incomplete, v.AllowIncomplete)

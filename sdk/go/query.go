@@ -16,6 +16,8 @@ type queryRun struct {
 	limit, matchesMax, matches int64
 	readers                    []*chainReader
 	found                      Found
+	// isCut reports whether a chain has events outside the interval.
+	isCut bool
 }
 
 type chainReader struct {
@@ -123,6 +125,7 @@ func (run *queryRun) pageLimit(q chainQuery) int64 {
 func (run *queryRun) narrow(page *chainPage) {
 	found := &run.found
 	found.To = min(found.To, page.version)
+	run.isCut = run.isCut || page.bounds.before != nil || page.bounds.after != nil
 	if before := page.bounds.before; before != nil {
 		found.From = max(found.From, before.version+1)
 	}

@@ -17,19 +17,10 @@ import (
 
 func TestSDKVectors(t *testing.T) {
 	var vectors struct {
-		Pseudonyms           []struct{ Secret, Value, Pseudonym string }
 		Credentials          []struct{ Text, Secret, Tenant, Key string }
 		MalformedCredentials []string
 	}
 	readVectors(t, "sdk", &vectors)
-	for _, c := range vectors.Pseudonyms {
-		if got, err := Pseudonym([]byte(c.Secret), c.Value); got != c.Pseudonym {
-			t.Errorf("pseudonym of %q: %s, %v", c.Value, got, err)
-		}
-	}
-	if _, err := Pseudonym([]byte(vectors.Pseudonyms[0].Secret[1:]), "alice"); err == nil {
-		t.Error("a short secret is accepted")
-	}
 	for _, c := range vectors.Credentials {
 		secret, tenant, err := readCredential(c.Text, Tenant{})
 		if secret != c.Secret || tenant.Name != c.Tenant || hex.EncodeToString(tenant.Key) != c.Key {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -108,6 +109,8 @@ func (c *caller) nextNode() { c.current.Add(1) }
 
 func (c *caller) call(ctx context.Context, req request) (any, error) {
 	var maybeDone bool
+	// A call ends when its next wait would pass the deadline, so a short one needs short waits.
+	backoffMax := min(max(timeLeft(ctx)/6, time.Second), backoffLast)
 	for round := 0; ; round++ {
 		wait, retryable := retryAfterMax, false
 		var last *failure
@@ -136,7 +139,7 @@ func (c *caller) call(ctx context.Context, req request) (any, error) {
 			}
 		}
 		// Jitter keeps clients from retrying in lockstep.
-		backoff := min(backoffFirst<<min(round, 10), backoffLast)
+		backoff := min(backoffFirst<<min(round, 10), backoffMax)
 		wait = max(wait, backoff/2+rand.N(backoff/2))
 		if !retryable || !sleep(ctx, wait) {
 			return nil, outcomeOf(req, last.err, maybeDone)
@@ -144,9 +147,16 @@ func (c *caller) call(ctx context.Context, req request) (any, error) {
 	}
 }
 
+func timeLeft(ctx context.Context) time.Duration {
+	if deadline, has := ctx.Deadline(); has {
+		return time.Until(deadline)
+	}
+	return math.MaxInt64
+}
+
 // sleep returns false if ctx would expire first.
 func sleep(ctx context.Context, wait time.Duration) bool {
-	if deadline, has := ctx.Deadline(); has && time.Until(deadline) < wait {
+	if timeLeft(ctx) < wait {
 		return false
 	}
 	select {
@@ -169,7 +179,8 @@ func outcomeOf(req request, err *Error, maybeDone bool) error {
 
 func (c *caller) try(ctx context.Context, node string, req request, round int) (any, *failure) {
 	timeout := attemptTimeout
-	if len(c.nodes) > 1 {
+	// One endpoint may be a load balancer, so an append keeps time for a retry.
+	if len(c.nodes) > 1 || req.key != "" && timeLeft(ctx) <= timeout {
 		timeout = min(firstAttemptTimeout<<min(round, 2), attemptTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

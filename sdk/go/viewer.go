@@ -39,7 +39,7 @@ var jwtPattern = regexp.MustCompile(`^eyJhbGci[\w-]*\.[\w-]+\.[\w-]+$`)
 // CreateViewerToken needs a key with the scope read. The tenant key and the vkey come from this
 // client, never from the server, and are in the URL fragment, which reaches no access log.
 func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptions) (*ViewerToken, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.interactiveTimeout)
 	defer cancel()
 	wanted := options.Tenant.or(c.tenant)
 	body, fields, suffix := map[string]any{}, url.Values{}, ""

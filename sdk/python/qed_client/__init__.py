@@ -11,11 +11,11 @@ seen so far, and matches the request. `VerificationError` means that verificatio
 `IncompleteError` that a check could not be completed.
 """
 
+from .audit_event import salted
 from .client import Client
 from .errors import IncompleteError, QedError, VerificationError
 from .headers import Kind, Tenant
 from .payloads import Erasure, LoggedEvent
-from .privacy import pseudonym, salted
 from .proofs import SignedSnapshot, Snapshot
 from .receipts import Added, Event
 from .results import Found, Incremental, Membership
@@ -40,6 +40,5 @@ __all__ = [
     "VerificationError",
     "Verifier",
     "ViewerToken",
-    "pseudonym",
     "salted",
 ]

@@ -120,6 +120,11 @@ class Cursor:
     def is_done(self) -> bool:
         return self._consumed == self.count
 
+    @property
+    def is_cut(self) -> bool:
+        """Whether the chain may have events outside the interval."""
+        return self.count != length_of(self.heads[self._read])
+
     def request(self, limit: int) -> dict[str, Any]:
         query = self.query
         fields: dict[str, Any] = {

@@ -6,11 +6,12 @@ import os
 import secrets
 import time
 from base64 import b64encode
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from ssl import SSLContext
 
+from .audit_event import Entity, audit_payload
 from .chains import Interval, Order
 from .credentials import expects_unbound, read_credential
 from .errors import (
@@ -23,7 +24,7 @@ from .errors import (
     require_complete,
 )
 from .head import Tracker
-from .headers import Tenant, bytes_of, lookup_digest
+from .headers import Payload, Tenant, bytes_of, lookup_digest
 from .payloads import Detail, LoggedEvent, check_list
 from .proofs import (
     LIST,
@@ -49,12 +50,16 @@ from .receipts import (
 )
 from .results import Found, Incremental, Membership, membership_of
 from .session import Accepted, Session
-from .times import now_ms, to_ms
-from .transport import NodePool, Request, get, post
+from .times import Time, now_ms, to_ms
+from .transport import RETRY_HINT, NodePool, Request, get, post
 from .trees import digest_of
 from .trust import read_trust
 from .verify import check_membership, check_memberships, check_snapshot
 from .viewer import ViewerToken, read_viewer_token
+
+TIMEOUT = 30.0
+INTERACTIVE_TIMEOUT = 10.0
+"""For calls that block a web request. It outlasts a failover."""
 
 
 class Client:
@@ -78,7 +83,8 @@ class Client:
     - `writer`, `min_lifetime`: the credential name, and the minimum retention in seconds, that
       receipts must prove.
     - `payloads_as_of`: also requires payloads that expired after this time.
-    - `timeout`: seconds for one call, including retries.
+    - `timeout`: seconds for one call, including retries. The default is 10 for appending one
+      event or creating a viewer token, otherwise 30.
     """
 
     def __init__(
@@ -98,7 +104,7 @@ class Client:
         writer: str | None = None,
         min_lifetime: float = 0,
         payloads_as_of: datetime | None = None,
-        timeout: float = 30.0,
+        timeout: float | None = None,
         ssl_context: SSLContext | None = None,
     ) -> None:
         endpoints = [endpoints] if isinstance(endpoints, str) else endpoints
@@ -123,8 +129,8 @@ class Client:
         """The latest verified snapshot."""
         return self._head.newest
 
-    def _deadline(self) -> float:
-        return time.monotonic() + self._timeout
+    def _deadline(self, default: float = TIMEOUT) -> float:
+        return time.monotonic() + (default if self._timeout is None else self._timeout)
 
     # --- tenants
 
@@ -144,7 +150,7 @@ class Client:
 
         `console_url` is the node's URL as browsers reach it; the default is the first endpoint.
         """
-        deadline = self._deadline()
+        deadline = self._deadline(INTERACTIVE_TIMEOUT)
         tenant = self._tenant if tenant is None else tenant
         tenant_name = tenant.name if isinstance(tenant, Tenant) else tenant
         fields = {"tenant": tenant_name, "label": label, "ttlSeconds": ttl_seconds}
@@ -183,9 +189,36 @@ class Client:
 
     # --- appends
 
+    def record(
+        self,
+        *,
+        action: str,
+        actor: Entity,
+        targets: Sequence[Entity] | None = None,
+        occurred_at: datetime | str | None = None,
+        outcome: str | None = None,
+        context: Mapping[str, object] | None = None,
+        metadata: Mapping[str, object] | None = None,
+        tenant: str | Tenant | None = None,
+    ) -> Added:
+        """Appends a standard audit event. Each call logs a new event, because it adds a salt.
+
+        The actor and each target have an `id`, and optionally a `type`, `name` and `email`. Use
+        opaque identifiers: indexed values remain searchable after erasure.
+        """
+        payload = audit_payload(action, actor, targets, occurred_at, outcome, context, metadata)
+        try:
+            return self.add(payload, tenant=tenant)
+        except QedError as error:
+            if RETRY_HINT not in (error.hint or ""):
+                raise
+            # The caller lacks the salt, so it cannot send the same event again.
+            hint = "The event may be logged. Search for it before you record it again."
+            raise type(error)(error.code, error.message, hint) from error.__cause__
+
     def add(
         self,
-        payload: bytes | str,
+        payload: Payload,
         *,
         labels: Sequence[str] = (),
         tenant: str | Tenant | None = None,
@@ -201,14 +234,15 @@ class Client:
 
     def add_all(
         self,
-        events: Iterable[Event | bytes | str],
+        events: Iterable[Event | Payload],
         *,
         key: str | None = None,
         keep_proof: bool = False,
     ) -> list[Added]:
         """Appends up to 10,000 events atomically."""
         check_switches(keep_proof=keep_proof)
-        batch, deadline = batch_of(events), self._deadline()
+        batch = batch_of(events)
+        deadline = self._deadline(INTERACTIVE_TIMEOUT if len(batch) == 1 else TIMEOUT)
         # A retry with a caller-supplied key returns the original receipt, which may be old.
         since, created_at = (self._head.version, now_ms()) if key is None else (-1, None)
         key = secrets.token_hex(16) if key is None else key
@@ -235,10 +269,7 @@ class Client:
             if isinstance(error, IncompleteError) and error.result is not None:
                 raise
             message = f"cannot verify the acknowledged append: {error.message}"
-            hint = (
-                "The events may be logged. "
-                f"Retry with the same events and idempotency key {key}: duplicates are ignored."
-            )
+            hint = f"The events may be logged. {RETRY_HINT} {key}: duplicates are ignored."
             raise type(error)(error.code, message, hint) from error
 
     def _sent_events(self, batch: list[Event], deadline: float) -> list[SentEvent]:
@@ -304,8 +335,8 @@ class Client:
         tenant: str | Tenant | None = None,
         first: int | None = None,
         last: int | None = None,
-        since: datetime | None = None,
-        until: datetime | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
         order: Order = "desc",
         limit: int | None = None,
         payloads: bool = True,
@@ -315,7 +346,8 @@ class Client:
 
         `["a", ["b", "c"]]` means a AND (b OR c). No labels selects all events of the tenant, and
         `qed:<type>` a system chain. `first` and `last` bound the version, `since` and `until` the
-        time; all are inclusive. `limit=0` only counts.
+        time; all are inclusive. A time is a datetime, a timestamp, a UTC day or an age such as
+        `1h`. `limit=0` only counts.
 
         It covers labels only: an event that was logged before a rule, or that the rule could not
         index, lacks the derived label. To search payloads, use `qed search`.
@@ -324,7 +356,8 @@ class Client:
         if keep_proof and not payloads and limit != 0:
             raise QedError("bad-request", "a saved proof requires payloads")
         clauses, deadline = clauses_of(labels), self._deadline()
-        interval = Interval(first, last, to_ms(since), to_ms(until))
+        now = now_ms()
+        interval = Interval(first, last, to_ms(since, now=now), to_ms(until, is_end=True, now=now))
         resolved = self._resolve(tenant, deadline) if has_tenant(clauses) else None
         query = Query(clauses, resolved, interval, order, limit, payloads)
         found = self._session.search(query, deadline, keep_proof)
@@ -358,7 +391,7 @@ class Client:
 
     def membership(
         self,
-        payload: bytes | str,
+        payload: Payload,
         *,
         tenant: str | Tenant | None = None,
         version: int | None = None,
@@ -399,7 +432,7 @@ class Client:
             require(len(events) == last - first + 1, "tenant-unproven", message)
 
     def memberships(
-        self, payloads: Iterable[bytes | str], *, tenant: str | Tenant | None = None
+        self, payloads: Iterable[Payload], *, tenant: str | Tenant | None = None
     ) -> list[Membership]:
         """Checks many events and returns results in input order."""
         check_is_list("payloads", payloads)

@@ -51,6 +51,7 @@ INCOMPLETE_CODES = frozenset(
         "tenant-key-missing",
         "tenant-unproven",
         "payload-withheld",
+        "result-incomplete",
         "erasure-time",
         "receipt-keyless",
         "cosignatures-missing",

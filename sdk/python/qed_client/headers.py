@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import hmac
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import NamedTuple
 
+from .canonical import canonical_json
 from .errors import IncompleteError, QedError, VerificationError
 from .notes import NUMBER_LIMIT
 from .trees import digest_of
 
+Payload = bytes | str | Mapping[str, object]
+"""A string is encoded as UTF-8, and a mapping as canonical JSON."""
 ZERO = bytes(16)
 """The id of the default tenant, and the label digest of the chain of all events."""
 HEADER_TAG = b"qed header v2\0"
@@ -84,15 +88,17 @@ def blind(digest: bytes, tenant: Tenant | None) -> bytes:
     return digest if tenant is None else digest_of(BLINDING_TAG, tenant.key, digest)
 
 
-def bytes_of(payload: bytes | str) -> bytes:
+def bytes_of(payload: Payload) -> bytes:
+    if isinstance(payload, Mapping):
+        payload = canonical_json(payload)
     return payload.encode() if isinstance(payload, str) else bytes(memoryview(payload))
 
 
-def event_digest(payload: bytes | str, tenant: Tenant | None) -> bytes:
+def event_digest(payload: Payload, tenant: Tenant | None) -> bytes:
     return blind(digest_of(bytes_of(payload)), tenant)
 
 
-def lookup_digest(payload: bytes | str, tenant: Tenant | None) -> bytes:
+def lookup_digest(payload: Payload, tenant: Tenant | None) -> bytes:
     """Rejects a payload whose plain digest can be a tenant's blinded digest.
 
     A membership proof has no header, so it would present that tenant's event as this payload.

@@ -73,8 +73,8 @@ class Query:
         }
 
 
-def run_query(query: Query, source: Source) -> Found:
-    """The caller must check for withheld payloads."""
+def run_query(query: Query, source: Source, expects_whole: bool = False) -> Found:
+    """The caller must check whether the result is incomplete."""
     clauses, limit = query.clauses, query.limit
     selectors: list[Selector] = [label for clause in clauses for label in clause]
     is_single = len(selectors) <= 1
@@ -111,12 +111,13 @@ def run_query(query: Query, source: Source) -> Found:
             yield copies[0]
 
     if is_counting_scan:
-        return Found([], sum(1 for _ in merge()), signed)
+        return Found([], sum(1 for _ in merge()), signed, _is_partial=expects_whole)
     events = list(islice(merge(), limit))
-    if is_single:
-        return Found(events, root.count, signed)
     is_done = not any(queues) and all(cursor.is_done for cursor in cursors)
-    return Found(events, matches if is_done else None, signed)
+    is_whole = limit != 0 and is_done and not any(cursor.is_cut for cursor in [root, *cursors])
+    scanned = matches if is_done else None
+    count = root.count if is_single else scanned
+    return Found(events, count, signed, _is_partial=expects_whole and not is_whole)
 
 
 def _smallest_clause(root: Cursor, clauses: list[list[str]]) -> list[Cursor]:

@@ -16,9 +16,11 @@ from .headers import (
     ZERO,
     Header,
     Kind,
+    Payload,
     Reader,
     Tenant,
     blind,
+    bytes_of,
     is_name,
     label_digest,
     parse_header,
@@ -50,9 +52,9 @@ _SALT_TAG = b"qed header salt v2".ljust(24, b"\0")
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """An event to append. Strings are encoded as UTF-8. `tenant` overrides that of the client."""
+    """An event to append. `tenant` overrides that of the client."""
 
-    payload: bytes | str
+    payload: Payload
     labels: Sequence[str] = ()
     tenant: str | Tenant | None = None
 
@@ -138,7 +140,7 @@ class Receipt:
         ]
 
 
-def batch_of(events: Iterable[Event | bytes | str]) -> list[Event]:
+def batch_of(events: Iterable[Event | Payload]) -> list[Event]:
     check_is_list("events", events)
     batch = [event if isinstance(event, Event) else Event(event) for event in events]
     if not batch:
@@ -147,7 +149,7 @@ def batch_of(events: Iterable[Event | bytes | str]) -> list[Event]:
         check_is_list("labels", event.labels)
         if not len(set(event.labels)) == len(event.labels) <= GIVEN_MAX:
             raise QedError("bad-request", f"an event has at most {GIVEN_MAX} labels, all distinct")
-    return batch
+    return [replace(event, payload=bytes_of(event.payload)) for event in batch]
 
 
 def idempotency_key(text: str) -> bytes:

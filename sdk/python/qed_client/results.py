@@ -65,6 +65,7 @@ class Found:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: str | None = field(default=None, repr=False)
     """With `keep_proof`, a saved proof."""
+    _is_partial: bool = field(default=False, repr=False)
 
     @property
     def payloads(self) -> Counter[PayloadStatus]:
@@ -79,6 +80,10 @@ class Found:
     @property
     def incomplete(self) -> IncompleteError | None:
         """Why the result is only partly verified."""
+        if self._is_partial:
+            hint = "To verify that part, pass the bounds and limit with which it was saved."
+            message = "the file proves only a part of the result"
+            return IncompleteError("result-incomplete", message, hint)
         if withheld := self.payloads["withheld"]:
             message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
             return IncompleteError("payload-withheld", message)

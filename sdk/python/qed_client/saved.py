@@ -6,12 +6,13 @@ import json
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
 from .chains import Interval, Order
 from .errors import IncompleteError, QedError, check_switches, require, require_complete
-from .headers import Tenant, bytes_of, lookup_digest
+from .headers import Payload, Tenant, bytes_of, lookup_digest
 from .notes import Key
 from .payloads import Context
 from .proofs import (
@@ -23,6 +24,7 @@ from .proofs import (
     read_digest,
     read_list,
     read_membership,
+    read_nullable,
     read_number,
     read_object,
 )
@@ -37,7 +39,7 @@ from .receipts import (
     open_saved_receipt,
 )
 from .results import Found, Incremental, Membership, membership_of
-from .times import now_ms, to_ms
+from .times import Time, now_ms, to_ms
 from .trees import digest_of
 from .trust import Trust, offline_error, read_trust
 from .verify import check_age, check_consistency, check_membership, check_snapshot
@@ -151,7 +153,7 @@ class Verifier:
         return file.head
 
     def membership(
-        self, proof: str | bytes, payload: bytes | str, *, version: int | None = None
+        self, proof: str | bytes, payload: Payload, *, version: int | None = None
     ) -> Membership:
         digest = lookup_digest(payload, self._tenant)
         with self._read(proof, "membership") as file:
@@ -172,7 +174,7 @@ class Verifier:
             file.accept(start)
         return Incremental(start, file.head, bytes_of(proof).decode())
 
-    def receipt(self, proof: str | bytes, events: Iterable[Event | bytes | str]) -> list[Added]:
+    def receipt(self, proof: str | bytes, events: Iterable[Event | Payload]) -> list[Added]:
         """Verifies that exactly these events were logged at consecutive versions."""
         sent = [
             SentEvent(
@@ -200,23 +202,42 @@ class Verifier:
         *,
         first: int | None = None,
         last: int | None = None,
-        since: datetime | None = None,
-        until: datetime | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
         order: Order = "desc",
         limit: int | None = None,
     ) -> Found:
-        """Runs `Client.find` again on the saved pages."""
-        clauses, interval = clauses_of(labels), Interval(first, last, to_ms(since), to_ms(until))
+        """Runs `Client.find` again on the saved pages.
+
+        Without bounds and a limit, the result is incomplete if those of the file exclude events.
+        """
+        clauses = clauses_of(labels)
+        interval = Interval(first, last, to_ms(since), to_ms(until, is_end=True))
+        expects_whole = interval == Interval() and limit is None
         query = Query(
             clauses, self._tenant if has_tenant(clauses) else None, interval, order, limit
         )
         with self._read(proof, "label") as file:
+            if expects_whole:
+                query = _with_saved_bounds(query, file.request)
             _check_request(file.request == query.to_json())
             context = Context(now_ms(), file.accept, self._as_of)
             found = run_query(
-                query, lambda _: (read_object(file.response(), *CHAIN), file.head, context)
+                query,
+                lambda _: (read_object(file.response(), *CHAIN), file.head, context),
+                expects_whole,
             )
         return require_complete(found, found.incomplete, self._allow_incomplete)
+
+
+def _with_saved_bounds(query: Query, request: object) -> Query:
+    fields = read_object(request, *query.to_json())
+    bounds = [read_nullable(fields[name], read_number) for name in query.interval.to_json()]
+    try:
+        interval = Interval(*bounds)
+    except QedError as error:
+        raise malformed(error.message) from None
+    return replace(query, interval=interval, limit=read_nullable(fields["limit"], read_number))
 
 
 def _check_request(is_same: bool) -> None:

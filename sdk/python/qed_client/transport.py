@@ -28,6 +28,7 @@ FIRST_ATTEMPT_SECONDS = 3.0
 BACKOFF_FIRST = 0.05
 BACKOFF_LAST = 5.0
 RETRY_AFTER_MAX = 30.0
+RETRY_HINT = "Retry with the same events and idempotency key"
 
 
 @dataclass(frozen=True, slots=True)
@@ -240,6 +241,8 @@ class NodePool:
         """Returns the JSON of the response. Gives up at the time `until` of the monotonic clock."""
         maybe_done = False
         round_number = 0
+        # A call ends when its next wait would pass the deadline, so a short one needs short waits.
+        backoff_max = min(max((until - time.monotonic()) / 6, 1), BACKOFF_LAST)
         while True:
             failures = []
             for _ in self.nodes:
@@ -258,7 +261,7 @@ class NodePool:
                 failures.append(failure)
                 self._current = at + 1
             # Jitter keeps clients from retrying in lockstep.
-            backoff = min(BACKOFF_FIRST * 2 ** min(round_number, 10), BACKOFF_LAST)
+            backoff = min(BACKOFF_FIRST * 2 ** min(round_number, 10), backoff_max)
             wait = max(min(one.after for one in failures), backoff * random.uniform(0.5, 1))
             is_over = time.monotonic() + wait >= until
             if is_over or not any(one.again for one in failures):
@@ -271,7 +274,9 @@ class NodePool:
 
     def _try(self, node: Node, request: Request, until: float, round_number: int) -> object:
         timeout = ATTEMPT_SECONDS
-        if len(self.nodes) > 1:
+        # One endpoint may be a load balancer, so an append keeps time for a retry.
+        is_urgent = request.key is not None and until - time.monotonic() <= timeout
+        if len(self.nodes) > 1 or is_urgent:
             timeout = min(FIRST_ATTEMPT_SECONDS * 2 ** min(round_number, 2), timeout)
         headers = {}
         if request.media_type is not None:
@@ -352,7 +357,7 @@ def _server_error(endpoint: str, status: int, response: object) -> QedError:
 def _outcome(request: Request, error: QedError, maybe_done: bool) -> QedError:
     if not maybe_done:
         return error
-    hint = f"Retry with the same events and idempotency key {request.key}: duplicates are ignored."
+    hint = f"{RETRY_HINT} {request.key}: duplicates are ignored."
     message = f"{error.message}; the outcome of the append is unknown"
     unknown = QedError("outcome-unknown", message, hint)
     unknown.__cause__ = error

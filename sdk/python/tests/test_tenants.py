@@ -8,7 +8,7 @@ from pathlib import Path
 from unittest.mock import patch
 from urllib.parse import parse_qsl
 
-from qed_client import Client, QedError, Tenant, pseudonym, salted
+from qed_client import Client, QedError, Tenant, salted
 from qed_client.credentials import read_credential
 from qed_client.headers import tenant_id
 from qed_client.viewer import read_viewer_token
@@ -18,11 +18,6 @@ VECTORS = json.loads((ROOT / "testutils/vectors/sdk.json").read_bytes())
 
 
 class TenantsTest(unittest.TestCase):
-    def test_pseudonyms(self) -> None:
-        for case in VECTORS["pseudonyms"]:
-            self.assertEqual(pseudonym(case["secret"], case["value"]), case["pseudonym"])
-        self.assertRaises(QedError, pseudonym, bytes(15), "alice")
-
     def test_salted(self) -> None:
         self.assertRegex(salted({"id": 1}), r'^{"id":1,"salt":"[0-9a-f]{32}"}$')
         self.assertNotEqual(salted({}), salted({}))
@@ -73,7 +68,8 @@ class TenantsTest(unittest.TestCase):
         client = Client("http://a.example", vkey=vkey)
         client._secret = bytes(32)
         conflict = QedError("consistency-mismatch", "the log was restored")
-        with patch.object(client._session, "find", side_effect=conflict):
+        issued = patch.object(client._pool, "call")
+        with issued, patch.object(client._session, "find", side_effect=conflict):
             self.assertRaisesRegex(QedError, "restored", client.tenant, "acme")
             self.assertRaisesRegex(QedError, "restored", client.create_viewer_token, tenant="acme")
 

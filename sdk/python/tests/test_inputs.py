@@ -1,0 +1,57 @@
+import os
+import re
+import unittest
+from datetime import date
+from typing import Any
+from unittest.mock import Mock
+
+from qed_client import Client, IncompleteError, QedError, Verifier
+from qed_client.headers import bytes_of
+from qed_client.times import to_ms
+
+from .test_tenants import VECTORS
+
+
+def recorded(event: dict[str, Any]) -> str:
+    client = Mock()
+    Client.record(client, **{name.replace("At", "_at"): value for name, value in event.items()})
+    return re.sub("[0-9a-f]{32}", "", client.add.call_args.args[0])
+
+
+class InputsTest(unittest.TestCase):
+    def test_record_vectors(self) -> None:
+        for case in VECTORS["records"]:
+            self.assertEqual(recorded(case["event"]), case["payload"])
+        for case in VECTORS["invalidRecords"]:
+            with self.assertRaisesRegex((QedError, TypeError), re.escape(case["error"])):
+                recorded({"action": "a", "actor": {"id": "u"}} | case["change"])
+
+    def test_rejects_values_that_would_lose_content(self) -> None:
+        circular: list[object] = []
+        circular.append(circular)
+        for value in float("nan"), 10**400, {1: 2}, {1}, b"a", "\ud800", circular:
+            self.assertRaises(QedError, bytes_of, {"value": value})
+
+    def test_time_bounds(self) -> None:
+        for day in "1970-01-02", date(1970, 1, 2):
+            self.assertEqual((to_ms(day), to_ms(day, is_end=True)), (86_400_000, 172_799_999))
+        self.assertEqual(to_ms("1970-01-01t01:00:60.5+01:00"), 59_999)
+        self.assertEqual(to_ms("1m", now=61_000), 1_000)
+        for text in "", "1m", "2026-02-30", "2026-03-01T12:00:00":
+            self.assertRaises(QedError, to_ms, text)
+
+    @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
+    def test_dicts_and_partial_proofs(self) -> None:
+        url, vkey, key = os.environ["QED_BOUND"].split()
+        client, label = Client(url, vkey=vkey, api_key=key, timeout=120), "python:part"
+        added = [client.add({"b": i, "a": 1.0}, labels=[label]) for i in range(2)]
+        self.assertTrue(client.membership({"a": 1, "b": 0}).exists)
+        verifier = Verifier(vkey=vkey, tenant=client.tenant("acme"))
+
+        def verify(**options: Any) -> int | None:
+            proof: Any = client.find(label, keep_proof=True, **options).proof
+            return verifier.find(proof, label).count
+
+        self.assertEqual(verify(since="1h", limit=2), 2)
+        for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"until": "1d"}:
+            self.assertRaisesRegex(IncompleteError, "result-incomplete", verify, **part)
