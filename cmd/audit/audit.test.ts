@@ -25,6 +25,14 @@ async function archive(directory: string, event: string, log = logOf(event)) {
   return { path, vkey: log.signer.vkey };
 }
 
+it('names qed verify when given a file', () =>
+  withTempDir(async (directory) => {
+    const proof = join(directory, 'proof.json');
+    writeFileSync(proof, '{}');
+    const { exitCode, err } = await runCommand(addAudit, ['audit', proof, '--trust', logOf('a').signer.vkey]);
+    expect([exitCode, err]).toEqual([64, expect.stringContaining('qed verify')]);
+  }));
+
 it('keeps the evidence of earlier audits', () =>
   withTempDir(async (directory) => {
     const [{ path, vkey }, fork] = [await archive(directory, 'one'), await archive(directory, 'other')];

@@ -73,6 +73,10 @@ const auditCommand: Command<typeof options> = {
     if (typeof named !== 'string') throw usage('<target> is required');
     // Use an absolute path, since the report is read elsewhere.
     const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
+    if ((await stat(target).catch(() => undefined))?.isFile())
+      throw usage(
+        `${named} is a file, not a log. To check a saved proof, run: qed verify ${shellQuote(named)} --trust ${shellQuote(flags.trust)}`,
+      );
     const trust = readTrust(flags.trust);
     const waitMs = readSeconds(flags.wait, '--wait', 0);
     const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
@@ -147,6 +151,7 @@ function commandLine(flags: ReportFlags): string {
 
 async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessContext): Promise<void> {
   const { formatReport, summary, verdictOf } = await import('../../agents/auditor/one-shot/html-report.ts');
+  const { summarizeChanges } = await import('../../agents/auditor/one-shot/changes.ts');
   const evidence = audit.checks.flatMap((check) => check.evidence ?? []);
   const evidencePaths: string[] = [];
   /** A file that cannot be written must not hide the verdict. */
@@ -180,6 +185,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
       json: { ...details, checkpoint, evidence: evidencePaths },
       heading: `${audit.origin}: ${summary(audit)}`,
       footer: [
+        ...summarizeChanges(audit.changes),
         verdictOf(audit),
         ...evidencePaths.map((path) => `Evidence is in ${path}. To check it: qed verify ${path} --trust …`),
       ],

@@ -11,6 +11,7 @@ import { type Hash } from '../../../src/crypto/hash.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
 import { historyLost, openHead, pastOf, type Head } from '../../../src/verify/head.ts';
 import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { type ChangeIndex, type Changes } from './changes.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
   compareCheckpoints,
@@ -52,6 +53,8 @@ export interface Audit {
   readonly checks: readonly Check[];
   readonly notChecked: readonly string[];
   readonly payloads: PayloadCounts | undefined;
+  /** Null unless the system events were read and verified. */
+  readonly changes: Changes | null;
   readonly status: VerdictStatus;
 }
 
@@ -81,6 +84,7 @@ interface Findings {
   walked?: ReplayResult;
   /** The first version that was read. */
   first: number;
+  changeIndex: ChangeIndex;
   timeline: GrowingTimeline;
   heads: readonly ComparedCheckpoint[];
   readonly checks: Check[];
@@ -91,13 +95,20 @@ const POLL_MS = 250;
 const NO_PROGRESS = {
   size: 0,
   payloadsSize: 0,
+  changeIndex: { versions: {}, omitted: 0 },
   firstTime: null,
   timeline: { from: 0, widthMs: 1_000, counts: [] },
 };
 
 export async function audit(options: AuditOptions): Promise<Audit> {
   const [time, started] = [options.now(), performance.now()];
-  const found: Findings = { first: 0, timeline: growTimeline(), heads: [], checks: [] };
+  const found: Findings = {
+    first: 0,
+    timeline: growTimeline(),
+    changeIndex: { versions: {}, omitted: 0 },
+    heads: [],
+    checks: [],
+  };
   try {
     await runChecks(options, found);
   } catch (error) {
@@ -128,6 +139,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
           size: target.size,
           payloadsSize: walked?.payloads ? target.size : (before?.payloadsSize ?? 0),
           firstTime: walked?.firstTime ?? null,
+          changeIndex: found.changeIndex,
           timeline: { ...timeline, counts: [...timeline.counts] },
         }
       : (before ?? NO_PROGRESS);
@@ -148,6 +160,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     distinct: walked?.distinct,
     firstTime: walked?.firstTime,
     lastTime: walked?.lastTime,
+    changes: walked?.changes ?? null,
     payloads: walked?.payloads,
     timeline,
     heads,
@@ -253,10 +266,10 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
   const scan = new AbortController();
   try {
     const readers = options.readers ?? openPrivateReaders(files, { end: tree.size, signal: scan.signal });
-    const { before, timeline, checks } = found;
+    const { before, timeline, changeIndex, checks } = found;
     const audited = (publicOnly || skipsPayloads ? before?.size : before?.payloadsSize) ?? 0;
     const first = (found.first = Math.min(audited, replica.size));
-    const progress = { first, timeline, firstTime: before?.firstTime ?? undefined };
+    const progress = { first, timeline, changeIndex, firstTime: before?.firstTime ?? undefined };
     found.walked = await replayLog(replayer, { ...options, ...progress, readers });
     checks.push(...found.walked.checks);
     if (found.walked.distinct === undefined) return;
@@ -310,6 +323,7 @@ async function resume(
     };
   }
   found.before = before;
+  found.changeIndex = structuredClone(before.changeIndex);
   found.timeline = growTimeline(before.timeline);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
   if (known.size > context.tree.size) {

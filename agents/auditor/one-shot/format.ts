@@ -11,3 +11,14 @@ export function dateOf(time: number): string {
   if (Number.isNaN(date.getTime())) return `Unix time ${time} ms`;
   return `${date.toISOString().slice(0, -8).replace('T', ' ')} UTC`;
 }
+
+export function spanOf(ms: number): string {
+  const units = [
+    [86_400_000, 'day'],
+    [3_600_000, 'hour'],
+    [60_000, 'minute'],
+    [1_000, 'second'],
+  ] as const;
+  const [unitMs, name] = units.find(([one]) => ms >= one) ?? [1_000, 'second'];
+  return count(Math.round((10 * ms) / unitMs) / 10, name);
+}

@@ -4,7 +4,9 @@ import { type Audit } from './audit.ts';
 import { type Check } from './check-result.ts';
 import { type ComparedCheckpoint } from './external-checkpoints.ts';
 import { type Timeline } from './histogram.ts';
-import { count, dateOf } from './format.ts';
+import { count, dateOf, spanOf } from './format.ts';
+import { changesSection } from './html-changes.ts';
+import { escape } from './html-page.ts';
 import { type VerdictStatus } from '../../../src/base/verdict.ts';
 
 export interface ReportOptions {
@@ -57,6 +59,9 @@ td, th { padding: .45rem .8rem .45rem 0; border-bottom: 1px solid var(--line); o
 td:nth-child(2), th:nth-child(2) { text-align: right; font-variant-numeric: tabular-nums; } tr:last-child td { border: 0; }
 pre { margin: .3rem 0 1rem; padding: .8rem 1rem; background: var(--ground); border-radius: .4rem; font-size: .8125rem; white-space: pre-wrap; overflow-wrap: anywhere; }
 pre:last-child { margin-bottom: 0; }
+.changes { break-inside: auto; } .changes h3 { font-size: 1rem; margin: 1.4rem 0 .2rem; } .changes tr { break-inside: avoid; }
+.changes td, .changes th { text-align: left; vertical-align: top; font-size: .875rem; }
+.changes th:first-child { width: 25%; } .changes th:nth-child(2) { width: 17%; }
 @media print { body { background: none; } section, .verdict { break-inside: avoid; } }
 `;
 
@@ -75,6 +80,7 @@ export function formatReport(audit: Audit, options: ReportOptions): string {
 <main>
 <h1>Audit of ${escape(origin)}</h1>
 <div class="verdict ${status}">${verdictOf(audit)}<p>${escape(summary(audit))}</p></div>
+${changesSection(audit.changes)}
 ${chart(timeline)}
 <h2>What was checked</h2>
 <section><ul>
@@ -150,17 +156,6 @@ ${bars.join('\n')}
 </figure></section>`;
 }
 
-function spanOf(ms: number): string {
-  const units = [
-    [86_400_000, 'day'],
-    [3_600_000, 'hour'],
-    [60_000, 'minute'],
-    [1_000, 'second'],
-  ] as const;
-  const [unitMs, name] = units.find(([one]) => ms >= one) ?? [1_000, 'second'];
-  return count(Math.round((10 * ms) / unitMs) / 10, name);
-}
-
 function headTable(heads: readonly ComparedCheckpoint[]): string {
   if (heads.length === 0) return '';
   const words = {
@@ -197,9 +192,4 @@ function facts(
       : []),
     ...evidencePaths.map((path) => ['Evidence', path] as const),
   ];
-}
-
-function escape(text: string): string {
-  const names: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
-  return text.replace(/[&<>"]/g, (character) => names[character]!);
 }

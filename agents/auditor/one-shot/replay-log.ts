@@ -12,6 +12,7 @@ import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../src/trees/history/entry.ts';
 import { type AuditScope, type Replayer } from '../pass.ts';
+import { indexChange, readChanges, type ChangeIndex, type Changes } from './changes.ts';
 import { type CheckName, errorCheck, type Check } from './check-result.ts';
 import { type CompareOptions } from './external-checkpoints.ts';
 import { count, dateOf } from './format.ts';
@@ -19,6 +20,7 @@ import { type GrowingTimeline } from './histogram.ts';
 
 export interface ReplayResult {
   readonly checks: readonly Check[];
+  readonly changes?: Changes | undefined;
   readonly payloads?: PayloadCounts | undefined;
   readonly distinct?: number | undefined;
   readonly firstTime?: number | undefined;
@@ -33,6 +35,8 @@ export interface ReplayLogOptions extends AuditScope, CompareOptions {
   readonly first: number;
   readonly onProgress: (events: number, of: number) => void;
   readonly timeline: GrowingTimeline;
+  /** Covers the same entries as `timeline`, and grows with it. */
+  readonly changeIndex: ChangeIndex;
   readonly firstTime: number | undefined;
   /** Moves the audit to a checkpoint that extends all these trees. Undefined if there is none. */
   readonly extend: (trees: readonly Tree[]) => Promise<CompareOptions | undefined>;
@@ -65,7 +69,9 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
       if (entries[at + ENTRY_KIND_AT] === KIND.erasure) erasures.push(version);
       if (entries[at + ENTRY_KIND_AT] === KIND.recovery) recoveries.push(version);
       if (version === 0) firstTime = time;
-      if (version >= charted) timeline.add(time, 1);
+      if (version < charted) continue;
+      timeline.add(time, 1);
+      indexChange(options.changeIndex, entries[at + ENTRY_KIND_AT]!, version);
     }
     options.onProgress(size, tree.size);
   }
@@ -101,12 +107,13 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
     const details = publicOnly ? '' : await describeRecovery(source, version);
     checks.push(verified('recovery', `The log was recovered at version ${version}${details}.`));
   }
+  const changes = publicOnly ? undefined : await readChanges(source, options.changeIndex);
   if (!publicOnly) checks.push(verified('headers', HEADERS_VERIFIED));
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
   if (payloads) checks.push(await checkPayloads(source, erasures, payloads, options.isArchive));
   const withheld = replayer.withheld();
   if (payloads && withheld) checks.push(errorCheck('payloads', withheld));
-  return { checks, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
+  return { checks, changes, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
 }
 
 const MAP_VERIFIED = 'The map behind membership proofs matches the entries after every batch.';

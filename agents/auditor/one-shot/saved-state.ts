@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
 import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
+import { CHANGES_PER_TYPE_MAX } from './changes.ts';
+import { CHANGE_TYPES } from './describe-change.ts';
 
 const size = z.int().min(0);
 const auditedSchema = z.strictObject({
@@ -17,6 +19,10 @@ const auditedSchema = z.strictObject({
   payloadsSize: size,
   note: z.string(),
   firstTime: size.nullable(),
+  changeIndex: z.strictObject({
+    versions: z.partialRecord(z.enum(CHANGE_TYPES), z.array(size).max(CHANGES_PER_TYPE_MAX)),
+    omitted: size,
+  }),
   timeline: z.strictObject({ from: z.int(), widthMs: size.min(1), counts: z.array(size).max(1_000) }),
 });
 

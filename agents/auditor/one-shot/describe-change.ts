@@ -1,0 +1,131 @@
+// Words system events for non-specialists. Fields are picked one by one, because payloads also
+// hold salts and key hashes.
+import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
+import { KIND } from '../../../src/protocol/entry-kinds.ts';
+import { credentialEvent, type CredentialChange } from '../../../src/protocol/system-events/credential.ts';
+import { countVersions, erasureEvent, type Erasure } from '../../../src/protocol/system-events/erasure.ts';
+import { gatewayClaimEvent } from '../../../src/protocol/system-events/gateway-claim.ts';
+import { rulesEvent } from '../../../src/protocol/system-events/label-rules.ts';
+import { type RetentionPolicy, type RuleSet } from '../../../src/protocol/system-events/log-view.ts';
+import { recoveryEvent, type Recovery } from '../../../src/protocol/system-events/recovery.ts';
+import { retentionEvent } from '../../../src/protocol/system-events/retention.ts';
+import { DEFAULT_TENANT_ID } from '../../../src/protocol/tenant.ts';
+import { parseWriter } from '../../../src/protocol/writer-identity.ts';
+import { type ReplayedEvent } from '../../../src/replay/events.ts';
+import { count, spanOf } from './format.ts';
+
+export const CHANGE_TYPES = [
+  'erasure',
+  'recovery',
+  'retention',
+  'rules',
+  'credential',
+  'gateway-claim',
+] as const;
+export type ChangeType = (typeof CHANGE_TYPES)[number];
+
+interface Wording {
+  readonly topic: 'erasure' | 'loss' | 'retention' | 'rules' | 'credential';
+  readonly description: string;
+  readonly reason?: string;
+}
+
+export interface Change extends Wording {
+  readonly version: number;
+  readonly time: number;
+  /** Empty if the log recorded none. */
+  readonly credential: string;
+}
+
+const RANGES_SHOWN = 10;
+
+/** Takes events in log order, after a replay has validated them. */
+export function createDescriber(): (event: ReplayedEvent) => Change | undefined {
+  const held = new Set<string | null>();
+
+  function word(kind: number, payload: Uint8Array, tenantId: Uint8Array): Wording | undefined {
+    switch (kind) {
+      case KIND.erasure:
+        return wordErasure(erasureEvent.decode(payload)!, tenantId);
+      case KIND.recovery:
+        return wordRecovery(recoveryEvent.decode(payload)!);
+      case KIND.rules:
+        return wordRules(rulesEvent.decode(payload)!);
+      case KIND.credential:
+        return wordCredential(credentialEvent.decode(payload)!);
+      case KIND.retention: {
+        const policy = retentionEvent.decode(payload)!;
+        const wasHeld = held.delete(policy.tenant);
+        if (policy.hold) held.add(policy.tenant);
+        return wordPolicy(policy, wasHeld);
+      }
+      case KIND['gateway-claim']: {
+        const { range, follows } = gatewayClaimEvent.decode(payload)!;
+        if (!follows) return undefined;
+        const description = `A gateway left its sequence ${follows.range} and began sequence ${range}. Events around this break may be missing or repeated.`;
+        return { topic: 'loss', description, reason: follows.why };
+      }
+      default:
+        return undefined;
+    }
+  }
+
+  return ({ version, time, kind, header, payload }) => {
+    const wording = word(kind, payload!, header.tenantId);
+    const credential = parseWriter(header.writer)?.credential ?? header.writer;
+    return wording && { version, time, credential, ...wording };
+  };
+}
+
+function wordErasure({ ranges, reason }: Erasure, tenantId: Uint8Array): Wording {
+  const shown = ranges
+    .slice(0, RANGES_SHOWN)
+    .map(([first, last]) => (first === last ? first : `${first}–${last}`));
+  const more = ranges.length > RANGES_SHOWN ? ` and others up to ${ranges.at(-1)![1]}` : '';
+  const tenant = equalBytes(tenantId, DEFAULT_TENANT_ID)
+    ? 'the default tenant'
+    : `tenant ID ${encodeHex(tenantId)}`;
+  const description = `Erasure of ${count(countVersions(ranges), 'entry')} (${shown.join(', ')}${more}), limited to the content of ${tenant}.`;
+  return { topic: 'erasure', description, reason };
+}
+
+function wordRecovery({ cut, acceptsDataLoss, isRevoked }: Recovery): Wording {
+  const sentences = [`The log was recovered with its first ${count(cut, 'entry')} and a new signing key.`];
+  if (isRevoked) sentences.push('The old key was revoked.');
+  if (acceptsDataLoss) sentences.push('The operator accepted that later events may be lost.');
+  return { topic: 'loss', description: sentences.join(' ') };
+}
+
+function wordPolicy({ tenant, hold, lifetimeMs, minimumAgeMs }: RetentionPolicy, wasHeld: boolean): Wording {
+  const withHold = wasHeld ? 'Legal hold continued' : 'Legal hold placed';
+  const withoutHold = wasHeld ? 'Legal hold lifted' : 'Retention set';
+  const sentences = [
+    `${hold ? withHold : withoutHold} for ${scopeOf(tenant)}.`,
+    lifetimeMs === 0
+      ? 'New content does not expire.'
+      : `New content expires after ${spanOf(Math.max(lifetimeMs, minimumAgeMs))}.`,
+    `Minimum age for erasure: ${minimumAgeMs === 0 ? 'none' : spanOf(minimumAgeMs)}.`,
+  ];
+  return { topic: 'retention', description: sentences.join(' ') };
+}
+
+function wordRules({ tenant, rules }: RuleSet): Wording {
+  const fields = rules.map(({ name, pointer }) => `${name} (${pointer})`).join(', ');
+  return { topic: 'rules', description: `Fields indexed for ${scopeOf(tenant)}: ${fields || 'none'}.` };
+}
+
+function wordCredential({ action, name, scopes, tenant }: CredentialChange): Wording {
+  const subject = name === null ? 'All logged keys were' : `The key “${name}” was`;
+  const done = {
+    create: `created for ${scopeOf(tenant)}, with the permissions: ${scopes.join(', ')}`,
+    rotate: 'given a new secret',
+    revoke: 'revoked',
+    'suspend-all': 'suspended',
+    confirm: 'confirmed for use, unless revoked',
+  };
+  return { topic: 'credential', description: `${subject} ${done[action]}.` };
+}
+
+function scopeOf(tenant: string | null): string {
+  return tenant === null ? 'the log' : `tenant “${tenant}”`;
+}
