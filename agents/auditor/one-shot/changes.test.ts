@@ -16,7 +16,7 @@ import { changesSection } from './html-changes.ts';
 const requests = [
   payloadRequest(['private']),
   retention({ hold: true }),
-  retention(),
+  retention({ lifetimeMs: 2 * 86_400_000 }),
   erasureOf(0),
   systemRequest(hash, credentialEvent, {
     salt,
@@ -55,7 +55,7 @@ it('lists the same changes in a resumed audit, whatever the earlier scopes', () 
     const full = await changesAt(6);
     expect(full?.events).toMatchObject([
       { version: 1, description: expect.stringContaining('hold placed') as string },
-      { version: 2, description: expect.stringContaining('hold lifted') as string },
+      { version: 2, description: expect.stringMatching(/hold lifted.*2 days/) as string },
       { version: 3, topic: 'erasure' },
       { description: 'The key “app” was created for the log, with the permissions: read.' },
       { topic: 'loss', reason: 'lost spool' },

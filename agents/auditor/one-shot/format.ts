@@ -1,7 +1,7 @@
 // Human-readable counts and dates.
 
 export function count(number: number, what: string): string {
-  const words = number === 1 ? what : what.endsWith('y') ? `${what.slice(0, -1)}ies` : `${what}s`;
+  const words = number === 1 ? what : /[^aeiou]y$/.test(what) ? `${what.slice(0, -1)}ies` : `${what}s`;
   return `${number.toLocaleString('en-US')} ${words}`;
 }
 
