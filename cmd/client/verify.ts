@@ -1,6 +1,6 @@
 // qed verify: verifies a saved proof, an export or evidence against the caller's request.
-import { createReadStream, statSync } from 'node:fs';
-import { type Argv } from 'yargs';
+import { createReadStream, existsSync, statSync } from 'node:fs';
+import { type Argv, type InferredOptionTypes } from 'yargs';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/client/tenants.ts';
@@ -27,6 +27,7 @@ import {
   type ConnectionFlags,
 } from './connect.ts';
 import { compareWithHead } from './compare-head.ts';
+import { openReport } from './verify-report.ts';
 import { readQuery } from '../cli/query-flags.ts';
 import { eventJson } from '../../src/verify/logged-event.ts';
 import { eventLine } from './print-events.ts';
@@ -57,6 +58,7 @@ const options = {
     defaultDescription: 'as in the file',
   },
   query: { type: 'string', describe: 'Search whose complete result the file must prove' },
+  report: { type: 'string', describe: 'Write an HTML report to this file' },
   ...verboseOption,
   ...tenantOptions,
   ...payloadOptions,
@@ -99,6 +101,10 @@ export const verify: Command<typeof options> = {
     ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
   async run(flags, context) {
+    if (/^\w+:\/\//.test(flags.proof) || existsSync(`${flags.proof}/.`))
+      throw usage(`${flags.proof} is not a saved proof`, {
+        hint: 'To verify an archive or a node, run qed audit.',
+      });
     const isNamed = [flags.event, flags.file, flags['event-digest']].some((flag) => flag !== undefined);
     const scope = readScope(flags);
     const request = {
@@ -113,30 +119,46 @@ export const verify: Command<typeof options> = {
     };
     const claimed = flags.trust === undefined ? await readDeclaredVkey(flags.proof) : undefined;
     const { trust, heads } = offlineTrust(flags, context, claimed);
-    const check = () => verifyFile(readParts(flags.proof), request, trust, PRIMITIVES);
-    const checked = await check().catch(async (error: unknown) => {
-      if (!flags.refresh || !(error instanceof QedError) || !REFRESHABLE.includes(error.code)) throw error;
-      await refresh(
-        flags.proof,
-        request,
-        { ...flags, verify: true, forget: false, 'max-age': undefined },
-        context,
-      );
-      return check();
+    const { report: path, proof } = flags;
+    const report = path === undefined ? undefined : openReport(path, { proof, trust, request }, context);
+    const checked = await check(flags, request, { trust, heads }, context).catch((error: unknown) => {
+      report?.reject(error);
+      throw error;
     });
-    const { content, verified, verdict } = checked;
-    const stored = content.kind === 'evidence' ? undefined : await heads.load();
-    const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored)];
-    // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
-    const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
-    if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
-      throw usage("--digest cannot prove the absence of a tenant's event from a file", {
-        hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
-      });
-    context.exit(VERDICT_EXIT_CODES[verdict.status]);
-    print({ ...checked, verdict: { ...verdict, notChecked } }, { ...flags, isNamed }, context);
+    context.exit(VERDICT_EXIT_CODES[checked.verdict.status]);
+    print(checked, { ...flags, isNamed }, context);
+    report?.write(checked);
   },
 };
+
+async function check(
+  flags: InferredOptionTypes<typeof options>,
+  request: FileRequest,
+  { trust, heads }: ReturnType<typeof offlineTrust>,
+  context: ProcessContext,
+): Promise<CheckedFile> {
+  const read = () => verifyFile(readParts(flags.proof), request, trust, PRIMITIVES);
+  const checked = await read().catch(async (error: unknown) => {
+    if (!flags.refresh || !(error instanceof QedError) || !REFRESHABLE.includes(error.code)) throw error;
+    await refresh(
+      flags.proof,
+      request,
+      { ...flags, verify: true, forget: false, 'max-age': undefined },
+      context,
+    );
+    return read();
+  });
+  const { content, verified, verdict } = checked;
+  const stored = content.kind === 'evidence' ? undefined : await heads.load();
+  const notChecked = [...verdict.notChecked, ...compareWithHead(checked.heads, stored)];
+  // Unlike `membership`, a file covers only one of the two forms of a tenant's digest.
+  const isTenantDigest = flags['event-digest'] !== undefined && request.tenant !== undefined;
+  if (verified && isTenantDigest && content.kind === 'membership' && !content.exists)
+    throw usage("--digest cannot prove the absence of a tenant's event from a file", {
+      hint: 'The digest may be the blinded digest of a logged event. Use --event or --file, or qed client membership.',
+    });
+  return { ...checked, verdict: { ...verdict, notChecked } };
+}
 
 async function refresh(path: string, request: FileRequest, flags: ConnectionFlags, context: ProcessContext) {
   if (!statSync(path).isFile()) throw usage('--refresh rewrites the proof, so it must be a regular file');

@@ -12,14 +12,12 @@ import { Checks, fieldOf, Note, sentence } from '../console/components.tsx';
 import { formatNumber } from '../console/format.ts';
 import { asQedError } from '../console/hooks.tsx';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
-import { formatInstant } from '../explorer/instant.ts';
 import { requestOf, type Expectation } from './inputs.ts';
-import { verifySavedFile, type FileReport } from './verify-file.ts';
+import { describeEvent, TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
 
 const NO_EXPECTATION: Expectation = { labels: '', tenant: '', tenantKey: '', event: undefined };
 const SNIFF_BYTES = 65_536;
 const SHOWN_EVENTS = 20;
-const SHOWN_CHARS = 2_000;
 
 async function verify(file: File, trust: TrustRoot, expectation: Expectation): Promise<FileReport> {
   // Choosing the wrong file is not a failed verification.
@@ -153,28 +151,31 @@ function Result({
         )}
         <Checks verdict={verdict} />
       </Note>
-      {events && events.length > 0 && <Events events={events} />}
+      {events ? <Events events={events} /> : <p class="quiet">{TOO_LARGE}</p>}
     </>
   );
 }
 
 function Events({ events }: { readonly events: readonly LoggedEvent[] }) {
+  const [count, setCount] = useState(SHOWN_EVENTS);
+  if (events.length === 0) return null;
   return (
     <>
-      <h2>{events.length > SHOWN_EVENTS ? `The first ${SHOWN_EVENTS} events` : 'Events'} in the file</h2>
-      {events.slice(0, SHOWN_EVENTS).map(({ version, time, payload, text }) => (
-        <div key={version}>
-          <p class="quiet">
-            Version {formatNumber(version)}, {formatInstant(time, true)}, payload {payload}
-          </p>
-          {text !== undefined && (
-            <pre>
-              {revealControls(text.slice(0, SHOWN_CHARS))}
-              {text.length > SHOWN_CHARS && '…'}
-            </pre>
-          )}
-        </div>
-      ))}
+      <h2>{events.length > count ? `The first ${formatNumber(count)} events` : 'Events'} in the file</h2>
+      {events
+        .slice(0, count)
+        .map(describeEvent)
+        .map(({ heading, text }) => (
+          <div key={heading}>
+            <p class="quiet">{heading}</p>
+            {text !== '' && <pre>{text}</pre>}
+          </div>
+        ))}
+      {events.length > count && (
+        <button type="button" onClick={() => setCount(5 * count)}>
+          Show more
+        </button>
+      )}
     </>
   );
 }

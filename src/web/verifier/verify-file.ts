@@ -1,18 +1,20 @@
 // Describes a verified proof, export or evidence file.
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
+import { KIND, kindName } from '../../protocol/entry-kinds.ts';
+import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { type FileContent } from '../../verify/saved/file.ts';
+import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
 import { type TrustRoot } from '../../verify/trust.ts';
 import { formatCount, describeMembership, formatNumber, INCOMPLETE } from '../console/format.ts';
+import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { formatInstant } from '../explorer/instant.ts';
 import { scopeOf, type Fact } from './scope.ts';
 
 interface Summary {
   readonly title: string;
   readonly detail: string;
-  readonly events?: readonly LoggedEvent[] | undefined;
 }
 
 export interface FileReport extends Summary {
@@ -21,6 +23,8 @@ export interface FileReport extends Summary {
   readonly verdict: ClientVerdict;
   /** The query that the file covers, if it has one. */
   readonly scope: readonly Fact[];
+  /** Empty unless they are verified. Undefined if they are too large to keep. */
+  readonly events: readonly LoggedEvent[] | undefined;
 }
 
 export async function verifySavedFile(
@@ -29,18 +33,60 @@ export async function verifySavedFile(
   now: number,
   request: FileRequest = {},
 ): Promise<FileReport> {
-  const { content, verified, verdict } = await verifyFile(
-    file,
-    { ...request, now, allowIncomplete: true },
-    trust,
-  );
+  const checked = await verifyFile(file, { ...request, now, allowIncomplete: true }, trust);
+  return describeFile(checked, trust, now, request);
+}
+
+export function describeFile(
+  { content, verified, verdict }: CheckedFile,
+  trust: TrustRoot,
+  now: number,
+  request: FileRequest,
+): FileReport {
   const scope = scopeOf(content, request);
-  if (content.kind === 'evidence') return { ...summarize(content, trust, now), tone: 'bad', verdict, scope };
-  if (verified) return { ...summarize(content, trust, now), tone: 'good', verdict, scope };
+  const events = verified && 'eventCount' in content ? content.events : [];
+  if (content.kind === 'evidence')
+    return { ...summarize(content, trust, now), tone: 'bad', verdict, scope, events };
+  if (verified) return { ...summarize(content, trust, now), tone: 'good', verdict, scope, events };
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks payloads that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
-  return { title: INCOMPLETE, detail, tone: 'warn', scope, verdict };
+  return { title: INCOMPLETE, detail, tone: 'warn', scope, verdict, events };
+}
+
+export const TOO_LARGE =
+  'The events are verified, but too large to list. Save a narrower search to see them.';
+const SHOWN_CHARS = 2_000;
+
+export function describeEvent(event: LoggedEvent): { readonly heading: string; readonly text: string } {
+  const { version, time, kind, tenant, writer } = event;
+  const heading = [
+    `Version ${formatNumber(version)}`,
+    `logged at ${formatInstant(time, true)}`,
+    kind !== KIND.client && `system event ${kindName(kind) ?? kind}`,
+    tenant && `tenant ${tenant}`,
+    writer && `credential ${writer}`,
+    absenceOf(event),
+  ];
+  const text = contentOf(event);
+  return {
+    heading: revealControls(heading.filter(Boolean).join(', ')),
+    text: revealControls(text.length > SHOWN_CHARS ? `${text.slice(0, SHOWN_CHARS)}…` : text),
+  };
+}
+
+/** Part of the heading, so that a payload cannot imitate it. */
+function absenceOf({ text, payload, erasure }: LoggedEvent): string | undefined {
+  if (erasure) return `erased at version ${formatNumber(erasure.version)}: ${erasure.reason}`;
+  if (payload !== 'present') return `payload ${payload}`;
+  return text === undefined ? 'binary payload' : undefined;
+}
+
+function contentOf({ kind, event, text = '' }: LoggedEvent): string {
+  const erasure = kind === KIND.erasure && event && erasureEvent.decode(event);
+  if (!erasure) return text;
+  const ranges = erasure.ranges.map(([from, to]) => (from === to ? from : `${from} to ${to}`));
+  return `Reason: ${JSON.stringify(erasure.reason)}. Erased versions: ${ranges.join(', ')}`;
 }
 
 function sentence(text: string): string {
@@ -99,13 +145,11 @@ function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summar
       return {
         title: `${formatCount(proven.eventCount, 'logged erasure')} of ${formatCount(proven.versionCount, 'version')}`,
         detail: 'The file does not prove what these versions contained, or that no copy remains.',
-        events: proven.events,
       };
     case 'matches':
       return {
         title: `${formatCount(proven.eventCount, 'event')}, unchanged; completeness is not proven`,
         detail: 'These events are in the log. The file does not prove that they are the result of a query.',
-        events: proven.events,
       };
     case 'label':
       if (proven.bounds.limit === 0)
@@ -113,7 +157,6 @@ function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summar
       return {
         title: `${formatCount(proven.eventCount, 'event')} of a query, unchanged`,
         detail: sentence(`The file covers this query and no other: ${proven.statement.message}`),
-        events: proven.events,
       };
   }
 }

@@ -1,0 +1,103 @@
+// The HTML report of qed verify, in the words of the offline verifier.
+import { existsSync, statSync } from 'node:fs';
+import { dateOf } from '../../agents/auditor/one-shot/format.ts';
+import {
+  checksSection,
+  escape,
+  factsSection,
+  notCheckedSection,
+  page,
+} from '../../agents/auditor/one-shot/html-page.ts';
+import { reasonOf } from '../../src/base/errors.ts';
+import { checkFromError } from '../../src/base/verdict.ts';
+import { type FileRequest } from '../../src/client/verify-file.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
+import { type CheckedFile } from '../../src/verify/saved/file.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
+import {
+  describeEvent,
+  describeFile,
+  TOO_LARGE,
+  type FileReport,
+} from '../../src/web/verifier/verify-file.ts';
+import { usage } from '../cli/flags.ts';
+import { writeOutputFile } from '../cli/output-file.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { visible } from './print-events.ts';
+
+const EVENTS_MAX = 10_000;
+const CLASSES = { good: 'verified', warn: 'incomplete', bad: 'failed' } as const;
+
+interface Subject {
+  readonly proof: string;
+  readonly trust: TrustRoot;
+  readonly request: FileRequest & { readonly now: number };
+}
+
+export function openReport(path: string, { proof, trust, request }: Subject, context: ProcessContext) {
+  if (existsSync(path) && statSync(path).isFile() && !/\.html?$/i.test(path))
+    throw usage(`--report: ${path} exists and is not an HTML file`, { hint: 'Choose another name.' });
+
+  function save(...sections: readonly string[]): void {
+    const facts = factsSection('This verification', [
+      ['When', dateOf(request.now)],
+      ['Trusted key', formatVkey(trust.log)],
+    ]);
+    try {
+      writeOutputFile(path, page(`Verification of ${proof}`, request.now, [...sections, facts].join('\n')));
+      context.err(`The report is in ${path}.`);
+    } catch (cause) {
+      throw usage(`--report: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
+    }
+  }
+
+  return {
+    write(checked: CheckedFile): void {
+      const { tone, title, detail, scope, verdict, events } = describeFile(
+        checked,
+        trust,
+        request.now,
+        request,
+      );
+      const { content } = checked;
+      const digest =
+        'eventDigest' in content ? [['Event digest', encodeHex(content.eventDigest)] as const] : [];
+      save(
+        headline(CLASSES[tone], tone === 'good' ? `Verified: ${title}` : title, detail),
+        factsSection(
+          'What the file covers',
+          [...scope, ...digest].map(([name, value]) => [name, visible(value)]),
+        ),
+        checksSection(verdict.checks.map((check) => ({ ...check, message: visible(check.message) }))),
+        notCheckedSection(verdict.notChecked),
+        eventsSection(events),
+      );
+    },
+    /** Replaces the report of an earlier run. Never throws, which would hide the error. */
+    reject(error: unknown): void {
+      const { status, message } = checkFromError('file', error);
+      const title = status === 'failed' ? 'Failed: do not trust this file' : 'The file could not be verified';
+      try {
+        save(headline(status, title, message));
+      } catch (cause) {
+        context.err(reasonOf(cause));
+      }
+    },
+  };
+}
+
+function headline(status: string, title: string, detail: string): string {
+  return `<div class="verdict ${status}">${escape(title)}<p>${escape(visible(detail))}</p></div>`;
+}
+
+function eventsSection(events: FileReport['events']): string {
+  if (!events) return `<h2>Events</h2>\n<section>${TOO_LARGE}</section>`;
+  if (events.length === 0) return '';
+  const rows = events
+    .slice(0, EVENTS_MAX)
+    .map(describeEvent)
+    .map(({ heading, text }) => `<small>${escape(heading)}</small>${text && `<pre>${escape(text)}</pre>`}`);
+  const title = events.length > EVENTS_MAX ? `The first ${EVENTS_MAX} events` : 'Events';
+  return `<h2>${title}</h2>\n<section class="changes">\n${rows.join('\n')}\n</section>`;
+}
