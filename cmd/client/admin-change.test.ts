@@ -155,9 +155,9 @@ it.each(['retention set --hold', 'rules set a=/a', 'erase --version 0 --reason r
 
 it('confirms that omitted settings keep their inherited values', () =>
   withLog(async (api) => {
-    await qed(api, 'retention set --hold');
+    await qed(api, 'retention set --minimum-age 1h');
     expect(await qed(api, 'retention set --lifetime 1d --tenant a')).toMatchObject({ exitCode: 0 });
-    const request = { lifetimeMs: 86_400_000, hold: false, tenant: 'b' };
+    const request = { lifetimeMs: 86_400_000, minimumAgeMs: 0, tenant: 'b' };
     expect(await qed(api, 'retention set --lifetime 1d --tenant b', { request })).toMatchObject({
       exitCode: 2,
     });

@@ -44,11 +44,13 @@ it('reads and exports only the tenant of a bound key or token', () =>
       const events = async (line: string, credential: string) =>
         (await qed(line, credential)).match(/(?:acme|globex)-\d/g);
       const file = join(server.directory, 'export');
-      for (const credential of [key, await qed('token create', key)]) {
+      const token = await qed('token create', key);
+      expect(await qed('client membership --event acme-1', key)).toContain('Exists: true');
+      await qed('client membership --event acme-1', token, 2);
+      for (const credential of [key, token]) {
         expect(await events('search --order asc', credential)).toEqual(['acme-1', 'acme-2']);
         expect(await events('search -n 1', credential)).toEqual(['acme-2']);
         expect(await qed('search label:a label:b --count', credential)).toBe('1');
-        expect(await qed('client membership --event acme-1', credential)).toContain('Exists: true');
         await qed('client get', credential);
         await qed('retention show', credential);
         await qed(`search --save ${file}`, credential);
