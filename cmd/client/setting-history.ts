@@ -38,7 +38,7 @@ export async function readSettingHistory<Value extends WithSalt>(
   // Each chain's verdict already lists its missing checks as incomplete.
   return {
     history,
-    latestDefault: defaults.values.at(-1),
+    defaults: defaults.values,
     verdict: decideVerdict(
       checks.map(({ name }) => name),
       checks,

@@ -1,5 +1,5 @@
 // Erases the matches of a search. The log is the only state, so another run erases what remains.
-import { errorTable, QedError } from '../../src/base/errors.ts';
+import { errorTable, QedError, usage } from '../../src/base/errors.ts';
 import {
   checkFromError,
   decideVerdict,
@@ -43,7 +43,7 @@ export interface Plan {
 }
 
 export async function planErasure({ client, tenant, query, now }: Selection): Promise<Plan> {
-  const search = client.search(query, { tenant, order: 'asc', system: false });
+  const search = client.search(query, { tenant, order: 'asc', system: false, mentions: true });
   const policies = new Map<string | undefined, Policies>();
   const versions = new Map<string | undefined, number[]>();
   const blocked = new Map<string, number>();
@@ -67,6 +67,10 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
     if (indexedFields.size < FIELDS_MAX) for (const field of fieldsOf(match)) indexedFields.add(field);
   }
   requireComplete({ trust: client.trust }, search.status.verdict.checks, INCOMPLETE_HINT);
+  if (tenant !== undefined && search.status.isScopeEmpty)
+    throw usage(`the tenant ${JSON.stringify(tenantName(tenant))} has no events`, {
+      hint: 'Check --tenant.',
+    });
   return { status: search.status, erasable, versions, blocked, samples, indexedFields };
 }
 

@@ -53,7 +53,7 @@ it('previews, requires confirmation, stays in its tenant, and logs nothing when 
     const versions = [
       await add('alice'),
       await add('alice', 'globex'),
-      await add('b'),
+      await add('b', 'acme', []),
       await add('to Alice'),
     ];
     const last = versions[3]!;
@@ -76,6 +76,48 @@ it('previews, requires confirmation, stays in its tenant, and logs nothing when 
     }
     expect(await erase('--query * --tenant globex --yes', 'admin')).toMatchObject({ exitCode: 0 });
     expect(versions.map(node.reader.erasedBy)).toEqual([last + 1, last + 2, undefined, last + 1]);
+  }));
+
+it('erases every mention of a word, but no longer word', () =>
+  withLog(async ({ api: { node }, add, erase }) => {
+    const mentions = [
+      await add('{"to":"ada@acme.example"}'),
+      await add('{"roles":{"Ada":"admin"}}'),
+      await add('labelled', 'acme', ['user:ada']),
+      await add('Zoe\u0308 signed in'),
+      await add('用户张伟登录'),
+    ];
+    const others = [await add('{"salt":"07ada1"}'), await add('Canada'), await add('Adam')];
+    const erased = () => [...mentions, ...others].filter((one) => node.reader.erasedBy(one) !== undefined);
+    expect(await erase('--yes --query Ada\tOR\tZoë\tOR\t张伟')).toMatchObject({ exitCode: 0 });
+    expect(erased()).toEqual(mentions);
+    await erase('--yes --query ada*');
+    expect(erased()).toEqual([...mentions, others[2]]);
+  }));
+
+it.each([
+  ['--query nobody\tOR\t""', 'names nothing to erase'],
+  ['--query **', 'names nothing to erase'],
+  ['--query=-nobody', 'names nothing to erase'],
+  ['--query alice\tOR\tR', '--reason contains'],
+  ['--query alice --tenant acmee', 'the tenant "acmee" has no events'],
+])('rejects %s', (flags, cause) =>
+  withLog(async ({ add, erase }) => {
+    await add('alice');
+    const { exitCode, err } = await erase(`${flags} --yes`, 'admin');
+    expect([exitCode, err]).toEqual([64, expect.stringContaining(cause)]);
+  }),
+);
+
+it('counts erased payloads in the headline of a report', () =>
+  withLog(async ({ api, add, erase, verify, file }) => {
+    await add('alice');
+    await erase();
+    const trust = api.node.identity.signer.vkey;
+    const search = `search label:${label} --tenant acme -k admin --trust ${trust} --save ${file}`;
+    await runQed([...search.split(' '), '-e', api.app.listeningOrigin]);
+    await verify(` --tenant acme --report ${file}.html`);
+    expect(readFileSync(`${file}.html`, 'utf8')).toContain('; 1 payload erased or expired');
   }));
 
 it('accepts only "yes" from a terminal', async () => {

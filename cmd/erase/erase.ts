@@ -18,7 +18,7 @@ import { erasePlanned, planErasure, type Plan, type QueryResult } from './erase-
 import { confirm, describePlan } from './preview.ts';
 import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
-import { readQuery } from '../cli/query-flags.ts';
+import { readSelection } from './selection.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, givenTrust } from '../client/connect.ts';
@@ -34,7 +34,7 @@ const options = {
   },
   query: {
     type: 'string',
-    describe: 'Erase the matches of this search, or with * a whole tenant; not logged',
+    describe: 'Erase the matches of this search, by whole words, or with * a tenant; not logged',
   },
   yes: { type: 'boolean', default: false, describe: 'With --query: do not ask for confirmation' },
   'dry-run': { type: 'boolean', default: false, describe: 'With --query: only show the preview' },
@@ -172,7 +172,7 @@ async function areErased(
 
 async function eraseByQuery(flags: Flags, text: string, context: ProcessContext): Promise<void> {
   const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
-  const query = readSelection(text.trim(), tenant);
+  const query = readSelection(text.trim(), tenant, flags.reason);
   if (!flags.verify) throw usage('--no-verify cannot be combined with --query');
   if (flags.save !== undefined) checkReplaceable(flags.save);
   const { client, clientOptions, close } = await connect(
@@ -206,13 +206,6 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   } finally {
     await close();
   }
-}
-
-/** An empty search matches everything, which an unset shell variable must not request. */
-function readSelection(text: string, tenant: TenantOption | undefined): string {
-  if (text !== '' && text !== '*') return readQuery(text);
-  if (text === '*' && tenant !== undefined) return '';
-  throw usage('--query selects every event', { hint: "To erase a tenant, use --query '*' --tenant NAME." });
 }
 
 function printPlan(plan: Plan, flags: Flags, context: ProcessContext): void {

@@ -9,6 +9,7 @@ const SAMPLE_CHARS_MAX = 400;
 export function describePlan({ status, erasable, versions, blocked, samples, indexedFields }: Plan): string {
   const lines = [
     `Found ${status.summary}.`,
+    'Words match whole words in values, member names and labels. Use *word* to match inside others.',
     ...status.hints,
     ...Array.from(blocked, ([cause, count]) => `Cannot erase ${counted(count, 'payload')}: ${cause}.`),
   ];

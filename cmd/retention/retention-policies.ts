@@ -7,7 +7,7 @@ import { readSettingHistory } from '../client/setting-history.ts';
 
 /** `client` must have no tenant of its own. `history` lists every policy ever in effect. */
 export async function readPolicies(client: Client, tenant: TenantOption | undefined, now: number) {
-  const { history, latestDefault, verdict } = await readSettingHistory(client, retentionEvent, tenant);
+  const { history, defaults, verdict } = await readSettingHistory(client, retentionEvent, tenant);
   const effective = history.reduce<LoggedPolicy | undefined>(
     (superseded, policy) => ({ ...policy, superseded }),
     undefined,
@@ -15,9 +15,13 @@ export async function readPolicies(client: Client, tenant: TenantOption | undefi
   return {
     policy: history.at(-1) ?? null,
     /** The version of a policy whose hold applies. */
-    heldBy: [latestDefault, effective].find((policy) => policy?.hold)?.version ?? null,
+    heldBy: [defaults.at(-1), effective].find((policy) => policy?.hold)?.version ?? null,
     minimumAgeInForceMs: minimumAgeAt(effective, now),
     history,
+    /** Log-wide holds that were placed or lifted after the tenant got its own policy. */
+    logWideHolds: defaults.filter(
+      (one, i) => !history.includes(one) && one.hold !== (defaults[i - 1]?.hold ?? false),
+    ),
     verdict,
   };
 }

@@ -111,13 +111,14 @@ const show: Command<typeof showOptions> = {
     const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
     const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
     const result = await readPolicies(client, tenant, context.now()).finally(close);
-    const { policy, heldBy, minimumAgeInForceMs, history, verdict } = result;
-    const rows = history.map((one) => [
+    const { policy, heldBy, minimumAgeInForceMs, history, logWideHolds, verdict } = result;
+    const changes = [...history, ...logWideHolds].sort((a, b) => a.version - b.version);
+    const rows = changes.map((one) => [
       `${one.version}`,
       new Date(one.time).toISOString(),
       one.tenant ?? '-',
       one.writer ?? '',
-      formatPolicy(one),
+      history.includes(one) ? formatPolicy(one) : `log-wide hold ${one.hold ? 'placed' : 'lifted'}`,
     ]);
     const lines = [
       `Policy: ${policy ? formatPolicy(policy) : 'none; payloads are stored until they are erased'}`,

@@ -242,6 +242,10 @@ export function createClient(options: ClientOptions): Client {
       // The options of `add`, such as a tenant, must not be ignored.
       known('record', given, {});
       const payload = auditPayload(one, session.now());
+      if ('tenant' in one && one.tenant === undefined)
+        throw new QedError('bad-request', 'cannot record the event: its tenant is undefined', {
+          hint: 'Omit the field to use the tenant of the client.',
+        });
       const added = add(interactive, payload, { tenant: copyArgument(one.tenant) });
       return complete(await added.catch(throwWithRecordHint), RECORD_HINT);
     },

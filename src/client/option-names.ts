@@ -32,6 +32,7 @@ export const FIND: OptionNames<FindOptions> = {
   keepProof: SWITCH,
 };
 export const SEARCH: OptionNames<SearchOptions> = {
+  mentions: SWITCH,
   tenant: true,
   system: SWITCH,
   from: true,

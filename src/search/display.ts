@@ -56,7 +56,7 @@ function wantedTerms(query: Query, isWanted: boolean): readonly Term[] {
 
 function rangesOf(term: Term, text: string, field: string | undefined): readonly Range[] {
   const wholeIf = (isMatch: boolean): Range[] => (isMatch ? [[0, text.length]] : []);
-  if (term.type === 'text') return locate(term.pattern, text, MATCHES_MAX);
+  if (term.type === 'text' || term.type === 'mention') return locate(term.pattern, text, MATCHES_MAX);
   if (term.type === 'label') return wholeIf(term.label === (field === undefined ? text : `${field}:${text}`));
   if (field === undefined || !pathOf(field).startsWith(pathOf(term.field))) return [];
   if (term.type === 'pattern' && term.pattern.expressions.length > 0)

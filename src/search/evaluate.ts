@@ -25,6 +25,8 @@ export function evaluate(query: Query, event: SearchedEvent): Truth {
       return event.carries(query.label);
     case 'text':
       return event.hasText(query.pattern) || falseIf(event.isWhole());
+    case 'mention':
+      return event.mentions(query.pattern) || falseIf(event.isWhole());
     case 'equals':
       return equals(event, query.field, query.value);
     case 'pattern':

@@ -109,6 +109,13 @@ export class SearchedEvent {
       : nodes.some(({ text }) => text !== undefined && fits(pattern, text));
   }
 
+  mentions(pattern: Pattern): boolean {
+    const isIn = (text: unknown) => typeof text === 'string' && fits(pattern, text.normalize());
+    if (this.data.labels?.some(isIn)) return true;
+    const nodes = this.#nodes();
+    return nodes.length === 0 ? isIn(this.#source()) : nodes.some(({ key, text }) => isIn(key) || isIn(text));
+  }
+
   hasPayloadValue(field: string, value: string): boolean {
     const isAbsent = !this.#source().includes(value) && this.#isNeverEscaped(value);
     // A date rule yields the UTC day, which the payload need not contain.

@@ -2,7 +2,7 @@
 // it as text would give a verified answer to a different question.
 import { QedError } from '../base/errors.ts';
 import { isDecimal } from './decimal.ts';
-import { compilePattern, type Pattern } from './pattern.ts';
+import { compilePattern, compileWords, type Pattern } from './pattern.ts';
 
 export const QUERY_CHARS_MAX = 8_192;
 export const NESTING_MAX = 32;
@@ -15,6 +15,7 @@ export type Comparison = (typeof COMPARISONS)[number];
 /** A field that starts with a dot is only a path. */
 export type Term =
   | { readonly type: 'text'; readonly pattern: Pattern }
+  | { readonly type: 'mention'; readonly pattern: Pattern }
   | { readonly type: 'label'; readonly label: string }
   | { readonly type: 'equals'; readonly field: string; readonly value: string }
   | { readonly type: 'pattern'; readonly field: string; readonly pattern: Pattern }
@@ -220,6 +221,15 @@ function splitWord(word: string, start: number): readonly string[] {
 export function termsOf(query: Query): readonly Term[] {
   if (query.type === 'and' || query.type === 'or') return query.operands.flatMap(termsOf);
   return query.type === 'not' ? termsOf(query.operand) : [query];
+}
+
+/** Makes words and phrases match only whole words, but also in member names and labels. */
+export function withMentions(query: Query): Query {
+  if (query.type === 'and' || query.type === 'or')
+    return { ...query, operands: query.operands.map(withMentions) };
+  if (query.type === 'not') return { ...query, operand: withMentions(query.operand) };
+  if (query.type !== 'text') return query;
+  return { type: 'mention', pattern: compileWords(query.pattern.literals.slice(1, -1)) };
 }
 
 /** Writes a value or label so that it is parsed as exactly this text. */

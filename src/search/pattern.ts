@@ -9,13 +9,27 @@ export interface Pattern {
   readonly expressions: readonly RegExp[];
 }
 
+/** Excludes the scripts without case, many of which put no space between words. */
+const WORD_CHAR = /[\p{Cased}\p{Nd}]/u;
+
 export function compilePattern(literals: readonly string[]): Pattern {
-  const expressions = literals.flatMap((literal, i) => {
+  return { literals, expressions: compile(literals, '^', '$') };
+}
+
+/** Matches anywhere, but without a wildcard not inside a longer word. The text must be in NFC. */
+export function compileWords(literals: readonly string[]): Pattern {
+  const normal = literals.map((literal) => literal.normalize());
+  const before = WORD_CHAR.test(normal[0]!.charAt(0)) ? `(?<!${WORD_CHAR.source})` : '';
+  const after = WORD_CHAR.test(normal.at(-1)!.slice(-1)) ? `(?!${WORD_CHAR.source})` : '';
+  return { literals: normal, expressions: compile(normal, before, after) };
+}
+
+function compile(literals: readonly string[], before: string, after: string): readonly RegExp[] {
+  return literals.flatMap((literal, i) => {
     if (literal === '') return [];
     const escaped = literal.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
-    return new RegExp(`${i === 0 ? '^' : ''}${escaped}${i === literals.length - 1 ? '$' : ''}`, 'giu');
+    return new RegExp(`${i === 0 ? before : ''}${escaped}${i === literals.length - 1 ? after : ''}`, 'giu');
   });
-  return { literals, expressions };
 }
 
 export function fits({ expressions }: Pattern, text: string): boolean {

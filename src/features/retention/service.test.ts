@@ -135,6 +135,6 @@ it('sets policies from the command line, and shows them verified', () =>
     });
     expect((await run('set --tenant other --lifetime 400d')).exitCode).toBe(0);
     await run('set --no-hold');
-    expect(await show(' --tenant other')).toMatchObject({ heldBy: null });
+    expect(await show(' --tenant other')).toMatchObject({ heldBy: null, logWideHolds: [{ hold: false }] });
     expect((await run(`show --vkey ${testDisks().identity.signer.vkey}`)).exitCode).toBe(1);
   }));

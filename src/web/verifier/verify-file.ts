@@ -47,7 +47,14 @@ export function describeFile(
   const events = verified && 'eventCount' in content ? content.events : [];
   if (content.kind === 'evidence')
     return { ...summarize(content, trust, now), tone: 'bad', verdict, scope, events };
-  if (verified) return { ...summarize(content, trust, now), tone: 'good', verdict, scope, events };
+  if (verified) {
+    const summary = summarize(content, trust, now);
+    const gone = events?.filter(({ payload }) => payload === 'erased' || payload === 'expired').length;
+    const title = gone
+      ? `${summary.title}; ${formatCount(gone, 'payload')} erased or expired`
+      : summary.title;
+    return { ...summary, title, tone: 'good', verdict, scope, events };
+  }
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks payloads that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
