@@ -1,6 +1,5 @@
 // qed archive restore: rebuilds the data directory of a node from an archive.
 import { resolve } from 'node:path';
-import { type CheckResult } from '../../src/base/verdict.ts';
 import { payloadOptions, locationOptions, readScope, openFiles } from './locations.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
 import { type Command } from '../cli/command.ts';
@@ -56,33 +55,16 @@ export const restoreCommand: Command<typeof options> = {
         onProgress,
       });
       bar.stop();
-      const { size, note, before, payloads, signed } = restored;
-      const missing = signed - size;
-      const lines =
-        missing > 0
-          ? [
-              `ATTENTION: the log has signed ${missing} more, which are not in ${files.name}.`,
-              'Look for a node, disk or archive that has them. See docs/guides/recovery.md.',
-            ]
-          : [
-              'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
-            ];
-      const message = `The log has signed ${signed} entries, but only ${size} could be restored.`;
-      const checks: CheckResult[] = [];
-      if (missing > 0) checks.push({ name: 'newest', status: 'incomplete', code: 'head-rollback', message });
-      if (restored.hasCorruptCheckpoint)
-        checks.push({
-          name: 'newest',
-          status: 'incomplete',
-          code: 'note-malformed',
-          message: `The file next in ${files.name} is corrupt, so the log may have signed more than ${size} entries.`,
-        });
+      const { size, note, before, payloads } = restored;
+      const lines = [
+        'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
+      ];
       printVerdict(
         context,
         flags.json,
-        copyVerdict({ from: before, size, payloads, isReplayed: true }, readScope(flags), checks),
+        copyVerdict({ from: before, size, payloads, isReplayed: true }, readScope(flags)),
         {
-          json: { path: resolve(path), size, missing, checkpoint: note, payloads },
+          json: { path: resolve(path), size, checkpoint: note, payloads },
           heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
           footer: flags.events
             ? lines

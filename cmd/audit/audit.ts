@@ -91,15 +91,13 @@ const auditCommand: Command<typeof options> = {
     const bar = await openProgressBar(context, 'events');
     try {
       const files = await open(target, 'TARGET');
-      const others = [await checkpointSourceOf(files, target)];
+      const others: ExternalSource[] = [{ files, isCompared: false, publishes: isUrl(target) }];
       for (const one of splitList(flags.compare)) {
         if (/^(?:file|sqlite|ws):/.test(one)) {
           others.push(await sinkSourceOf(one));
           continue;
         }
-        const other = await open(one, '--compare');
-        const { paths, publishes } = await checkpointSourceOf(other, one);
-        others.push({ files: other, paths: ['checkpoint', ...paths], publishes });
+        others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
       }
       const audited = await audit({
         files,
@@ -109,7 +107,7 @@ const auditCommand: Command<typeof options> = {
         ...scope,
         waitMs,
         sleep: context.network?.sleep,
-        isArchive: 'list' in files,
+        isArchive: !isUrl(target),
         statePath: flags['state-dir'],
         now: context.now,
         onProgress: bar.update,
@@ -122,12 +120,6 @@ const auditCommand: Command<typeof options> = {
     }
   },
 };
-
-/** Additional checkpoints at a location: `next`, and published snapshots. */
-async function checkpointSourceOf(files: Files, target: string): Promise<ExternalSource> {
-  const { NEXT } = await import('../../src/archive/signed-notes.ts');
-  return { files, paths: [NEXT], publishes: isUrl(target) };
-}
 
 async function sinkSourceOf(name: string): Promise<ExternalSource> {
   const { parseSinkName } = await import('../../agents/publisher/sink.ts');

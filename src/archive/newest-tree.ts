@@ -7,7 +7,7 @@ import { type Hash } from '../crypto/hash.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
 import { type Files } from '../storage/archive-files.ts';
-import { CHECKPOINT, NEXT, readNote } from './signed-notes.ts';
+import { CHECKPOINT, readNote } from './signed-notes.ts';
 
 /** Returns `tree` itself unless a signed, readable tree extends it and contains `version`. */
 export async function openNewestTree(
@@ -15,15 +15,13 @@ export async function openNewestTree(
   tree: Tree,
   version = tree.size,
 ): Promise<Tree> {
-  for (const path of [CHECKPOINT, NEXT]) {
-    try {
-      const checkpoint = openCheckpoint((await readNote(files, path)) ?? '', log, nativeVerify);
-      if (checkpoint.size <= Math.max(tree.size, version)) continue;
-      const newer = await openTree({ files, hash, checkpoint });
-      if (equalBytes(await newer.rootAt(tree.size), tree.root)) return newer;
-    } catch (error) {
-      if (!(error instanceof QedError) || error.kind === 'bug') throw error;
-    }
+  try {
+    const checkpoint = openCheckpoint((await readNote(files, CHECKPOINT)) ?? '', log, nativeVerify);
+    if (checkpoint.size <= Math.max(tree.size, version)) return tree;
+    const newer = await openTree({ files, hash, checkpoint });
+    if (equalBytes(await newer.rootAt(tree.size), tree.root)) return newer;
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind === 'bug') throw error;
   }
   return tree;
 }

@@ -2,7 +2,7 @@
 // returns the reasons why acknowledged events may be missing, which need the operator's consent.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { CHECKPOINT, NEXT, readNote } from '../archive/signed-notes.ts';
+import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
 import { inspectEpoch } from '../consensus/etcd/registration.ts';
@@ -80,9 +80,7 @@ export async function fetchHeads(trust: TrustRoot, sources: HeadSources): Promis
   const reads = [read('the outbox', readOutbox(join(path, 'outbox')))];
   for (const { name, checkpoint } of mirrors)
     reads.push(read(name, checkpoint(AbortSignal.timeout(TIMEOUT_MS)).then(open)));
-  if (archive)
-    for (const file of [CHECKPOINT, NEXT])
-      reads.push(read(`the archive ${archive.name}`, readNote(archive, file).then(open)));
+  if (archive) reads.push(read(`the archive ${archive.name}`, readNote(archive, CHECKPOINT).then(open)));
   return [own, ...(await Promise.all(reads))];
 }
 

@@ -21,7 +21,6 @@ import { type StateMachine } from '../state/state-machine.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { makeDirectory } from '../base/make-directory.ts';
-import { type Progress } from '../archive/archiver.ts';
 import { missingFile, type Files } from '../storage/archive-files.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
 import { type TableType } from '../state/table.ts';
@@ -31,16 +30,8 @@ import { tileSource } from '../replay/tile-source.ts';
 import { openNewestTree } from '../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../replay/payload-rules.ts';
 import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
-import { type Largest, checkNext, readDeclaredSizes, readNext } from '../archive/largest-checkpoint.ts';
-import { checkArchiveFormat } from '../archive/format-file.ts';
 import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
-import {
-  createAccounting,
-  eventsIn,
-  type PrivateSource,
-  bundlesIn,
-  tenantSecretIn,
-} from '../archive/private-source.ts';
+import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
 import { isOwed } from '../node/read/withheld-payloads.ts';
@@ -55,10 +46,10 @@ export interface RestoreOptions {
   readonly path: string;
   readonly log: Verifier;
   readonly hash: Hash;
-  /** A checkpoint to restore instead of the archive's own, which are then not trusted. */
+  /** A checkpoint to restore instead of the archive's own, which is then not trusted. */
   readonly head?: string | undefined;
   readonly disk?: Disk | undefined;
-  readonly onProgress?: ((progress: Progress) => void) | undefined;
+  readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
   readonly onEvent?: ((event: BalloonEvent) => void) | undefined;
 }
 
@@ -68,10 +59,6 @@ export interface Restored {
   readonly note: string;
   /** Events already imported by an interrupted restore. */
   readonly before: number;
-  /** The largest size of a checkpoint. Exceeds `size` if the archive is incomplete. */
-  readonly signed: number;
-  /** The pending checkpoint is corrupt, so `signed` may be too low. */
-  readonly hasCorruptCheckpoint: boolean;
   /** Covers this run, and the payloads that an earlier run could not obtain. */
   readonly payloads: PayloadCounts;
 }
@@ -80,13 +67,8 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   const { files, path, log, hash } = given;
   const vkey = formatVkey(log);
   checkOwner(path);
-  await checkArchiveFormat(files);
   const target = await readTarget(given);
-  const isPinned = given.head !== undefined;
-  const laterSize = isPinned ? (await readDeclaredSizes(files, log.name, false)).get(CHECKPOINT) : undefined;
-  const tree = await openTree({ files, hash, checkpoint: target, laterSize });
-  const next: Largest = isPinned ? target : await readNext(files, log);
-  await checkNext(files, next, tree);
+  const tree = await openTree({ files, hash, checkpoint: target });
   const source = {
     ...openPrivateReaders(files),
     ...(given.skipsPayloads && { payloads: NO_PAYLOADS }),
@@ -112,31 +94,18 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   let mismatch: string | undefined;
   try {
     const before = state.balloon.size;
-    // An earlier run may have continued beyond `checkpoint`, into `next`.
-    const resumed = before > target.size ? await pendingTree(next, state, options) : undefined;
-    mismatch = await findMismatch(state, resumed ?? tree);
+    mismatch = await findMismatch(state, tree);
     if (mismatch !== undefined)
       throw new QedError('node-mismatch', `${path} ${mismatch}`, {
         hint: 'Pass an empty directory as --path.',
       });
-    if (!resumed) await importTree(tree, target.note, state, options);
-    await importWithheld(before, state, { ...options, source: { ...source, tree: resumed ?? tree } });
-    const newer = resumed ?? (await pendingTree(next, state, options));
-    if (newer) await importTree(newer, next.note, state, options);
-    const { size, note } = newer ? next : target;
+    await importTree(target.note, state, options);
+    await importWithheld(before, state, options);
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountOwed(options.counts, state, options.now());
-    const signed = Math.max(size, next.size);
     await state.payloads.removeErased();
     await writeState(path, { state: 'read-only', vkey });
-    return {
-      size,
-      note,
-      before,
-      signed,
-      hasCorruptCheckpoint: next.isCorrupt === true,
-      payloads: options.counts,
-    };
+    return { size: target.size, note: target.note, before, payloads: options.counts };
   } finally {
     await state.close();
     // Nothing was imported, so the earlier restore is still complete.
@@ -174,40 +143,10 @@ async function readTarget({
   return { ...checkpoint, note };
 }
 
-/**
- * The tree of an archiver that crashed after writing its files. Undefined if they are incomplete:
- * signed entries were then lost, which must be reported to the operator.
- */
-async function pendingTree(
-  { checkpoint }: Largest,
-  state: StateMachine,
-  { files, hash, now, source: archived }: RestoreContext,
-): Promise<Tree | undefined> {
-  const { size, root } = archived.tree;
-  if (!checkpoint || checkpoint.size <= size) return undefined;
-  try {
-    const tree = await openTree({ files, hash, checkpoint });
-    const source = { ...archived, tree };
-    const account = createAccounting(source, { now });
-    for await (const events of bundlesIn(source, size))
-      await account(events, state.view.tenantSecret ?? tenantSecretIn(events));
-    return equalBytes(await tree.rootAt(size), root) ? tree : undefined;
-  } catch (error) {
-    if (error instanceof QedError && ['archive-damaged', 'header-missing'].includes(error.code))
-      return undefined;
-    throw error;
-  }
-}
-
 /** Imports all missing batches. */
-async function importTree(
-  tree: Tree,
-  note: string,
-  state: StateMachine,
-  options: RestoreContext,
-): Promise<void> {
+async function importTree(note: string, state: StateMachine, options: RestoreContext): Promise<void> {
   const { counts, now } = options;
-  const { headers, payloads, newestTree } = options.source;
+  const { tree, headers, payloads, newestTree } = options.source;
   const source = tileSource(tree, note, { headers, payloads, newestTree });
   const settings = { counts, now, segmentEntries: IMPORT_ENTRIES };
   for await (const event of replay(source, stateReplica(state), settings)) {
@@ -249,7 +188,7 @@ async function recountOwed(counts: PayloadCounts, state: StateMachine, time: num
     }
     from = versions.at(-1)! + 1;
   }
-  // These were counted as erased, but their erasure is under a `next` that was not restored.
+  // These were counted as erased, but their erasure follows the restored checkpoint.
   const unerased = Math.min(counts.erased, Math.max(0, unexpired - counts.withheld));
   counts.erased -= unerased;
   counts.withheld += unerased;

@@ -23,15 +23,14 @@ import {
 } from './external-checkpoints.ts';
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
-import { checkOwner, checkQuorum, signed } from './target.ts';
+import { checkQuorum, signed } from './target.ts';
 import { growTimeline, type GrowingTimeline, type Timeline } from './histogram.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { isAccessDenied, openReplayer, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../pass.ts';
-import { CHECKPOINT, readHead } from '../../../src/archive/signed-notes.ts';
-import { checkArchiveFormat } from '../../../src/archive/format-file.ts';
+import { readHead } from '../../../src/archive/signed-notes.ts';
 
 export interface Audit {
   readonly target: string;
@@ -70,7 +69,7 @@ export interface AuditOptions extends AuditScope {
   readonly others: readonly ExternalSource[];
   /** State directory for incremental audits. */
   readonly statePath?: string | undefined;
-  /** True for an archive, whose metadata files are checked too. */
+  /** True for an archive, which may be of an earlier origin and must not serve erased payloads. */
   readonly isArchive?: boolean | undefined;
   readonly sleep?: ((ms: number) => Promise<void>) | undefined;
   readonly now: () => number;
@@ -176,7 +175,7 @@ function requiredChecks({ publicOnly, skipsPayloads, trust, statePath, others }:
   if (required.includes('headers') && !skipsPayloads) required.push('payloads');
   if (trust.policy) required.push('policy');
   if (statePath !== undefined) required.push('since');
-  if (others.some(({ paths }) => paths.includes(CHECKPOINT))) required.push('compare');
+  if (others.some(({ isCompared }) => isCompared)) required.push('compare');
   return required;
 }
 
@@ -184,7 +183,6 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   const { files, trust, hash, statePath } = options;
   const { policy } = trust;
   const { checks } = found;
-  if (options.isArchive) await checkArchiveFormat(files);
   const observations = await observe(options.others, trust);
   const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
 
@@ -203,10 +201,9 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     const kept = checks.splice(0).filter(({ name }) => name === 'since' || name === 'recovery');
     checks.push(signed(target));
     if (policy) await attempt('policy', () => [checkQuorum(target, policy)]);
-    if (options.isArchive) await attempt('metadata', () => checkOwner(files, target.key));
     const tree = await openTree({ files, hash, checkpoint: target });
     const adopted = { hash, target, tree };
-    const compared = await compareCheckpoints(observations, { ...adopted, files });
+    const compared = await compareCheckpoints(observations, adopted);
     found.heads = compared.heads;
     checks.push(...compared.checks, ...kept);
     return adopted;

@@ -6,7 +6,6 @@ import { QedError } from '../../../src/base/errors.ts';
 export type CheckName =
   | 'signature'
   | 'policy'
-  | 'metadata'
   | 'since'
   | 'recovery'
   | 'entries'

@@ -11,12 +11,12 @@ import { QedError } from '../../../src/base/errors.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
 import { openHead, type Head } from '../../../src/verify/head.ts';
-import { CHECKPOINT, NEXT, readNote } from '../../../src/archive/signed-notes.ts';
+import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
 
 export interface ExternalSource {
   readonly files: Files;
-  /** Paths of its checkpoint files. */
-  readonly paths: readonly string[];
+  /** False for the audited location, whose checkpoint cannot confirm itself. */
+  readonly isCompared: boolean;
   /** Whether it lists published snapshots, as nodes, stores and sinks do. */
   readonly publishes: boolean;
   /** Reads the snapshots of a sink. Other sources list theirs through `files`. */
@@ -48,28 +48,24 @@ export async function observe(
   trust: TrustRoot,
 ): Promise<readonly Observation[]> {
   const observations: Observation[] = [];
-  for (const { files, paths } of others)
-    for (const path of paths) {
-      const from = path === CHECKPOINT ? files.name : `${files.name}/${path}`;
-      try {
-        const note = await readNote(files, path);
-        if (note !== undefined)
-          observations.push({ files, from, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
-        else if (path !== NEXT) throw new QedError('unreachable', 'not found');
-      } catch (error) {
-        const check = errorCheck('compare', error, `${path} of ${files.name}`);
-        // The caller may have named the wrong log. `next` always belongs to this one.
-        const status = path === CHECKPOINT ? 'incomplete' : check.status;
-        observations.push({ files, from, problem: { ...check, status } });
-      }
+  for (const { files } of others.filter(({ isCompared }) => isCompared)) {
+    const from = files.name;
+    try {
+      const note = await readNote(files, CHECKPOINT);
+      if (note === undefined) throw new QedError('unreachable', 'not found');
+      observations.push({ files, from, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
+    } catch (error) {
+      const check = errorCheck('compare', error, `${CHECKPOINT} of ${from}`);
+      // The caller may have named the wrong log.
+      observations.push({ files, from, problem: { ...check, status: 'incomplete' } });
     }
+  }
   return observations;
 }
 
-/** The checkpoints of `options.files` can contradict the audited one, but cannot confirm it. */
 export async function compareCheckpoints(
   observations: readonly Observation[],
-  options: CompareOptions & { readonly files: Files },
+  options: CompareOptions,
 ): Promise<{ readonly heads: readonly ComparedCheckpoint[]; readonly checks: readonly Check[] }> {
   const heads: ComparedCheckpoint[] = [];
   const checks: Check[] = [];
@@ -85,7 +81,7 @@ export async function compareCheckpoints(
     const relation = !check ? 'same' : check.code === 'head-rollback' ? 'ahead' : 'other';
     heads.push({ from, size: observation.checkpoint.size, relation });
     if (check) checks.push(check);
-    else if (files !== options.files) agreeing += 1;
+    else agreeing += 1;
   }
   if (agreeing > 0) {
     const message = `The audited history includes ${count(agreeing, 'compared checkpoint')}.`;

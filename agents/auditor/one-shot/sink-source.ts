@@ -19,5 +19,5 @@ export function sinkSource(sink: StoredSink): ExternalSource {
     return largest && { bytes: encodeUtf8(largest.checkpoint), tag: '' };
   }
   const files = { name: `${sink.kind}:${sink.path}`, get, close: () => Promise.resolve() };
-  return { files, paths: [CHECKPOINT], publishes: true, lines: () => readSink(sink) };
+  return { files, isCompared: true, publishes: true, lines: () => readSink(sink) };
 }
