@@ -7,6 +7,9 @@ import { concat, encodeU64, encodeUtf8 } from './encoding.ts';
 import { cosignedMessage, formatNote, formatSignature } from './note.ts';
 import { COSIGNER_KEY, createVerifier, formatVkey, LOG_KEY, type Verifier } from './vkey.ts';
 
+/** An origin has no spaces, so a manifest is never a valid checkpoint. */
+export const MANIFEST_HEADER = 'qed manifest v1\n';
+
 export interface LogSigner {
   readonly verifier: Verifier;
   readonly vkey: string;
@@ -15,6 +18,8 @@ export interface LogSigner {
    * and applied.
    */
   readonly signCheckpoint: (head: { readonly size: number; readonly root: Uint8Array }) => string;
+  /** Returns the manifest of an archive as a signed note. `json` is one line. */
+  readonly signManifest: (json: string) => string;
 }
 
 export interface Cosigner {
@@ -27,13 +32,13 @@ export interface Cosigner {
 /** The key of a log; its name is the log's origin. */
 export function createLogSigner(origin: string, privateKey: KeyObject): LogSigner {
   const verifier = createVerifier(origin, LOG_KEY, publicKeyOf(privateKey));
+  const signNote = (text: string): string =>
+    formatNote(text, [{ ...verifier, signature: sign(privateKey, encodeUtf8(text)) }]);
   return {
     verifier,
     vkey: formatVkey(verifier),
-    signCheckpoint({ size, root }) {
-      const text = formatCheckpoint({ origin, size, root });
-      return formatNote(text, [{ ...verifier, signature: sign(privateKey, encodeUtf8(text)) }]);
-    },
+    signCheckpoint: ({ size, root }) => signNote(formatCheckpoint({ origin, size, root })),
+    signManifest: (json) => signNote(`${MANIFEST_HEADER}${json}\n`),
   };
 }
 

@@ -6,6 +6,7 @@ import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
+import { createArchiveFloor } from './archive/archive-floor.ts';
 import { createCatchUpServer } from './catch-up/catch-up-server.ts';
 import { catchUp } from './catch-up/catch-up.ts';
 import { registerClusterMetrics } from './cluster-metrics.ts';
@@ -127,6 +128,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     isCatchingUp: () => pipeline().applier.lagError() !== undefined,
     clock,
     expiryCutoff: cutoff.request,
+    archiveFloor: createArchiveFloor(context, reader),
     diskSpace: parts.reserve?.space,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),

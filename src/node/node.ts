@@ -112,6 +112,7 @@ export interface Node {
   readonly clock: NodeClock;
   /** The time up to which expired payloads without a hold may be deleted, or 0 if none may. */
   readonly expiryCutoff: (signal?: AbortSignal) => Promise<number>;
+  readonly archiveFloor: ArchiveFloor;
   readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
   readonly reader: Reader;
@@ -119,6 +120,14 @@ export interface Node {
   readonly checkpoints: Checkpoints;
   readonly health: Pick<HealthWatch, 'status' | 'checkWritable' | 'reportCorruption' | 'reportWriteFailure'>;
   readonly close: () => Promise<void>;
+}
+
+/** The replicated sequence below which a manifest of the archive is a rollback. */
+export interface ArchiveFloor {
+  /** Linearizable. */
+  readonly read: () => Promise<number>;
+  /** Only on the leader. Resolves when the floor is at least `sequence`. */
+  readonly raise: (sequence: number) => Promise<void>;
 }
 
 /** The wall clock, protected against jumps (clock-guard.ts). */

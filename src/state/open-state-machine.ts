@@ -84,6 +84,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   let position = Math.max(balloon.appliedIndex, storedPosition(store));
   let last: readonly Step[] = [];
   let expiryCutoff = 0;
+  let archiveFloor = readU64(store.get(FLOOR_KEY) ?? new Uint8Array(0)) ?? 0;
   let prepared: Prepared | undefined;
   let reportMalformed = (_error: QedError): void => undefined;
 
@@ -192,6 +193,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     const item = read(index, payload);
     if (item === undefined) return noop;
     if ('clusterVersion' in item) return planVersion(item.clusterVersion);
+    if ('archiveFloor' in item) return planFloor(item.archiveFloor);
     if ('stateDigest' in item) {
       checkState(item);
       return noop;
@@ -210,6 +212,15 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       ...noop,
       write: () => writeBuffer.add([{ type: 'put', key: VERSION_KEY, value: encodeU64(version) }]),
       commit: () => void (clusterVersion = version),
+    };
+  }
+
+  function planFloor(sequence: number): Step {
+    if (sequence <= archiveFloor) return noop;
+    return {
+      ...noop,
+      write: () => writeBuffer.add([{ type: 'put', key: FLOOR_KEY, value: encodeU64(sequence) }]),
+      commit: () => void (archiveFloor = sequence),
     };
   }
 
@@ -365,13 +376,18 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     }
   }
 
-  async function finishImport(upTo: number, rows: readonly Write[], version = clusterVersion): Promise<void> {
+  async function finishImport(
+    upTo: number,
+    rows: readonly Write[],
+    version = clusterVersion,
+    floor = archiveFloor,
+  ): Promise<void> {
     checkUsable();
-    const upgrade = planVersion(version);
+    const steps = [planVersion(version), planFloor(floor)];
     for await (const [key] of range({ from: recordsFrom, to: recordsTo }))
       writeBuffer.add([{ type: 'del', key }]);
     writeBuffer.add(rows);
-    upgrade.write();
+    for (const step of steps) step.write();
     writeBuffer.add([
       { type: 'put', key: POSITION_KEY, value: encodeU64(upTo) },
       { type: 'del', key: IMPORTING_KEY },
@@ -379,7 +395,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     await flush({ durable: true });
     ({ requests, records } = await loadTables());
     position = upTo;
-    upgrade.commit();
+    for (const step of steps) step.commit();
     last = [];
     isImporting = false;
   }
@@ -391,6 +407,9 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     },
     get clusterVersion() {
       return clusterVersion;
+    },
+    get archiveFloor() {
+      return archiveFloor;
     },
     get count() {
       return records.count;
@@ -449,6 +468,7 @@ export const storedPosition = (store: StateMachineOptions['store']): number =>
 // 'b' 'p': applied position. 'b' 'a': set during an import. 'b' 'd': reason for a divergence.
 // 'b' 'v': cluster version.
 const VERSION_KEY = Uint8Array.of(0x62, 0x76);
+const FLOOR_KEY = Uint8Array.of(0x62, 0x66);
 const POSITION_KEY = Uint8Array.of(0x62, 0x70);
 const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
 const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);

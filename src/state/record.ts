@@ -8,6 +8,7 @@
 //   comparison  4 ‖ u64 number of records that were applied ‖ state digest[32]
 //   cutoff      6 ‖ u64 time up to which expired payloads may be deleted
 //   version     7 ‖ u64 new cluster version
+//   floor       8 ‖ u64 sequence below which a manifest of the archive is a rollback
 //
 // Retries are deduplicated by idempotency key (idempotency.ts) and by record id
 // (applied-records.ts), a hash of the front. Payloads must match the digests in the front, so the
@@ -66,12 +67,17 @@ export interface ExpiryCutoff {
   readonly cutoff: number;
 }
 
-export type LogItem = DecodedRecord | Comparison | ExpiryCutoff | VersionChange;
+interface FloorChange {
+  readonly archiveFloor: number;
+}
+
+export type LogItem = DecodedRecord | Comparison | ExpiryCutoff | VersionChange | FloorChange;
 
 const RECORD = 5;
 const COMPARISON = 4;
 const CUTOFF = 6;
 const VERSION_CHANGE = 7;
+const ARCHIVE_FLOOR = 8;
 export const NONCE_BYTES = 16;
 const COMPARISON_BYTES = 1 + U64_BYTES + DIGEST_BYTES;
 /** Size of the fixed header. */
@@ -148,22 +154,22 @@ export function encodeVersionChange({ clusterVersion }: VersionChange): Uint8Arr
   return concat(Uint8Array.of(VERSION_CHANGE), encodeU64(clusterVersion));
 }
 
+export function encodeArchiveFloor(sequence: number): Uint8Array {
+  return concat(Uint8Array.of(ARCHIVE_FLOOR), encodeU64(sequence));
+}
+
 export function decodeLogItem(bytes: Uint8Array): LogItem {
   if (bytes[0] === COMPARISON) return decodeComparison(bytes);
-  if (bytes[0] === CUTOFF) return decodeCutoff(bytes);
-  return bytes[0] === VERSION_CHANGE ? decodeVersionChange(bytes) : decodeRecord(bytes);
+  if (bytes[0] === CUTOFF) return { cutoff: decodeNumber(bytes, 'expiry cutoff') };
+  if (bytes[0] === VERSION_CHANGE) return { clusterVersion: decodeNumber(bytes, 'cluster version') };
+  if (bytes[0] === ARCHIVE_FLOOR) return { archiveFloor: decodeNumber(bytes, 'archive floor') };
+  return decodeRecord(bytes);
 }
 
-function decodeVersionChange(bytes: Uint8Array): VersionChange {
-  const clusterVersion = readU64(bytes, 1);
-  check(clusterVersion !== undefined && bytes.length === 1 + U64_BYTES, 'invalid cluster version');
-  return { clusterVersion };
-}
-
-function decodeCutoff(bytes: Uint8Array): ExpiryCutoff {
-  const cutoff = readU64(bytes, 1);
-  check(cutoff !== undefined && bytes.length === 1 + U64_BYTES, 'invalid expiry cutoff');
-  return { cutoff };
+function decodeNumber(bytes: Uint8Array, what: string): number {
+  const value = readU64(bytes, 1);
+  check(value !== undefined && bytes.length === 1 + U64_BYTES, `invalid ${what}`);
+  return value;
 }
 
 function decodeComparison(bytes: Uint8Array): Comparison {

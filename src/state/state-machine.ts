@@ -87,6 +87,8 @@ export interface StateMachine {
   readonly count: number;
   /** The peer version that all members support. Nothing newer may be proposed. */
   readonly clusterVersion: number;
+  /** A manifest of the archive with a lower sequence is a rollback. */
+  readonly archiveFloor: number;
   /** Not verified against the history tree. Read only versions below `balloon.size`. */
   readonly entries: Omit<EntrySegments, 'append'>;
   readonly payloads: PayloadStore;
@@ -163,6 +165,7 @@ export interface StateMachine {
     position: number,
     records: readonly Write[],
     clusterVersion?: number,
+    archiveFloor?: number,
   ) => Promise<void>;
   /** True during an import, while the tables do not match the trees. */
   readonly isImporting: boolean;

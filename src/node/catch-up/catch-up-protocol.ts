@@ -2,7 +2,8 @@
 // big-endian. `sized` bytes are u32 length ‖ bytes.
 //
 //   head/<index>          the state once record <index> is applied:
-//                         u64 cluster version ‖ u64 position ‖ u64 number of records
+//                         u64 cluster version ‖ u64 archive floor ‖ u64 position
+//                         ‖ u64 number of records
 //                         ‖ u64 first row and u64 end of the idempotency table
 //                         ‖ sized JSON of the signed snapshot, empty if the log is
 //                         ‖ the table of records, 64 bytes each
@@ -44,6 +45,7 @@ export const END_BYTES = 2 * U64_BYTES;
 
 export interface HeadResponse {
   readonly clusterVersion: number;
+  readonly archiveFloor: number;
   readonly position: number;
   readonly count: number;
   /** The idempotency table spans rows `rowsFrom` to `rowsTo` - 1. */
@@ -55,11 +57,11 @@ export interface HeadResponse {
 }
 
 export function headBytesMax(recordWindow: number): number {
-  return 5 * U64_BYTES + LENGTH_BYTES + HEAD_JSON_BYTES_MAX + recordWindow * RECORD_ROW_BYTES;
+  return 6 * U64_BYTES + LENGTH_BYTES + HEAD_JSON_BYTES_MAX + recordWindow * RECORD_ROW_BYTES;
 }
 
 export function encodeHead(head: HeadResponse): Uint8Array {
-  const out = new ByteWriter().u64(head.clusterVersion);
+  const out = new ByteWriter().u64(head.clusterVersion).u64(head.archiveFloor);
   out.u64(head.position).u64(head.count).u64(head.rowsFrom).u64(head.rowsTo);
   return out.sized(head.json).bytes(head.records).finish();
 }
@@ -67,6 +69,7 @@ export function encodeHead(head: HeadResponse): Uint8Array {
 export function decodeHead(bytes: Uint8Array): HeadResponse | undefined {
   const head = tryDecode(bytes, (reader) => ({
     clusterVersion: reader.u64(),
+    archiveFloor: reader.u64(),
     position: reader.u64(),
     count: reader.u64(),
     rowsFrom: reader.u64(),

@@ -66,6 +66,7 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
   const { count, rows } = records.table();
   return encodeHead({
     clusterVersion: state.clusterVersion,
+    archiveFloor: state.archiveFloor,
     position,
     count,
     rowsFrom: idempotency.table.first,

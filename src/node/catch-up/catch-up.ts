@@ -70,6 +70,7 @@ export interface CatchUpOptions {
 
 interface PeerHead {
   readonly clusterVersion: number;
+  readonly archiveFloor: number;
   /** Undefined while the log is empty. */
   readonly signed: SignedHead | undefined;
   readonly size: number;
@@ -111,7 +112,7 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
     if (event.kind === 'violation') throw event.error;
     options.onProgress?.({ versions: event.size, of: head.size });
   }
-  await state.finishImport(head.position, head.records, head.clusterVersion);
+  await state.finishImport(head.position, head.records, head.clusterVersion, head.archiveFloor);
 }
 
 async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead> {
@@ -131,6 +132,7 @@ async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead>
   if (!records) throw invalidResponse(peer, 'record table');
   return {
     clusterVersion,
+    archiveFloor: response.archiveFloor,
     signed,
     size,
     // The engine has internal entries, so the last record can precede the requested index.
