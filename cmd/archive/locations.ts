@@ -3,6 +3,7 @@ import { isLoopbackUrl } from '../../src/base/address.ts';
 import type { ArchiverOptions } from '../../src/archive/archiver.ts';
 import type { CopyScope } from '../../src/archive/private-source.ts';
 import type { Files, WritableFiles } from '../../src/storage/archive-files.ts';
+import type { ObjectStore } from '../../src/archive/store/object-store.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { readCa, readUrls, splitList, usage } from '../cli/flags.ts';
 import type { LogSource } from './archive-source.ts';
@@ -135,6 +136,17 @@ export async function openSource(
   };
 }
 
+/** Opens a directory or a bucket. */
+export async function openStoreAt(target: string, flag: string): Promise<ObjectStore> {
+  // Otherwise a copy that is meant to be remote would be written to the working directory.
+  if (!target.startsWith('s3://') && /^\s*[a-z][a-z0-9+.-]+:\//i.test(target))
+    throw usage(`${flag}: unsupported location ${JSON.stringify(target)}`, {
+      hint: 'Specify s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores), or begin a directory with ./ or /.',
+    });
+  const { openStore } = await import('../../src/archive/store/open-store.ts');
+  return openStore(target);
+}
+
 export async function openWritable(
   target: string,
   flag: string,
@@ -154,7 +166,7 @@ export async function openWritable(
     const { openDirectory } = await import('../../src/archive/directory.ts');
     return openDirectory(target);
   }
-  const { resolveBucket } = await import('../../src/archive/s3-credentials.ts');
+  const { resolveBucket } = await import('../../src/archive/store/s3-credentials.ts');
   const { openBucket } = await import('../../src/archive/s3.ts');
   const location = await resolveBucket(target);
   return openBucket(location, { isConditional: flags['conditional-writes'] ?? true });

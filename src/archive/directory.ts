@@ -19,9 +19,9 @@ import {
   type File,
   type WritableFiles,
 } from '../storage/archive-files.ts';
-import { createIoLimit } from './io-limit.ts';
+import { createIoLimit } from './store/io-limit.ts';
 import { PRIVATE } from './chunks.ts';
-import { openUnlinked, tryLock, withSafePath } from './untrusted-paths.ts';
+import { openUnlinked, tryLock, withSafePath } from './store/untrusted-paths.ts';
 
 /** Dotfiles are not part of the archive. */
 const TEMP_PREFIX = '.new-';

@@ -9,7 +9,7 @@ import { readLimited } from '../base/read-limited.ts';
 import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
-import { type Bucket } from './s3-credentials.ts';
+import { type Bucket } from './store/s3-credentials.ts';
 import {
   checkPath,
   corruptFile,

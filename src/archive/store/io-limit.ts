@@ -1,6 +1,6 @@
 // Limits the concurrency and the duration of file system operations that may hang.
-import { type Clock } from '../base/clock.ts';
-import { QedError } from '../base/errors.ts';
+import { type Clock } from '../../base/clock.ts';
+import { QedError } from '../../base/errors.ts';
 
 export interface IoLimitOptions {
   readonly concurrency: number;

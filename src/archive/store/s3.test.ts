@@ -4,10 +4,10 @@ import { writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { until } from '../../testutils/fixtures/wait-until.ts';
+import { withTempDir } from '../../../testutils/fixtures/temp.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { resolveBucket } from './s3-credentials.ts';
-import { type WritableFiles } from '../storage/archive-files.ts';
+import { type WritableFiles } from '../../storage/archive-files.ts';
 import { openBucket } from './s3.ts';
 
 const BODY = Uint8Array.of(1, 2, 3);

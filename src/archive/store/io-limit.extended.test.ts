@@ -3,8 +3,8 @@ import { closeSync, openSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { waitAtMost } from '../base/clock.ts';
+import { withTempDir } from '../../../testutils/fixtures/temp.ts';
+import { waitAtMost } from '../../base/clock.ts';
 import { openDirectory } from './directory.ts';
 
 it('leaves threads for other file I/O while an archive directory hangs', () =>

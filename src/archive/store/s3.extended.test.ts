@@ -5,7 +5,7 @@ import {
   noObjectStore,
   startObjectStore,
   type ObjectStore,
-} from '../../testutils/e2e/harness/object-store.ts';
+} from '../../../testutils/e2e/harness/object-store.ts';
 import { describeFiles } from './files.suite.ts';
 import { openBucket } from './s3.ts';
 

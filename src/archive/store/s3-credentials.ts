@@ -1,13 +1,17 @@
 // Resolves the location of an S3 bucket and its credentials in the same way as the AWS SDKs.
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
-import { QedError, reasonOf } from '../base/errors.ts';
-import { isLoopbackUrl } from '../base/address.ts';
+import { QedError, reasonOf } from '../../base/errors.ts';
+import { isLoopbackUrl } from '../../base/address.ts';
+import { parseDuration } from '../../base/duration.ts';
+import { type LockClass } from './object-store.ts';
 
 export interface Bucket {
   readonly bucket: string;
   /** Without leading or trailing slash; may be empty. */
   readonly prefix: string;
+  /** How long Object Lock retains a sealed object after its upload. */
+  readonly lockMs: Readonly<Partial<Record<LockClass, number>>>;
   readonly region: string;
   /** Undefined for AWS itself. */
   readonly endpoint: string | undefined;
@@ -37,22 +41,40 @@ const ANONYMOUS_CACHE_MS = 60_000;
 
 /** Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. */
 export async function resolveBucket(url: string): Promise<Bucket> {
-  const [, bucket = '', path = ''] = /^s3:\/\/([^/]*)\/?(.*)$/.exec(url) ?? [];
+  const [, bucket = '', path = '', query = ''] = /^s3:\/\/([^/?]*)\/?([^?]*)(.*)$/.exec(url) ?? [];
   const prefix = path.replace(/\/+$/, '');
   if (!BUCKET.test(bucket) || !/^[A-Za-z0-9._/-]*$/.test(prefix) || /(^|\/)(\/|\.{1,2}(\/|$))/.test(prefix))
     throw new QedError('option-malformed', `invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
       hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
     });
+  const lockMs = parseLockPeriods(query);
   const { env } = process;
   const profile = (await parseKnownFiles({}))[getProfileName({})] ?? {};
   const endpoint = env['AWS_ENDPOINT_URL_S3'] ?? env['AWS_ENDPOINT_URL'] ?? profile['endpoint_url'];
   if (endpoint !== undefined) checkEndpoint(endpoint);
   const region = env['AWS_REGION'] ?? env['AWS_DEFAULT_REGION'] ?? profile['region'] ?? 'us-east-1';
   const credentials = credentialProvider(url, region);
-  return { bucket, prefix, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
+  return { bucket, prefix, lockMs, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
 }
 
-/** S3 does not sign responses, and an archiver relies on them when it rewrites or skips a file. */
+function parseLockPeriods(query: string): Bucket['lockMs'] {
+  const periods: Partial<Record<LockClass, number>> = {};
+  for (const [name, value] of new URLSearchParams(query)) {
+    const period = parseDuration(value);
+    if ((name !== 'lock' && name !== 'lock-payloads') || !period)
+      throw new QedError(
+        'option-malformed',
+        `invalid S3 URL parameter ${JSON.stringify(`${name}=${value}`)}`,
+        {
+          hint: 'The parameters are Object Lock periods, such as ?lock=365d&lock-payloads=30d.',
+        },
+      );
+    periods[name === 'lock' ? 'entries' : 'payloads'] = period;
+  }
+  return periods;
+}
+
+/** Objects hold payloads, and S3 does not sign the responses that acknowledge writes. */
 function checkEndpoint(endpoint: string): void {
   const name = `the S3 endpoint ${JSON.stringify(endpoint)}`;
   if (!/^https?:\/\/[^/]/.test(endpoint) || !URL.canParse(endpoint))

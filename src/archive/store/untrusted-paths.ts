@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs';
 import fs from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { QedError } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
-import { nodeDisk } from '../storage/disk.ts';
+import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+import { nodeDisk } from '../../storage/disk.ts';
 
 const { O_CREAT, O_NOFOLLOW, O_RDONLY, O_RDWR } = fs.constants;
 const DESCRIPTORS = '/proc/self/fd';

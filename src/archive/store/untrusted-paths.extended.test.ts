@@ -1,8 +1,8 @@
 import fs from 'node:fs/promises';
 import { join } from 'node:path';
-import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
-import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
-import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { withProcesses } from '../../../testutils/e2e/harness/processes.ts';
+import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
+import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { tryLock, withSafePath } from './untrusted-paths.ts';
 
 itUnless(process.platform === 'linux' ? undefined : 'needs Linux')(

@@ -1,5 +1,5 @@
-import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { virtualClock } from '../../testutils/fakes/virtual-clock.ts';
+import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
+import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
 import { createIoLimit } from './io-limit.ts';
 
 it('times out a hung operation, keeps its slot, and never starts those that expired in the queue', async () => {

@@ -1,0 +1,145 @@
+// Signs, sends and retries S3 requests, and explains their failures.
+import { AwsV4Signer } from 'aws4fetch';
+import { subtle } from 'node:crypto';
+import { setTimeout as wait } from 'node:timers/promises';
+import { Agent, type Dispatcher } from 'undici';
+import { QedError, reasonOf } from '../../base/errors.ts';
+import { readLimited } from '../../base/read-limited.ts';
+import { backoffMs, isTransientStatus } from '../../base/retry.ts';
+import { decodeUtf8, encodeHex } from '../../crypto/encoding.ts';
+import { OBJECT_BYTES_MAX } from './object-store.ts';
+import { type Bucket } from './s3-credentials.ts';
+
+export interface S3Request {
+  /** For messages, such as "read manifest". */
+  readonly action: string;
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
+  /** Omitted for a request to the bucket itself. */
+  readonly key?: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+}
+
+export interface S3Response {
+  readonly status: number;
+  /** The S3 error code, such as NoSuchKey. */
+  readonly code: string | undefined;
+  readonly headers: Dispatcher.ResponseData['headers'];
+  readonly bytes: Uint8Array;
+  /** The error to throw if the caller does not expect this response. */
+  readonly toError: () => QedError;
+}
+
+export interface S3Client {
+  readonly name: string;
+  readonly send: (request: S3Request) => Promise<S3Response>;
+  readonly close: () => Promise<void>;
+}
+
+const TRIES = 4;
+const BACKOFF = { initialMs: 200, maxMs: 2_000 };
+const CONNECTIONS = 64;
+const TIMEOUT_MS = 30_000;
+const EMPTY_SHA256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
+
+const WRONG_REGION = 'Set AWS_REGION to the region of the bucket.';
+/** By error code, or else by status. */
+const HINTS = new Map<string | number | undefined, string>([
+  ['InvalidAccessKeyId', 'Check AWS_ACCESS_KEY_ID. For a non-AWS store, set AWS_ENDPOINT_URL.'],
+  ['SignatureDoesNotMatch', 'Check AWS_SECRET_ACCESS_KEY.'],
+  ['ExpiredToken', 'Renew the AWS credentials.'],
+  ['RequestTimeTooSkewed', 'Correct the system clock.'],
+  ['InvalidObjectState', 'Move the object to a storage class with immediate access.'],
+  ['AuthorizationHeaderMalformed', WRONG_REGION],
+  [301, WRONG_REGION],
+  [403, 'Check the AWS credentials and the bucket policy. Without credentials, requests are anonymous.'],
+  [404, 'Check that the bucket exists. For a non-AWS store, set AWS_ENDPOINT_URL.'],
+]);
+
+export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket): S3Client {
+  const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
+  const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
+  const agent = new Agent({ connections: CONNECTIONS, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });
+  /** Deriving a signing key takes four HMACs. */
+  const cache = new Map<string, ArrayBuffer>();
+
+  async function sign(url: URL, { method, headers = {}, body }: S3Request): Promise<Record<string, string>> {
+    const keys = await credentials();
+    if (!keys) return headers;
+    if (cache.size > 1) cache.clear();
+    // WebCrypto hashes outside the calling thread.
+    const sum = body ? encodeHex(new Uint8Array(await subtle.digest('SHA-256', body))) : EMPTY_SHA256;
+    const signed = await new AwsV4Signer({
+      ...keys,
+      method,
+      url: url.href,
+      headers: { ...headers, 'x-amz-content-sha256': sum },
+      service: 's3',
+      region,
+      allHeaders: true,
+      cache,
+    }).sign();
+    return Object.fromEntries(signed.headers);
+  }
+
+  async function sendOnce(request: S3Request): Promise<S3Response> {
+    const { action, method, key = '', query } = request;
+    const url = new URL(`${base}/${key}`);
+    // SigV4 requires spaces to be encoded as %20.
+    url.search = new URLSearchParams(query).toString().replaceAll('+', '%20');
+    const response = await agent.request({
+      origin: url.origin,
+      path: url.pathname + url.search,
+      method,
+      headers: await sign(url, request),
+      body: request.body ?? null,
+    });
+    const failure = `cannot ${action} in ${name}`;
+    const tooLarge = () => new QedError('archive-damaged', `${failure}: over ${OBJECT_BYTES_MAX} bytes`);
+    const bytes = await readLimited(response.body, OBJECT_BYTES_MAX, tooLarge);
+    const status = response.statusCode;
+    const code = status < 300 ? undefined : errorCodeIn(bytes);
+    const toError = () =>
+      new QedError(
+        isTransient({ status, code }) ? 'unreachable' : 'store-failed',
+        `${failure}: status ${status}${code === undefined ? '' : ` (${code})`}`,
+        { hint: HINTS.get(code) ?? HINTS.get(status) },
+      );
+    return { status, code, headers: response.headers, bytes, toError };
+  }
+
+  /** Every write is conditional, so it is safe to repeat one whose outcome is unknown. */
+  async function send(request: S3Request): Promise<S3Response> {
+    for (let tries = 1; ; tries++) {
+      try {
+        const response = await sendOnce(request);
+        if (tries === TRIES || !isTransient(response)) return response;
+      } catch (cause) {
+        if (cause instanceof QedError) throw cause;
+        if (tries === TRIES || agent.destroyed)
+          throw new QedError('unreachable', `cannot ${request.action} in ${name}: ${reasonOf(cause)}`, {
+            cause,
+          });
+      }
+      await wait(backoffMs(tries - 1, BACKOFF, Math.random));
+    }
+  }
+
+  return { name, send, close: () => agent.destroy() };
+}
+
+/** 409 means that another conditional write of the same object is in flight. */
+function isTransient({ status, code }: Pick<S3Response, 'status' | 'code'>): boolean {
+  return status === 409 || code === 'RequestTimeout' || (status !== 501 && isTransientStatus(status));
+}
+
+function errorCodeIn(bytes: Uint8Array): string | undefined {
+  return /<Code>(\w{1,80})<\/Code>/.exec(decodeUtf8(bytes.subarray(0, 4_096)) ?? '')?.[1];
+}
+
+/** Bucket names with dots do not match AWS's wildcard certificates, so they use path-style URLs. */
+function awsUrl(bucket: string, region: string): string {
+  const host = `s3.${region}.amazonaws.com`;
+  return bucket.includes('.') ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
+}

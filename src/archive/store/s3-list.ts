@@ -1,0 +1,76 @@
+// Lists the objects of a bucket, or their versions. A partial list is an error.
+import { QedError } from '../../base/errors.ts';
+import { decodeUtf8 } from '../../crypto/encoding.ts';
+import { type S3Client } from './s3-client.ts';
+
+export interface ListedVersion {
+  readonly key: string;
+  readonly versionId: string;
+  readonly isLatest: boolean;
+  readonly isDeleteMarker: boolean;
+}
+
+interface Operation {
+  readonly query: Readonly<Record<string, string>>;
+  readonly root: string;
+  /** The parameters that request the next page, and the elements that hold their values. */
+  readonly cursor: Readonly<Record<string, string>>;
+}
+
+const OBJECTS: Operation = {
+  query: { 'list-type': '2' },
+  root: 'ListBucketResult',
+  cursor: { 'continuation-token': 'NextContinuationToken' },
+};
+const VERSIONS: Operation = {
+  query: { versions: '' },
+  root: 'ListVersionsResult',
+  cursor: { 'key-marker': 'NextKeyMarker', 'version-id-marker': 'NextVersionIdMarker' },
+};
+
+export async function* listKeys(client: S3Client, prefix: string): AsyncGenerator<string> {
+  for await (const xml of pages(client, OBJECTS, prefix))
+    for (const [, key = ''] of xml.matchAll(/<Key>([^<]*)<\/Key>/g)) if (key.startsWith(prefix)) yield key;
+}
+
+export async function* listVersions(client: S3Client, prefix: string): AsyncGenerator<ListedVersion> {
+  for await (const xml of pages(client, VERSIONS, prefix))
+    for (const [item, element] of xml.matchAll(/<(Version|DeleteMarker)>.*?<\/\1>/gs)) {
+      const key = textOf(item, 'Key');
+      if (!key?.startsWith(prefix)) continue;
+      yield {
+        key,
+        versionId: textOf(item, 'VersionId') ?? 'null',
+        isLatest: textOf(item, 'IsLatest') === 'true',
+        isDeleteMarker: element === 'DeleteMarker',
+      };
+    }
+}
+
+async function* pages(client: S3Client, operation: Operation, prefix: string): AsyncGenerator<string> {
+  const query: Record<string, string> = { ...operation.query, prefix };
+  const incomplete = () =>
+    new QedError('store-failed', `cannot list objects in ${client.name}: the response is incomplete`, {
+      hint: 'Check AWS_ENDPOINT_URL. The store must support ListObjectsV2.',
+    });
+  for (;;) {
+    const response = await client.send({ action: 'list objects', method: 'GET', query });
+    if (response.status !== 200) throw response.toError();
+    const xml = decodeUtf8(response.bytes) ?? '';
+    if (!xml.includes(`</${operation.root}>`)) throw incomplete();
+    yield xml;
+    if (textOf(xml, 'IsTruncated') !== 'true') return;
+    let hasAdvanced = false;
+    for (const [parameter, element] of Object.entries(operation.cursor)) {
+      const value = textOf(xml, element);
+      if (value === undefined || value === query[parameter]) continue;
+      query[parameter] = value;
+      hasAdvanced = true;
+    }
+    if (!hasAdvanced) throw incomplete();
+  }
+}
+
+function textOf(xml: string, element: string): string | undefined {
+  return new RegExp(`<${element}>([^<]+)</${element}>`).exec(xml)?.[1];
+}

@@ -1,0 +1,212 @@
+// S3 backend, for buckets with or without versioning and Object Lock.
+import { hash, randomUUID } from 'node:crypto';
+import { QedError } from '../../base/errors.ts';
+import { decodeUtf8 } from '../../crypto/encoding.ts';
+import {
+  checkName,
+  isObjectName,
+  type LockClass,
+  type ObjectStore,
+  type OldVersion,
+  type StoredObject,
+} from './object-store.ts';
+import { createS3Client, type S3Request, type S3Response } from './s3-client.ts';
+import { type Bucket } from './s3-credentials.ts';
+import { listKeys, listVersions } from './s3-list.ts';
+
+const VERBS = { GET: 'read', HEAD: 'read', PUT: 'write', DELETE: 'delete' };
+const RETAIN_UNTIL = 'x-amz-object-lock-retain-until-date';
+
+export function openBucket(bucket: Bucket): ObjectStore {
+  const client = createS3Client(bucket);
+  const root = bucket.prefix === '' ? '' : `${bucket.prefix}/`;
+  let isVersioned: boolean | undefined;
+
+  function send(
+    method: S3Request['method'],
+    name: string,
+    rest: Pick<S3Request, 'query' | 'headers' | 'body'> = {},
+  ): Promise<S3Response> {
+    checkName(name);
+    return client.send({ action: `${VERBS[method]} ${name}`, method, key: root + name, ...rest });
+  }
+
+  async function get(name: string, versionId?: string): Promise<StoredObject | undefined> {
+    const response = await send('GET', name, versionId === undefined ? {} : { query: { versionId } });
+    if (isAbsent(response)) return undefined;
+    if (response.status !== 200) throw response.toError();
+    return { bytes: response.bytes, tag: tagOf(response) };
+  }
+
+  async function getRange(name: string, offset: number, length: number): Promise<Uint8Array | undefined> {
+    // HTTP cannot express an empty range.
+    const range = `bytes=${offset}-${offset + Math.max(length, 1) - 1}`;
+    const response = await send('GET', name, { headers: { range } });
+    if (isAbsent(response)) return undefined;
+    if (response.status === 206) return response.bytes.subarray(0, length);
+    if (response.status === 200) return response.bytes.slice(offset, offset + length);
+    if (response.status === 416) return new Uint8Array(0);
+    throw response.toError();
+  }
+
+  async function put(
+    name: string,
+    body: Uint8Array,
+    tag?: string,
+    lock?: LockClass,
+  ): Promise<string | undefined> {
+    const condition = tag === undefined ? { 'if-none-match': '*' } : { 'if-match': tag };
+    const headers = { ...condition, ...lockHeaders(body, lock && bucket.lockMs[lock]) };
+    const response = await send('PUT', name, { headers, body });
+    if (response.status === 200) return tagOf(response);
+    if (response.status === 412 || isAbsent(response)) return undefined;
+    throw response.status === 501 ? noConditionalWrites() : response.toError();
+  }
+
+  async function create(name: string, bytes: Uint8Array, lock?: LockClass): Promise<boolean> {
+    if ((await put(name, bytes, undefined, lock)) !== undefined) return true;
+    const found = await get(name);
+    if (!found) throw noConditionalWrites();
+    return Buffer.compare(found.bytes, bytes) === 0;
+  }
+
+  async function remove(name: string): Promise<boolean> {
+    // A delete marker would hide a locked object from the sweeps that must try again.
+    isVersioned ??= await readVersioning();
+    if (!isVersioned) {
+      const response = await send('DELETE', name);
+      if (!isDeleted(response)) throw response.toError();
+      if (response.headers['x-amz-delete-marker'] !== 'true') return true;
+      isVersioned = true;
+    }
+    const versions: string[] = [];
+    for await (const { key, versionId, isLatest } of listVersions(client, root + name)) {
+      if (key !== root + name) continue;
+      // The latest version goes last, so that no older one becomes current.
+      if (isLatest) versions.push(versionId);
+      else versions.unshift(versionId);
+    }
+    for (const versionId of versions) {
+      const response = await send('DELETE', name, { query: { versionId } });
+      if (isDeleted(response)) continue;
+      // S3 reports a lock and a missing permission with the same code.
+      if (isLocked(await send('HEAD', name, { query: { versionId } }))) return false;
+      throw response.toError();
+    }
+    return true;
+  }
+
+  async function* list(prefix: string): AsyncGenerator<string> {
+    for await (const key of listKeys(client, root + prefix)) {
+      const name = key.slice(root.length);
+      if (isObjectName(name)) yield name;
+    }
+  }
+
+  async function* listOldVersions(prefix: string): AsyncGenerator<OldVersion> {
+    isVersioned ||= await readVersioning();
+    if (!isVersioned) return;
+    for await (const { key, versionId, isLatest, isDeleteMarker } of listVersions(client, root + prefix)) {
+      const name = key.slice(root.length);
+      if (!isLatest && !isDeleteMarker && isObjectName(name)) yield { name, version: versionId };
+    }
+  }
+
+  /** A bucket keeps its old versions when the status is Suspended. */
+  async function readVersioning(): Promise<boolean> {
+    return /<Status>\w/.test(await readConfiguration('versioning'));
+  }
+
+  /** Empty if the feature is not configured or not implemented. */
+  async function readConfiguration(feature: string): Promise<string> {
+    const action = `read the ${feature} configuration`;
+    const response = await client.send({ action, method: 'GET', query: { [feature]: '' } });
+    if (response.status === 200) return decodeUtf8(response.bytes) ?? '';
+    if (response.status === 501 || (response.status === 404 && response.code !== 'NoSuchBucket')) return '';
+    throw response.toError();
+  }
+
+  async function checkObjectLock(): Promise<void> {
+    const xml = await readConfiguration('object-lock');
+    if (xml.includes('<DefaultRetention>'))
+      throw new QedError(
+        'store-failed',
+        `${client.name} has a default retention, which would lock temporary objects`,
+        {
+          hint: `Remove it from the bucket, and lock only sealed objects: ${client.name}?lock=365d`,
+        },
+      );
+    if (Object.keys(bucket.lockMs).length > 0 && !xml.includes('<ObjectLockEnabled>Enabled<'))
+      throw new QedError('store-failed', `cannot lock objects in ${client.name}: Object Lock is disabled`, {
+        hint: 'Enable it on the bucket, without a default retention.',
+      });
+  }
+
+  /** Some stores accept the conditional headers and ignore them. */
+  async function checkConditionalWrites(): Promise<void> {
+    const name = `probe-${randomUUID()}`;
+    const accepts = async (tag?: string) => (await put(name, Uint8Array.of(1), tag)) !== undefined;
+    // Before the write, because `remove` fails without this permission.
+    isVersioned ??= await readVersioning();
+    await create(name, Uint8Array.of(0));
+    try {
+      const tag = (await get(name))?.tag;
+      if ((await accepts()) || (await accepts(`"${'0'.repeat(32)}"`))) throw noConditionalWrites();
+      // The content decides, because a retransmitted write conflicts with itself.
+      await accepts(tag);
+      if ((await get(name))?.bytes[0] !== 1) throw noConditionalWrites();
+      await remove(name);
+      if (await accepts(tag)) throw noConditionalWrites();
+    } finally {
+      await remove(name);
+    }
+  }
+
+  function noConditionalWrites(): QedError {
+    return new QedError('store-failed', `${client.name} does not support conditional writes`, {
+      hint: 'Use a store that enforces If-Match and If-None-Match on PUT, or a shared directory.',
+    });
+  }
+
+  return {
+    name: client.name,
+    get,
+    getRange,
+    create,
+    swap: put,
+    list,
+    listOldVersions,
+    remove,
+    checkWritable: () => checkObjectLock().then(checkConditionalWrites),
+    close: client.close,
+  };
+}
+
+function lockHeaders(body: Uint8Array, periodMs: number | undefined): Record<string, string> {
+  if (periodMs === undefined) return {};
+  return {
+    'x-amz-object-lock-mode': 'COMPLIANCE',
+    [RETAIN_UNTIL]: new Date(Date.now() + periodMs).toISOString(),
+    // S3 locks only uploads that have a checksum header.
+    'content-md5': hash('md5', body, 'base64'),
+  };
+}
+
+function isLocked({ headers }: S3Response): boolean {
+  return (
+    headers['x-amz-object-lock-legal-hold'] === 'ON' || Date.parse(String(headers[RETAIN_UNTIL])) > Date.now()
+  );
+}
+
+function tagOf({ headers: { etag } }: S3Response): string {
+  return typeof etag === 'string' ? etag : '';
+}
+
+/** A missing bucket and a misrouted request also return 404. */
+function isAbsent({ status, code }: S3Response): boolean {
+  return status === 404 && (code === 'NoSuchKey' || code === 'NoSuchVersion');
+}
+
+function isDeleted(response: S3Response): boolean {
+  return response.status < 300 || isAbsent(response);
+}
