@@ -90,9 +90,7 @@ it.each([
 ] as const)('prints the table with %s although the database fails', (flag, address) =>
   withTestCluster(async (cluster) => {
     const { node, addresses } = await cluster.start('a');
-    Object.assign(node.cluster, {
-      eventsBehind: () => Promise.reject(new QedError('store-full', 'no space')),
-    });
+    node.health.reportWriteFailure(new QedError('store-failed', 'I/O error'));
     const { out } = await runCommand(addStatus, [
       'status',
       '-k',

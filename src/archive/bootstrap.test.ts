@@ -84,9 +84,7 @@ it('prefers the archive and falls back to peers if it is corrupt', async () => {
       chunkEntries: 1_024,
     });
     expect(fresh.balloon.snapshot).toEqual(state.balloon.snapshot);
-    expect(await fresh.batchEnds(0, fresh.balloon.size, 100)).toEqual(
-      await state.batchEnds(0, state.balloon.size, 100),
-    );
+    expect(fresh.balloon.appliedIndex).toBe(state.balloon.appliedIndex);
     const entries = requested.filter((path) => path.startsWith('entries/'));
     const first = Math.min(...entries.map((path) => Number(path.split('/')[1])));
     expect(failures).toHaveLength(isCorrupt ? 1 : 0);

@@ -238,7 +238,7 @@ export interface Cluster extends Pick<
   /** Admin commands, available on any node. */
   readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;
   /** A member's lag in events. Available only on the leader, for peers that it has reached. */
-  readonly eventsBehind: (member: MemberStatus) => Promise<number | undefined>;
+  readonly eventsBehind: (member: MemberStatus) => number | undefined;
   /** Sets the gossip address advertised to peers, once gossip has started. */
   readonly setGossipAddr: (address: string) => void;
   /** The gossip addresses of reachable peers. */

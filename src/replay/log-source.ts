@@ -1,6 +1,5 @@
 // What a replay reads from: tiles (tile-source.ts) or a peer.
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
-import { type BatchEnd } from '../state/state-machine.ts';
 import { type Tree } from './tile-reader.ts';
 import { type QedError } from '../base/errors.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
@@ -19,12 +18,10 @@ export function headOf(signed: SignedSnapshot): SignedHead {
 }
 
 export interface SegmentBounds {
-  /** Exclusive. May be inside a batch, unless it is the size of `head` or `ends` is given. */
+  /** Exclusive. May be inside a batch, unless it is the size of `head`. */
   readonly to: number;
   /** Covers at least `to` entries. */
   readonly head: SignedHead;
-  /** Batch boundaries with their record indexes. Only peers supply them. */
-  readonly ends?: readonly BatchEnd[];
 }
 
 export interface HeaderItem {

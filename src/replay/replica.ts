@@ -74,7 +74,7 @@ export function stateReplica(state: StateMachine): Replica {
     },
     async apply({ batches, appended, systemEvents }) {
       const next = balloon.appliedIndex + 1;
-      const indexed = batches.map((batch, at) => ({ ...batch, index: batch.index ?? next + at }));
+      const indexed = batches.map((batch, at) => ({ ...batch, index: next + at }));
       const systemPayloads = new Map(systemEvents.map(({ version, payload }) => [version, payload]));
       await state.importBatches(indexed, systemPayloads, appended);
       return undefined;

@@ -3,13 +3,10 @@ import { concat } from '../crypto/encoding.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { ENTRY_BYTES, sharedEntries } from '../trees/history/entry.ts';
 import { type ArchivedEntries, type LogSource, type SignedHead } from './log-source.ts';
-import { QedError } from '../base/errors.ts';
 
 export interface ReplayBatch {
   readonly versionFirst: number;
   readonly entries: Uint8Array;
-  /** The index of its record, if the source has it. */
-  readonly index: number | undefined;
 }
 
 export interface Segment {
@@ -39,20 +36,17 @@ export async function fetchSegment(
   carried: Uint8Array = new Uint8Array(0),
 ): Promise<Segment> {
   const start = from + carried.length / ENTRY_BYTES;
-  const { to: end, head, ends } = await source.bounds(from, Math.min(source.size, start + segmentEntries));
+  const { to: end, head } = await source.bounds(from, Math.min(source.size, start + segmentEntries));
   const copy = await archived?.read(start, end);
   const fetched = concat(carried, copy ?? (await source.entries(start, end)));
   const batches: ReplayBatch[] = [];
   let to = from;
   while (to < end) {
-    const given = ends?.[batches.length];
     // One entry beyond the maximum shows that a batch is too large.
     const next = to + sharedEntries(fetched, to - from, BATCH_EVENTS_MAX + 1);
-    if (ends && given?.version !== next - 1)
-      throw new QedError('server-failed', `the listed batches do not match the entries at version ${to}`);
-    if (!given && next === end && end < head.size) break;
+    if (next === end && end < head.size) break;
     const entries = fetched.subarray((to - from) * ENTRY_BYTES, (next - from) * ENTRY_BYTES);
-    batches.push({ versionFirst: to, entries, index: given?.index });
+    batches.push({ versionFirst: to, entries });
     to = next;
   }
   const entries = fetched.subarray(0, (to - from) * ENTRY_BYTES);

@@ -49,7 +49,7 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
 }
 
 async function describeMembers(node: Node, options: StatusOptions): Promise<unknown> {
-  const describe = async (member: MemberStatus) => ({
+  const describe = (member: MemberStatus) => ({
     nodeId: member.nodeId,
     nodeKey: encodeHex(member.nodeKey),
     raftAddr: member.raftAddr,
@@ -59,10 +59,9 @@ async function describeMembers(node: Node, options: StatusOptions): Promise<unkn
     isLeader: member.isLeader,
     roundTripMs: member.roundTripMs ?? null,
     matchIndex: member.matchIndex ?? null,
-    // This needs the database, whose failure must not hide the status that reports it.
-    eventsBehind: (await node.cluster.eventsBehind(member).catch(() => undefined)) ?? null,
+    eventsBehind: node.cluster.eventsBehind(member) ?? null,
   });
-  const members = await Promise.all(node.cluster.members().map(describe));
+  const members = node.cluster.members().map(describe);
   const { term, committed } = node.cluster.status();
   return {
     nodeId: node.identity.nodeId,

@@ -1,4 +1,4 @@
-// The balloon's own keys in the store: 'b' 's' for its state, 'b' 'b' u64 for batch boundaries,
+// The balloon's own keys in the store: 'b' 's' for its state,
 // and 's' key[32] u64 position for the version of every 64th event of a chain.
 import { concat, encodeU64, equalBytes, readU64, U64_BYTES } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
@@ -8,9 +8,9 @@ import { openHistory } from '../trees/history/open.ts';
 import { type HistoryView } from '../trees/history/reader.ts';
 
 export const STATE_KEY = Uint8Array.of(0x62, 0x73);
-const BATCH_PREFIX = Uint8Array.of(0x62, 0x62);
 const SEEK_PREFIX = Uint8Array.of(0x73);
-const STATE_BYTES = 2 * U64_BYTES + DIGEST_BYTES;
+/** The index is stored twice, because no hash covers it. */
+const STATE_BYTES = 3 * U64_BYTES + DIGEST_BYTES;
 
 interface StoredState {
   readonly appliedIndex: number;
@@ -27,27 +27,12 @@ export function openView(hash: Hash, reader: HistoryReader): HistoryView {
   return { hash, history, reader };
 }
 
-/** Reads the last version of a batch from a key made by `batchKey`. */
-export function batchKeyVersion(key: Uint8Array): number | undefined {
-  return key.length === BATCH_PREFIX.length + U64_BYTES ? readU64(key, BATCH_PREFIX.length) : undefined;
-}
-
-/** Reads the index of a record from the value stored under `batchKey`. */
-export function batchIndex(value: Uint8Array): number | undefined {
-  return value.length === U64_BYTES ? readU64(value) : undefined;
-}
-
-/** The key under which the index of a record is stored, if its batch ends with `version`. */
-export function batchKey(version: number): Uint8Array {
-  return Uint8Array.of(...BATCH_PREFIX, ...encodeU64(version));
-}
-
 export function seekKey(key: Uint8Array, position: number): Uint8Array {
   return concat(SEEK_PREFIX, key, encodeU64(position));
 }
 
 export function encodeState({ appliedIndex, size, root }: StoredState): Uint8Array {
-  return concat(encodeU64(appliedIndex), encodeU64(size), root);
+  return concat(encodeU64(appliedIndex), encodeU64(size), root, encodeU64(appliedIndex));
 }
 
 export function readState(reader: HistoryReader): StoredState {
@@ -55,12 +40,9 @@ export function readState(reader: HistoryReader): StoredState {
   if (bytes === undefined) return { appliedIndex: 0, size: 0, root: new Uint8Array(0) };
   const appliedIndex = bytes.length === STATE_BYTES ? readU64(bytes) : undefined;
   const size = bytes.length === STATE_BYTES ? readU64(bytes, U64_BYTES) : undefined;
-  if (appliedIndex === undefined || !size) throw corrupt('invalid applied index');
-  const lastIndex = reader.get(batchKey(size - 1));
-  if (lastIndex === undefined || !equalBytes(lastIndex, encodeU64(appliedIndex))) {
-    throw corrupt(`applied index ${appliedIndex} does not match the last batch`);
-  }
-  return { appliedIndex, size, root: bytes.slice(2 * U64_BYTES) };
+  if (appliedIndex === undefined || !size || readU64(bytes, STATE_BYTES - U64_BYTES) !== appliedIndex)
+    throw corrupt('invalid applied index');
+  return { appliedIndex, size, root: bytes.slice(2 * U64_BYTES, -U64_BYTES) };
 }
 
 export function corrupt(why: string, cause?: unknown): QedError {

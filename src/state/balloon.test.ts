@@ -12,7 +12,6 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { portableHash } from '../crypto/hash.ts';
 import { bundleKey, pieceKey, tileKey } from '../trees/history/store-layout.ts';
 import { type Balloon } from './balloon.ts';
-import { batchKey } from './balloon-rows.ts';
 import {
   formatIncremental,
   formatMembershipProof,
@@ -375,7 +374,6 @@ describe('corruption detection', () => {
     ['the second tile', tileKey(0, 1)],
     ['the tile of level 1', tileKey(1, 0)],
     ['the state', stateKey],
-    ['the index of the last batch', batchKey(last)],
   ];
 
   it('none', () => {

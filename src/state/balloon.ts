@@ -36,7 +36,7 @@ import {
   type MembershipsProof,
 } from '../protocol/proofs/multiproof.ts';
 import { checkMembership } from '../protocol/proofs/verify.ts';
-import { batchKey, corrupt, encodeState, readState, seekKey, STATE_KEY } from './balloon-rows.ts';
+import { corrupt, encodeState, readState, seekKey, STATE_KEY } from './balloon-rows.ts';
 import {
   checkBatch,
   checkEncoded,
@@ -150,8 +150,7 @@ export class Balloon {
       const { indexDigest, seeks } = this.#index.assign(run, this.size);
       const shared = { time, hyperDigest, indexDigest, kind: run.kinds[0]! };
       const entries = encodeEntries({ ...shared, eventDigests, headerDigests: hashHeaders(this.#hash, run) });
-      const encoded = { index, entries, headers: run };
-      return this.#planEntries([encoded], encoded, seeks);
+      return this.#planEntries(index, { entries, headers: run }, seeks);
     });
   }
 
@@ -177,7 +176,7 @@ export class Balloon {
           'index-mismatch',
           `${subject} has an index digest that does not match its headers`,
         );
-      return this.#planEntries(batches, { entries, headers: run }, linked.seeks, appended);
+      return this.#planEntries(batches.at(-1)!.index, { entries, headers: run }, linked.seeks, appended);
     });
   }
 
@@ -198,7 +197,7 @@ export class Balloon {
 
   /** The batches must already be staged in the hyper tree and the label index. */
   #planEntries(
-    batches: readonly Omit<EncodedBatch, 'headers'>[],
+    appliedIndex: number,
     { entries, headers }: Pick<Plan, 'entries' | 'headers'>,
     seeks: readonly SeekRow[],
     appended?: Appended,
@@ -207,17 +206,11 @@ export class Balloon {
     const { history, writes } = appended ?? appendEntries(this.#hash, this.#state.history, entries);
     const last = decodeEntry(entries.subarray(-ENTRY_BYTES))!;
     const snapshot: Snapshot = { version: history.size - 1, historyDigest: history.root, ...last };
-    const state = { history, snapshot, appliedIndex: batches.at(-1)!.index };
+    const state = { history, snapshot, appliedIndex };
     const rows = this.#reader.entries ? writes.filter(isTileWrite) : [...writes];
     for (const { key, position, version } of seeks)
       rows.push({ type: 'put', key: seekKey(key, position), value: encodeU64(version) });
-    let end = versionFirst;
-    for (const batch of batches) {
-      end += batch.entries.length / ENTRY_BYTES;
-      rows.push({ type: 'put', key: batchKey(end - 1), value: encodeU64(batch.index) });
-    }
-    const value = encodeState({ ...state, size: history.size, root: history.root });
-    rows.push({ type: 'put', key: STATE_KEY, value });
+    rows.push(stateRow(state));
     this.#planned = state;
     return { snapshot, versionFirst, entries, headers, writes: rows, state };
   }
@@ -238,6 +231,13 @@ export class Balloon {
     this.#index.commit();
     this.#state = plan.state;
     this.#planned = undefined;
+  }
+
+  /** Sets the index of the last batch, and returns the writes that store it. */
+  renumber(appliedIndex: number): readonly HistoryWrite[] {
+    if (this.size === 0) return [];
+    this.#state = { ...this.#state, appliedIndex };
+    return [stateRow(this.#state)];
   }
 
   /** Discards the last plan. */
@@ -377,6 +377,10 @@ export class Balloon {
     const events = versions.map((version) => ({ version, ...readEntry(this.view, version) }));
     return { events, history: inclusionsProof(this.view, versions.toReversed()) };
   }
+}
+
+function stateRow({ appliedIndex, history: { size, root } }: State): HistoryWrite {
+  return { type: 'put', key: STATE_KEY, value: encodeState({ appliedIndex, size, root }) };
 }
 
 /** The event digests of entries, concatenated. */

@@ -1,47 +1,52 @@
-// Looks up batch boundaries in the store.
-import { type Balloon } from './balloon.ts';
-import { batchIndex, batchKey, batchKeyVersion } from './balloon-rows.ts';
-import { QedError } from '../base/errors.ts';
-import { type BatchEnd, type StateMachine } from './state-machine.ts';
-import { type Store } from '../storage/store.ts';
+// Finds the boundaries of batches. A batch is a maximal run of entries with one index digest, so
+// nothing is stored for it.
+import { equalBytes } from '../crypto/encoding.ts';
+import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
+import { ENTRY_HEADER_AT, ENTRY_INDEX_AT } from '../trees/history/entry.ts';
+import { type StateMachine } from './state-machine.ts';
 
-export function findBatchEnds(
-  balloon: Pick<Balloon, 'size' | 'checkVersion'>,
-  range: Store['range'],
-): Pick<StateMachine, 'batchEnds' | 'batchEnd' | 'eventsBy'> {
-  async function batchEnds(from: number, to: number, limit: number): Promise<readonly BatchEnd[]> {
-    const ends: BatchEnd[] = [];
-    for await (const [key, value] of range({ from: batchKey(from), to: batchKey(to), limit })) {
-      const [version, index] = [batchKeyVersion(key), batchIndex(value)];
-      if (version === undefined || index === undefined)
-        throw new QedError('store-corrupt', 'the stored log is corrupt: invalid batch boundary');
-      ends.push({ version, index });
-    }
-    return ends;
-  }
+export function findBatchBoundaries(
+  balloon: StateMachine['balloon'],
+  entries: StateMachine['entries'],
+): Pick<StateMachine, 'batchStart' | 'batchEnd'> {
+  const indexDigestOf = (version: number): Promise<Uint8Array> =>
+    Promise.resolve(entries.entries(version, version + 1).subarray(ENTRY_INDEX_AT, ENTRY_HEADER_AT));
 
-  async function batchEnd(version: number): Promise<number> {
+  /** An exponential search towards `limit`, so that a small batch needs only nearby entries. */
+  async function search(version: number, limit: number): Promise<number> {
     balloon.checkVersion(version);
-    for await (const [key] of range({ from: batchKey(version), limit: 1 })) {
-      const end = batchKeyVersion(key);
-      if (end !== undefined && end < balloon.size) return end;
+    const direction = Math.sign(limit - version);
+    const digest = await indexDigestOf(version);
+    let inside = 0;
+    let outside = Math.min(Math.abs(limit - version) + 1, BATCH_EVENTS_MAX);
+    while (outside - inside > 1) {
+      const distance = Math.min(2 * inside + 1, Math.floor((inside + outside) / 2));
+      if (equalBytes(await indexDigestOf(version + direction * distance), digest)) inside = distance;
+      else outside = distance;
     }
-    throw new QedError(
-      'store-corrupt',
-      `the stored log is corrupt: no batch boundary for version ${version}`,
-    );
+    return version + direction * inside;
   }
 
-  async function eventsBy(index: number): Promise<number> {
-    let [low, high] = [0, balloon.size];
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      const [end] = await batchEnds(middle, balloon.size, 1);
-      if (end !== undefined && end.index <= index) low = end.version + 1;
-      else high = middle;
-    }
-    return low;
+  return {
+    batchStart: (version) => search(version, 0),
+    batchEnd: (version) => search(version, balloon.size - 1),
+  };
+}
+
+const SIZES_MAX = 16_384;
+
+/** The size of the log after the records since the start. It only serves to report lag. */
+export class SizesByIndex {
+  #samples: { readonly index: number; readonly size: number }[] = [];
+
+  add(index: number, size: number): void {
+    if (this.#samples.length === SIZES_MAX)
+      this.#samples = this.#samples.filter((_, at) => at >= SIZES_MAX / 2 || at % 2 === 0);
+    this.#samples.push({ index, size });
   }
 
-  return { batchEnds, batchEnd, eventsBy };
+  /** Exact for recent records, and a lower bound for older ones. */
+  at(index: number): number | undefined {
+    return this.#samples.findLast((sample) => sample.index <= index)?.size;
+  }
 }

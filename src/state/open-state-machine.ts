@@ -28,7 +28,7 @@ import { decodeUtf8, encodeHex, encodeU64, encodeUtf8, equalBytes, readU64 } fro
 import { assert, QedError } from '../base/errors.ts';
 import { checkClusterVersion, PEER_VERSION_MIN } from '../base/versions.ts';
 import { importInto } from './import-batches.ts';
-import { findBatchEnds } from './batch-boundaries.ts';
+import { findBatchBoundaries, SizesByIndex } from './batch-boundaries.ts';
 import {
   type Applied,
   type StateMachine,
@@ -82,6 +82,8 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   let divergence = readDivergence(store.get(DIVERGED_KEY));
   // An import advances the trees before it stores the position.
   let position = Math.max(balloon.appliedIndex, storedPosition(store));
+  const sizes = new SizesByIndex();
+  sizes.add(balloon.appliedIndex, balloon.size);
   let last: readonly Step[] = [];
   let expiryCutoff = 0;
   let archiveFloor = readU64(store.get(FLOOR_KEY) ?? new Uint8Array(0)) ?? 0;
@@ -287,6 +289,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
         if (isCommitted) return;
         isCommitted = true;
         if (plan) balloon.commit(plan);
+        sizes.add(index, balloon.size);
         requests.commit(deduplicated);
         update.commit();
         if (systemEvent) storage.setView(systemEvent.view);
@@ -433,6 +436,10 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     importBatches,
     flush,
     importRequests,
+    importLastIndex(index) {
+      writeImported(balloon.renumber(index));
+      sizes.add(index, balloon.size);
+    },
     finishImport,
     get isImporting() {
       return isImporting;
@@ -457,7 +464,8 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       assert(found instanceof type, `the table ${type.name} is not configured`);
       return found;
     },
-    ...findBatchEnds(balloon, range),
+    ...findBatchBoundaries(balloon, entries),
+    eventsBy: (index) => sizes.at(index),
     close: storage.close,
   };
 }

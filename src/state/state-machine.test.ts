@@ -103,7 +103,9 @@ describe('StateMachine', () => {
       for (let n = 0; n < count; n++) ends.push(snapshot.version);
     }
     for (const [version, end] of ends.entries()) expect(await log.batchEnd(version)).toBe(end);
-    const eventsBy = await Promise.all([0, 1, 2, 3, 4, 9].map((index) => log.eventsBy(index)));
+    for (const [version, end] of ends.entries())
+      expect(await log.batchStart(version)).toBe(ends.indexOf(end));
+    const eventsBy = [0, 1, 2, 3, 4, 9].map((index) => log.eventsBy(index));
     expect(eventsBy).toEqual([0, 3, 4, 304, 306, 306]);
     await expect(log.batchEnd(ends.length)).rejects.toMatchObject({ code: 'version-unknown' });
     await expect(log.batchEnd(-1)).rejects.toMatchObject({ code: 'version-malformed' });

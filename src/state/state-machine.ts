@@ -73,14 +73,12 @@ export interface NextRecord {
 /** A batch from a peer. */
 export type PeerBatch = EncodedBatch;
 
-export interface BatchEnd {
-  readonly version: number;
-  readonly index: number;
-}
-
 export interface StateMachine {
   /** Read-only. Modified only through `applyAll` and `importBatches`. */
-  readonly balloon: Omit<Balloon, 'plan' | 'planEncoded' | 'plannedSnapshot' | 'commit' | 'discard'>;
+  readonly balloon: Omit<
+    Balloon,
+    'plan' | 'planEncoded' | 'plannedSnapshot' | 'commit' | 'discard' | 'renumber'
+  >;
   /** Everything up to this index of the replicated log is applied. */
   readonly position: number;
   /** How many records were applied. */
@@ -160,6 +158,8 @@ export interface StateMachine {
    * No record can be applied until `finishImport`, even after a crash.
    */
   readonly importRequests: (first: number, pieces: AsyncIterable<readonly Uint8Array[]>) => Promise<void>;
+  /** A replay numbers its batches consecutively. This gives the last one its record's index. */
+  readonly importLastIndex: (index: number) => void;
   /** Call after all batches are imported. Makes the state durable as of `position`. */
   readonly finishImport: (
     position: number,
@@ -173,14 +173,14 @@ export interface StateMachine {
   readonly expiryCutoff: number;
   /** Set if this node has diverged from the cluster and must stop serving. */
   readonly divergence: QedError | undefined;
-  /** The batches whose last version is at least `from` and less than `to`. */
-  readonly batchEnds: (from: number, to: number, limit: number) => Promise<readonly BatchEnd[]>;
+  /** The first version of the batch that contains `version`. */
+  readonly batchStart: (version: number) => Promise<number>;
   /**
    * The last version of the batch that contains `version`. Its snapshot is the first that covers
    * it.
    */
   readonly batchEnd: (version: number) => Promise<number>;
-  /** How many events the records up to `index` have added. */
-  readonly eventsBy: (index: number) => Promise<number>;
+  /** How many events the records up to `index` have added. Unknown before the start. */
+  readonly eventsBy: (index: number) => number | undefined;
   readonly close: () => Promise<void>;
 }

@@ -65,12 +65,10 @@ async function verifyRows(
   if (entries.length !== size * ENTRY) problems.push(`${entries.length} bytes of entries for ${size} events`);
   const leaves = chunks(entries, ENTRY).map((entry) => sha256(Buffer.of(0), entry));
   const historyDigest = checkTiles(leaves, stored, problems).toString('hex');
-  if (state && state.subarray(16).toString('hex') !== historyDigest)
+  if (state && state.subarray(16, 48).toString('hex') !== historyDigest)
     problems.push('the stored history digest does not match');
 
-  const batchEnds = takeBatchEnds(stored, state, problems);
-  if (size > 0 && batchEnds.at(-1) !== size - 1)
-    problems.push('the last batch does not end where the log ends');
+  const batchEnds = findBatchEnds(chunks(entries, ENTRY));
   checkBatches(entries, batchEnds, hyperEvery, problems);
   const position = take('bp');
   if (state && !(position && position.readBigUInt64BE(0) >= state.readBigUInt64BE(0)))
@@ -114,19 +112,10 @@ function checkTiles(leaves: readonly Buffer[], stored: Map<string, Buffer>, prob
   return root(leaves);
 }
 
-function takeBatchEnds(stored: Map<string, Buffer>, state: Buffer | undefined, problems: string[]): number[] {
-  const ends: number[] = [];
-  let lastIndex = 0n;
-  for (const [key, value] of [...stored].filter(([name]) => name.startsWith('6262')).sort()) {
-    stored.delete(key);
-    ends.push(Number(BigInt(`0x${key.slice(4)}`)));
-    if (value.readBigUInt64BE() <= lastIndex)
-      problems.push(`the records of the batches are out of order at ${key}`);
-    lastIndex = value.readBigUInt64BE();
-  }
-  if (state && lastIndex !== state.readBigUInt64BE(0))
-    problems.push('the last batch does not match the applied index');
-  return ends;
+/** A batch is a maximal run of entries with one index digest. */
+function findBatchEnds(entries: readonly Buffer[]): number[] {
+  const digests = entries.map((entry) => entry.toString('hex', 72, 104));
+  return [...digests.keys()].filter((version) => digests[version] !== digests[version + 1]);
 }
 
 /** Recomputes every link and seek row, and the last index digest. */

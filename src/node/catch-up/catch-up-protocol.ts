@@ -5,12 +5,11 @@
 //                         u64 cluster version ‖ u64 archive floor ‖ u64 position
 //                         ‖ u64 number of records
 //                         ‖ u64 first row and u64 end of the idempotency table
+//                         ‖ u64 index of the last record that appended entries
 //                         ‖ sized JSON of the signed snapshot, empty if the log is
 //                         ‖ the table of records, 64 bytes each
 //   requests/<from>/<to>  one page of the idempotency table, starting at row <from>:
 //                         sized row, for each
-//   ends/<from>/<to>      some of the batches that end in versions from … to - 1:
-//                         u64 version ‖ u64 index, for each
 //   entries/<from>/<to>   the entries of versions from … to - 1, 137 bytes each
 //   headers/<from>/<to>   for a prefix of these versions:
 //                         sized header ‖ sized system payload (empty for a client event)
@@ -24,7 +23,6 @@ import { RECORD_ROW_BYTES } from '../../state/applied-records.ts';
 import { REQUEST_ROW_BYTES_MAX } from '../../state/idempotency.ts';
 import { decodeUtf8, encodeUtf8, U64_BYTES } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
-import { type BatchEnd } from '../../state/state-machine.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { tryDecode, type ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
@@ -41,7 +39,6 @@ export const PAGE_BYTES = 2 * 1024 * 1024;
 /** Allows for length prefixes, and for label rules that each repeat a whole payload. */
 export const PAGE_BYTES_MAX = 4 * PAGE_BYTES + 16 * EVENT_BYTES_MAX;
 export const PROOF_BYTES_MAX = 128 * DIGEST_BYTES;
-export const END_BYTES = 2 * U64_BYTES;
 
 export interface HeadResponse {
   readonly clusterVersion: number;
@@ -51,18 +48,19 @@ export interface HeadResponse {
   /** The idempotency table spans rows `rowsFrom` to `rowsTo` - 1. */
   readonly rowsFrom: number;
   readonly rowsTo: number;
+  readonly lastIndex: number;
   /** The signed snapshot as JSON. Empty while the log is empty. */
   readonly json: Uint8Array;
   readonly records: Uint8Array;
 }
 
 export function headBytesMax(recordWindow: number): number {
-  return 6 * U64_BYTES + LENGTH_BYTES + HEAD_JSON_BYTES_MAX + recordWindow * RECORD_ROW_BYTES;
+  return 7 * U64_BYTES + LENGTH_BYTES + HEAD_JSON_BYTES_MAX + recordWindow * RECORD_ROW_BYTES;
 }
 
 export function encodeHead(head: HeadResponse): Uint8Array {
   const out = new ByteWriter().u64(head.clusterVersion).u64(head.archiveFloor);
-  out.u64(head.position).u64(head.count).u64(head.rowsFrom).u64(head.rowsTo);
+  out.u64(head.position).u64(head.count).u64(head.rowsFrom).u64(head.rowsTo).u64(head.lastIndex);
   return out.sized(head.json).bytes(head.records).finish();
 }
 
@@ -74,10 +72,11 @@ export function decodeHead(bytes: Uint8Array): HeadResponse | undefined {
     count: reader.u64(),
     rowsFrom: reader.u64(),
     rowsTo: reader.u64(),
+    lastIndex: reader.u64(),
     json: reader.sized(),
     records: reader.rest(),
   }));
-  return head && head.rowsFrom <= head.rowsTo ? head : undefined;
+  return head && head.rowsFrom <= head.rowsTo && head.lastIndex <= head.position ? head : undefined;
 }
 
 export function encodeHeaderPage(items: readonly HeaderItem[]): Uint8Array {
@@ -132,14 +131,6 @@ export function encodeRows(rows: readonly Uint8Array[]): Uint8Array {
 
 export function decodeRows(bytes: Uint8Array): Uint8Array[] | undefined {
   return tryDecode(bytes, (reader) => reader.repeat(() => reader.sized().slice()));
-}
-
-export function encodeEnds(ends: readonly BatchEnd[]): Uint8Array {
-  return ends.reduce((out, { version, index }) => out.u64(version).u64(index), new ByteWriter()).finish();
-}
-
-export function decodeEnds(bytes: Uint8Array): BatchEnd[] | undefined {
-  return tryDecode(bytes, (reader) => reader.repeat(() => ({ version: reader.u64(), index: reader.u64() })));
 }
 
 export function decodeProof(bytes: Uint8Array): Uint8Array[] {

@@ -6,7 +6,6 @@ import { consistencyProof, entryRuns } from '../../trees/history/reader.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import {
   encodeHeaderPage,
-  encodeEnds,
   encodeHead,
   encodePayloadPage,
   encodeRows,
@@ -18,7 +17,6 @@ import { type HeaderItem } from '../../replay/log-source.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 
 const ENTRIES_MAX = 65_536;
-const ENDS_MAX = 65_536;
 /** Rows are read individually, so their count per response is limited too. */
 const ROWS_MAX = 2_000;
 
@@ -47,7 +45,6 @@ export function createCatchUpServer(
     if (to < from || rest.length !== 2) return undefined;
     if (what === 'requests') return serveRows(state, from, to);
     if (to > balloon.size) return undefined;
-    if (what === 'ends') return encodeEnds(await state.batchEnds(from, to, ENDS_MAX));
     if (what === 'entries' && to - from <= ENTRIES_MAX)
       return concatAll(Array.from(entryRuns(balloon.view, from, to), ({ entries }) => entries));
     if (what === 'headers') return serveHeaders(state, from, to);
@@ -71,6 +68,7 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
     count,
     rowsFrom: idempotency.table.first,
     rowsTo: idempotency.table.next,
+    lastIndex: state.balloon.appliedIndex,
     json: encodeUtf8(json),
     records: rows,
   });

@@ -18,6 +18,7 @@ import { type StateMachine } from '../../state/state-machine.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../storage/memory.ts';
 import { createCatchUpServer } from './catch-up-server.ts';
+import { decodeHead, encodeHead } from './catch-up-protocol.ts';
 import { catchUp } from './catch-up.ts';
 import { compareStates } from '../safety/state-comparison.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
@@ -230,11 +231,10 @@ describe('catching up', () => {
       peerOf(whole, { change: only('entries', flip(40)) }),
       peerOf(whole, { change: only('entries', flip(66)) }),
       peerOf(whole, { change: only('entries', (bytes) => bytes.slice(ENTRY_BYTES)) }),
-      peerOf(whole, { change: only('ends', flip(7)) }),
-      peerOf(whole, { change: only('ends', (bytes) => bytes.slice(8)) }),
-      peerOf(whole, { change: only('ends', () => new Uint8Array(0)) }),
-      // Merges two batches.
-      peerOf(whole, { change: only('ends', (bytes) => bytes.slice(16)) }),
+      // Puts the last batch after the position.
+      peerOf(whole, {
+        change: only('head', (bytes) => encodeHead({ ...decodeHead(bytes)!, lastIndex: 1e6 })),
+      }),
       peerOf(whole, { change: only('head', flip(100)) }),
       peerOf(whole, { change: only('head', (bytes) => bytes.slice(0, 3)) }),
       // Alters the table of records: once it is cut off, once its last record claims more events
@@ -373,7 +373,7 @@ describe('catching up', () => {
       `entries/0/${size + 1}`,
       'entries/3/1',
       'entries/0',
-      'ends/-1/2',
+      'entries/-1/2',
       'entries/0/01',
       'entries/0/1/2',
       'proof/0/1',

@@ -20,16 +20,14 @@ import { checkClusterVersion } from '../../base/versions.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { type BatchEnd, type StateMachine } from '../../state/state-machine.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
 import { type Write } from '../../storage/store.ts';
 import {
   decodeHeaderPage,
-  decodeEnds,
   decodeHead,
   decodePayloadPage,
   decodeProof,
   decodeRows,
-  END_BYTES,
   headBytesMax,
   PAGE_BYTES_MAX,
   PROOF_BYTES_MAX,
@@ -48,8 +46,6 @@ import { IMPORT_ENTRIES, stateReplica } from '../../replay/replica.ts';
 
 /** Maximum entries per response. */
 const RESPONSE_ENTRIES = 65_536;
-/** Versions per request for batch boundaries. */
-const RESPONSE_ENDS = 16_384;
 
 export interface CatchUpOptions {
   /** Default: IMPORT_ENTRIES. */
@@ -80,6 +76,7 @@ interface PeerHead {
   readonly records: readonly Write[];
   readonly rowsFrom: number;
   readonly rowsTo: number;
+  readonly lastIndex: number;
 }
 
 /**
@@ -112,6 +109,7 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
     if (event.kind === 'violation') throw event.error;
     options.onProgress?.({ versions: event.size, of: head.size });
   }
+  state.importLastIndex(head.lastIndex);
   await state.finishImport(head.position, head.records, head.clusterVersion, head.archiveFloor);
 }
 
@@ -140,6 +138,7 @@ async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead>
     records,
     rowsFrom,
     rowsTo,
+    lastIndex: response.lastIndex,
   };
 }
 
@@ -185,10 +184,7 @@ async function verifyPrefix(
 function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSource {
   return {
     size: head.size,
-    async bounds(from, to) {
-      const ends = await fetchEnds(peer, from, to, signal);
-      return { to: ends.at(-1)!.version + 1, head, ends };
-    },
+    bounds: (_from, to) => Promise.resolve({ to, head }),
     entries: (from, to) => fetchEntries(peer, from, to, signal),
     consistency: (size) => fetchProof(peer, size, head.size, signal),
     headers: { items: (from, to) => fetchHeaders(peer, from, to, signal) },
@@ -206,29 +202,6 @@ async function fetchEntries(peer: Peer, from: number, to: number, signal: AbortS
     parts.push(entries);
   }
   return concatAll(parts);
-}
-
-/** The batches that end before version `to`. There must be one. */
-async function fetchEnds(
-  peer: Peer,
-  from: number,
-  to: number,
-  signal: AbortSignal,
-): Promise<readonly BatchEnd[]> {
-  const steps: Promise<Uint8Array>[] = [];
-  for (let next = from; next < to; next += RESPONSE_ENDS) {
-    const end = Math.min(to, next + RESPONSE_ENDS);
-    steps.push(peer.fetch(`ends/${next}/${end}`, { bytesMax: (end - next) * END_BYTES, signal }));
-  }
-  const ends = decodeEnds(concatAll(await Promise.all(steps))) ?? [];
-  let before = { version: from - 1, index: 0 };
-  for (const end of ends) {
-    if (end.version <= before.version || end.version >= to || end.index <= before.index)
-      throw invalidResponse(peer, 'batch list');
-    before = end;
-  }
-  if (ends.length === 0) throw invalidResponse(peer, 'batch list');
-  return ends;
 }
 
 async function fetchProof(

@@ -77,6 +77,14 @@ it('publishes at once when idle', async () => {
   expect(at.sent).toEqual(versions);
 });
 
+it('retains only the recent publications', async () => {
+  const at = fixture();
+  const outbox = await open(at, { cadenceMs: 1, retained: 2 });
+  for (const version of [0, 1, 2, 3]) await grow(at, outbox, version);
+  await outbox.close();
+  expect(await versionsOf(await open(at), 0, 100)).toEqual([2, 3]);
+});
+
 it('publishes only the newest, and not more often than its cadence, when busy', async () => {
   const at = fixture();
   const times: number[] = [];

@@ -19,7 +19,7 @@ import { concat, decodeUtf8, encodeU64, encodeUtf8, equalBytes, readU64 } from '
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { mergeLines } from '../../crypto/note.ts';
 import { assert, QedError } from '../../base/errors.ts';
-import { type Range, type Store } from '../../storage/store.ts';
+import { type Range, type Store, type Write } from '../../storage/store.ts';
 import { type TreeHead } from '../safety/fork-guard.ts';
 import { withLines, type Collected } from './cosigning.ts';
 
@@ -62,6 +62,8 @@ export interface OutboxOptions {
   readonly repeatMs?: number;
   /** Time to wait after a failure. */
   readonly retryMs?: number;
+  /** How many publications the list retains at least. */
+  readonly retained?: number;
 }
 
 export interface Outbox {
@@ -109,6 +111,8 @@ const RETRY_MS = 1_000;
 const FOLLOWER_POLL_MS = 1_000;
 /** Maximum publications per response. A follower that is further behind skips the older ones. */
 const RECENT_MAX = 256;
+/** About a day under sustained load. */
+const RETAINED = 100_000;
 
 export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
   const { store, now, cadenceMs = CADENCE_MS, repeatMs = REPEAT_MS, retryMs = RETRY_MS } = options;
@@ -121,6 +125,7 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
       throw error;
     }
   }
+  let untilTrim = 0;
   let repeats = 0;
   let publications = 0;
   let publishedAt = -Infinity;
@@ -161,6 +166,18 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
     const value = concat(historyDigest, encodeUtf8(mergeLines(before ? linesOf(before) : '', lines)));
     if (!before || !equalBytes(before, value)) await store.write([{ type: 'put', key, value }], { durable });
     if (cursor === undefined || version > cursor) cursor = version;
+    if (!before) untilTrim -= 1;
+  }
+
+  /** Reads the whole list, so it runs only after the list has grown by a sixteenth. */
+  async function trim(): Promise<void> {
+    const { retained = RETAINED } = options;
+    untilTrim = retained / 16;
+    const writes: Write[] = [];
+    let count = 0;
+    for await (const [key] of store.range({ reverse: true }))
+      if (++count > retained) writes.push({ type: 'del', key });
+    if (writes.length > 0) await store.write(writes, { durable: false });
   }
 
   /** Runs one iteration of the publishing loop. */
@@ -240,7 +257,9 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
   async function run(): Promise<void> {
     while (!isStopped()) {
       try {
-        await sleep(await step());
+        const pause = await step();
+        if (untilTrim < 0) await trim();
+        await sleep(pause);
       } catch (error) {
         if (isStopped()) return;
         options.onFailure(error);

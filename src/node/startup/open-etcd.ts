@@ -53,7 +53,7 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
       const own = { ...target, entered, self, nodeKey, listen, beforeListening };
       const unlock = await nodeDisk.lock(join(folder, 'lock'));
       try {
-        const log = await openEtcdEngine({ ...own, lastRecord: await lastRecordOf(state), ...hooks });
+        const log = await openEtcdEngine({ ...own, lastRecord: lastRecordOf(state), ...hooks });
         let closing: Promise<void> | undefined;
         return { ...log, close: () => (closing ??= log.close().finally(unlock)) };
       } catch (error) {
@@ -106,18 +106,13 @@ function idOf(record: Uint8Array): string | undefined {
   return 'front' in item ? recordId(nativeHash, item.front) : undefined;
 }
 
-/** The last record that appended entries, from the record table and batch boundaries. */
-async function lastRecordOf(
-  state: Pick<StateMachine, 'records' | 'batchEnd' | 'batchEnds'>,
-): Promise<LastRecord | undefined> {
+/** The last record that appended entries. */
+function lastRecordOf(state: StateMachine): LastRecord | undefined {
   const { rows } = state.records.table();
   for (let at = rows.length - RECORD_ROW_BYTES; at >= 0; at -= RECORD_ROW_BYTES) {
-    const [first, count] = [readU64(rows, at + ID_BYTES), readU64(rows, at + ID_BYTES + U64_BYTES)];
-    if (first === undefined || !count) continue;
-    const end = await state.batchEnd(first);
-    const [batch] = await state.batchEnds(end, end + 1, 1);
+    if (readU64(rows, at + ID_BYTES + U64_BYTES) === 0) continue;
     const id = encodeHex(rows.subarray(at, at + ID_BYTES));
-    return batch && { index: batch.index, isSame: (record) => idOf(record) === id };
+    return { index: state.balloon.appliedIndex, isSame: (record) => idOf(record) === id };
   }
   return undefined;
 }
