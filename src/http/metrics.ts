@@ -143,6 +143,7 @@ export function requestSeconds(registers: Registry[]): RequestSeconds {
 export interface Gauges {
   readonly logEvents: () => number;
   readonly distinctEvents: () => number;
+  readonly keysPerGib: () => number;
   readonly appliedIndex: () => number;
   readonly waitingEvents: () => number;
   readonly waitingBytes: () => number;
@@ -161,6 +162,7 @@ export function registerGauges(registry: Registry, gauges: Gauges): void {
     'Distinct events in the log: the size of the hyper tree.',
     gauges.distinctEvents,
   );
+  gauge('qed_tree_keys_per_gib', 'Distinct events and labels per GiB of --memory.', gauges.keysPerGib);
   gauge('qed_applied_index', 'Last applied index of the replicated log.', gauges.appliedIndex);
   gauge('qed_waiting_events', 'Events queued for the next record.', gauges.waitingEvents);
   gauge('qed_waiting_bytes', 'Bytes queued for the next record.', gauges.waitingBytes);

@@ -374,6 +374,7 @@ function registerMetrics({ metrics, log, state, health, pipeline }: NodeContext,
   registerGauges(metrics.registry, {
     logEvents: () => balloon.size,
     distinctEvents: () => balloon.hyper.size,
+    keysPerGib: state.keysPerGib,
     appliedIndex: () => applier.position,
     waitingEvents: () => proposer.waiting.events,
     waitingBytes: () => proposer.waiting.bytes,

@@ -87,6 +87,8 @@ export interface NodeOptions {
   readonly limits?: Partial<ProposerLimits>;
   /** Client events per second and tenant that this node accepts. Default: no limit. */
   readonly tenantRateMax?: number | undefined;
+  /** Disk space for segments. Older ones are evicted to the archive. Default: no limit. */
+  readonly cacheBytes?: number | undefined;
   /** Milliseconds between two comparisons of the digests of all nodes. */
   readonly compareMs?: number | undefined;
   /** Milliseconds since 1970. */

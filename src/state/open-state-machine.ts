@@ -427,6 +427,9 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     skipTo,
     prepare,
     prefetch: hyperStore.prefetch,
+    imagedSize: hyperStore.imagedSize,
+    imageTrees: hyperStore.imageTrees,
+    keysPerGib: hyperStore.keysPerGib,
     onMalformed(listener) {
       reportMalformed = listener;
     },

@@ -18,7 +18,7 @@ import { type Hash } from '../crypto/hash.ts';
 import { type QedError } from '../base/errors.ts';
 import { HISTORY_PREFIX } from '../trees/history/store-layout.ts';
 import { type PayloadStore } from './payloads.ts';
-import type { BalloonEvent, OpenHyper } from './hyper-disk/open-hyper.ts';
+import type { BalloonEvent, OpenedHyper, OpenHyper } from './hyper-disk/open-hyper.ts';
 import { type Store, type Write } from '../storage/store.ts';
 import { type Table, type TableType } from './table.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
@@ -73,7 +73,7 @@ export interface NextRecord {
 /** A batch from a peer. */
 export type PeerBatch = EncodedBatch;
 
-export interface StateMachine {
+export interface StateMachine extends Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'keysPerGib'> {
   /** Read-only. Modified only through `applyAll` and `importBatches`. */
   readonly balloon: Omit<
     Balloon,

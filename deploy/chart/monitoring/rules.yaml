@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot delete erased or expired payloads'
           runbook: docs/guides/operations.md#qedpurgefailing
+      - alert: QedTreeMemoryLow
+        expr: qed_tree_keys_per_gib > 150e6
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The trees of {{ $labels.instance }} are outgrowing --memory'
+          runbook: docs/guides/operations.md#qedtreememorylow
       - alert: QedWitnessQuorumMissed
         expr: >-
           rate(qed_witness_quorum_total{outcome="missed"}[5m])

@@ -40,6 +40,12 @@ export interface OpenedHyper {
   readonly maintain: () => Promise<void> | undefined;
   /** Prefetches the leaves for event digests that are likely to be inserted soon. */
   readonly prefetch?: (keys: Uint8Array) => void;
+  /** The log size of the older image. Opening reads its last entry and all later ones. */
+  readonly imagedSize: () => number;
+  /** Writes both images now. A failure is reported as an event, and shows in `imagedSize`. */
+  readonly imageTrees: () => Promise<void>;
+  /** Keys in both trees per GiB of their memory limit. Inserts slow down as it grows. */
+  readonly keysPerGib: () => number;
   readonly close: () => Promise<void>;
 }
 
@@ -164,6 +170,15 @@ class StoredTrees implements OpenedHyper {
     const [first, second] = this.#trees.map(({ store }) => store.maintain());
     return first?.then(() => second) ?? second;
   };
+
+  readonly imagedSize = (): number => Math.min(...this.#trees.map(({ store }) => store.imagedSize));
+
+  readonly imageTrees = async (): Promise<void> => {
+    await Promise.all(this.#trees.map(({ store }) => store.image()));
+  };
+
+  readonly keysPerGib = (): number =>
+    (this.hyper.size + this.index.tree.size) / (this.#options.memory / TREES_SHARE / 2 ** 30);
 
   readonly close = async (): Promise<void> => {
     await Promise.all(this.#trees.map(({ store }) => store.close()));

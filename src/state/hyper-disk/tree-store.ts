@@ -97,6 +97,17 @@ export class TreeStore {
     else this.#files.keep([]);
   }
 
+  get imagedSize(): number {
+    return this.#isCorrupt ? 0 : this.#imaged.version;
+  }
+
+  /** Brings the image up to date. A failure goes to `onFailure`. */
+  async image(): Promise<void> {
+    await this.#imaging;
+    if (!this.#isCorrupt && this.#backlog > 0) this.#startImage();
+    await this.#imaging;
+  }
+
   /** Versions since the last image, or new keys if there are more of those. */
   get #backlog(): number {
     return Math.max(this.tree.version - this.#imaged.version, this.tree.size - this.#imaged.size);
