@@ -45,6 +45,8 @@ archive:
   url: ''
   # A ReadWriteMany claim that all nodes mount, writable by user or group 1000.
   existingClaim: ''
+  # Disk space for events on each node, such as 50G. Older events are then only in the archive.
+  cacheSize: ''
 
 nodes:
   count: 3

@@ -97,6 +97,13 @@ itWith('helm', HELM)('the chart sizes the auditor like a node and rejects incons
   expect(() => renderChart('engine=etcd')).toThrow('etcd.endpoints: required');
   expect(() => renderChart('archive.url=/tmp')).toThrow('must begin with s3://');
   expect(() => renderChart('archive.url=s3://a,archive.existingClaim=b')).toThrow('mutually exclusive');
+  expect(() => renderChart('archive.cacheSize=1G')).toThrow('requires archive.url');
+});
+
+itWith('helm', HELM)('the values for a large log select etcd, S3 and a cache size', () => {
+  const args = 'template qed deploy/chart -f deploy/values-large.yaml --set origin=o,trust=v'.split(' ');
+  const chart = execFileSync(findProgram('helm')!, args, { encoding: 'utf8' });
+  expect(chart).toMatch(/--engine=etcd.*--archive=s3:.*--cache-size=50G/s);
 });
 
 itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(
@@ -104,7 +111,7 @@ itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(
   async () => {
     const etcd = await openEtcd();
     await withProcesses(async (processes, directory) => {
-      const values = `found=true,nodes.count=2,archive.existingClaim=a,engine=etcd,etcd.endpoints={${etcd.url}}`;
+      const values = `found=true,nodes.count=2,archive.existingClaim=a,archive.cacheSize=1G,engine=etcd,etcd.endpoints={${etcd.url}}`;
       const pods = readPods(renderChart(values)).filter(({ args }) => args[0] !== 'agent');
       const parts = await runWorkloads(processes, directory, pods, secrets);
       const follower = parts.find(({ name }) => name === 'qed-node-1')!;
@@ -112,7 +119,7 @@ itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(
       const headers = { 'api-key': KEY, 'content-type': 'application/json' };
       const request = { method: 'POST', headers, body: '{"event":"a"}' };
       expect((await fetch(`${follower.urlOf(8800)}/events`, request)).status).toBe(201);
-      await until('the event is archived', () => existsSync(join(directory, 'archive', 'checkpoint')));
+      await until('the event is archived', () => existsSync(join(directory, 'archive', 'entries')));
     }).finally(etcd.close);
   },
 );

@@ -1,6 +1,5 @@
 // Runs the gateway and recovery tutorials on free ports, and the object storage commands.
 import { itUnless } from '../fixtures/prerequisites.ts';
-import { withTempDir } from '../fixtures/temp.ts';
 import { findProgram } from './harness/find-program.ts';
 import { noObjectStore, startObjectStore } from './harness/object-store.ts';
 import { readTutorial, runOnFreePorts } from './harness/tutorial.ts';
@@ -21,20 +20,19 @@ it('continues a log after losing its node and key', async () => {
   );
 });
 
-itUnless(noObjectStore)('archives to object storage, and starts a new node from there', () =>
-  withTempDir(async (path) => {
-    const { env, directory, close } = await startObjectStore(path);
-    const setup = Object.entries(env).map(([name, value]) => `export ${name}=${value}`);
-    const commands = `
+itUnless(noObjectStore)('archives to object storage, and starts a new node from there', async () => {
+  const { env, close } = await startObjectStore();
+  const setup = Object.entries(env).map(([name, value]) => `export ${name}=${value}`);
+  const commands = `
       qed generate keypair -o key.pem
       qed start -k my-key -y key.pem -p node0 --raft-addr :8500 --mgmt-addr :8700 \\
         --archive s3://bucket/log --archive-every 0.1 &
       qed client add -k my-key --event archived
-      until [ -s ${directory}/log/checkpoint ]; do kill -0 $!; sleep 0.1; done
+      until qed archive copy --from s3://bucket/log --to backup --trust key.pem.pub && [ -d backup/entries ]
+      do kill -0 $!; sleep 0.5; done
       qed start -k my-key -y key.pem -p node1 --node-id node1 --http-addr :8081 --raft-addr :9001 \\
         --join-addr :8700 --bootstrap-from s3://bucket/log &
       qed client membership --event archived --endpoint http://localhost:8081`;
-    const stdout = await runOnFreePorts(commands, setup.join('\n')).finally(close);
-    expect(stdout).toContain('Exists: true');
-  }),
-);
+  const stdout = await runOnFreePorts(commands, setup.join('\n')).finally(close);
+  expect(stdout).toContain('Exists: true');
+});

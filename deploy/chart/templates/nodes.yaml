@@ -9,6 +9,9 @@
 {{- if and .Values.archive.url (not (hasPrefix "s3://" .Values.archive.url)) }}
 {{- fail "archive.url: must begin with s3://; use archive.existingClaim for a directory" }}
 {{- end }}
+{{- if and .Values.archive.cacheSize (not (or .Values.archive.url .Values.archive.existingClaim)) }}
+{{- fail "archive.cacheSize: requires archive.url or archive.existingClaim" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -89,6 +92,9 @@ spec:
             - --archive=/archive
             {{- else if .Values.archive.url }}
             - --archive={{ .Values.archive.url }}
+            {{- end }}
+            {{- with .Values.archive.cacheSize }}
+            - --cache-size={{ . }}
             {{- end }}
             {{- with .Values.nodes.args }}
             {{- toYaml . | nindent 12 }}

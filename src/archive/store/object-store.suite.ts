@@ -1,80 +1,81 @@
-// Conformance suite for archive backends.
-import { encodeUtf8 } from '../crypto/encoding.ts';
-import { type WritableFiles } from '../storage/archive-files.ts';
+// Conformance suite for object stores.
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { type ObjectStore } from './object-store.ts';
 
-export function describeFiles(
-  name: string,
-  /** Runs a test with two handles to one empty location. */
-  withPlace: (work: (one: WritableFiles, other: WritableFiles) => Promise<void>) => Promise<void>,
-): void {
-  const [first, second] = ['first', 'second'].map(encodeUtf8) as [Uint8Array, Uint8Array];
-  const inPlace = (title: string, work: (one: WritableFiles, other: WritableFiles) => Promise<void>): void =>
-    it(title, () => withPlace(work));
+type Work = (one: ObjectStore, other: ObjectStore) => Promise<void>;
 
-  describe(`${name} as an archive backend`, () => {
-    inPlace('reads back written files and returns undefined for missing ones', async (one, other) => {
-      expect(await one.get('tile/0/x001/234.p/5')).toBeUndefined();
-      expect(await one.put('tile/0/x001/234.p/5', first, 'new')).toBe(true);
-      expect((await other.get('tile/0/x001/234.p/5'))?.bytes).toEqual(first);
-      expect(await other.get('tile/0/x001/234')).toBeUndefined();
-      expect(await other.get('tile/0/x001')).toBeUndefined();
+/** `withLocation` runs a test with two handles to one empty location. */
+export function describeObjectStore(name: string, withLocation: (work: Work) => Promise<void>): void {
+  const [first, second] = [encodeUtf8('first'), encodeUtf8('second')];
+  const texts = Array.from({ length: 6 }, (_, at) => encodeUtf8(`writer ${at}`));
+  const check = (title: string, work: Work): void => it(title, () => withLocation(work));
+
+  describe(`${name} as an object store`, () => {
+    check('reads objects, and returns undefined for missing ones', async (one, other) => {
+      expect(await one.get('entries/1')).toBeUndefined();
+      expect(await one.getRange('entries/1', 0, 1)).toBeUndefined();
+      for (const bytes of [first, new Uint8Array(0)]) {
+        expect(await one.create(`entries/${bytes.length}`, bytes)).toBe(true);
+        expect((await other.get(`entries/${bytes.length}`))?.bytes).toEqual(bytes);
+      }
     });
 
-    inPlace('lets only the first writer create a file', async (one, other) => {
-      const texts = Array.from({ length: 20 }, (_, at) => encodeUtf8(`writer ${at}`));
-      const results = await Promise.all(
-        texts.map((text, at) => (at % 2 ? one : other).put('notes/b', text, 'new')),
-      );
+    check('cuts a range at the end of the object', async (one) => {
+      await one.create('entries/1', first);
+      for (const offset of [0, 3, 5, 9])
+        for (const length of [0, 2, 5])
+          expect(await one.getRange('entries/1', offset, length)).toEqual(
+            first.slice(offset, offset + length),
+          );
+    });
+
+    check('lets only the first writer create an object, and repeat that', async (one, other) => {
+      const create = () =>
+        Promise.all(texts.map((text, at) => (at % 2 ? one : other).create('state/1', text)));
+      const results = await create();
       expect(results.filter(Boolean)).toHaveLength(1);
-      expect((await one.get('notes/b'))?.bytes).toEqual(texts[results.indexOf(true)]);
+      expect(await create()).toEqual(results);
+      expect((await one.get('state/1'))?.bytes).toEqual(texts[results.indexOf(true)]);
     });
 
-    inPlace('replaces a file only if its tag matches', async (one, other) => {
-      await one.put('checkpoint', first, 'new');
-      const seen = await one.get('checkpoint');
-      expect(await other.put('checkpoint', second, { tag: seen!.tag })).toBe(true);
-      expect(await one.put('checkpoint', encodeUtf8('third'), { tag: seen!.tag })).toBe(false);
-      expect((await one.get('checkpoint'))?.bytes).toEqual(second);
-      expect(await one.put('missing', first, { tag: seen!.tag })).toBe(false);
+    check('swaps an object only if its tag matches', async (one, other) => {
+      const old = await one.swap('manifest', first, undefined);
+      expect(await other.swap('manifest', first, undefined)).toBeUndefined();
+      const tag = await other.swap('manifest', second, old);
+      // Two writers can sign identical manifests, and only one may win.
+      expect(await one.swap('manifest', second, old)).toBeUndefined();
+      expect(await one.get('manifest')).toEqual({ bytes: second, tag });
+      expect(await one.swap('missing', first, old)).toBeUndefined();
       expect(await one.get('missing')).toBeUndefined();
     });
 
-    inPlace('lets exactly one concurrent replacement succeed', async (one, other) => {
-      await one.put('checkpoint', first, 'new');
-      const { tag } = (await one.get('checkpoint'))!;
-      const results = await Promise.all(
-        Array.from({ length: 10 }, (_, at) =>
-          (at % 2 ? one : other).put('checkpoint', encodeUtf8(`writer ${at}`), { tag }),
-        ),
+    check('lets exactly one concurrent swap succeed', async (one, other) => {
+      const tag = await one.swap('manifest', first, undefined);
+      const tags = await Promise.all(
+        texts.map((text, at) => (at % 2 ? one : other).swap('manifest', text, tag)),
       );
-      expect(results.filter(Boolean)).toHaveLength(1);
+      expect(tags.filter(Boolean)).toHaveLength(1);
     });
 
-    inPlace('supports empty files', async (one) => {
-      expect(await one.put('next', new Uint8Array(0), 'new')).toBe(true);
-      expect((await one.get('next'))?.bytes).toEqual(new Uint8Array(0));
+    check('lists by prefix and omits removed objects', async (one, other) => {
+      await one.checkWritable();
+      for (const name of ['state/1', 'state/12', 'copy']) await one.create(name, first);
+      expect((await collect(other.list('state/'))).sort()).toEqual(['state/1', 'state/12']);
+      expect([await one.remove('state/1'), await one.remove('state/1')]).toEqual([true, true]);
+      expect((await collect(other.list(''))).sort()).toEqual(['copy', 'state/12']);
+      expect(await collect(other.list('entries/'))).toEqual([]);
+      expect(await collect(other.listOldVersions(''))).toEqual([]);
     });
 
-    inPlace('lists by prefix and omits removed files', async (one, other) => {
-      for (const path of ['notes/b', 'notes/a', 'tile/0/000', 'tile/0/001.p/7'])
-        await one.put(path, first, 'new');
-      expect((await pathsOf(other.list('notes/'))).sort()).toEqual(['notes/a', 'notes/b']);
-      await one.remove('notes/a');
-      await one.remove('notes/a');
-      expect(await pathsOf(other.list('notes/'))).toEqual(['notes/b']);
-      expect((await pathsOf(other.list('tile/'))).sort()).toEqual(['tile/0/000', 'tile/0/001.p/7']);
-      expect(await pathsOf(other.list('events/'))).toEqual([]);
-    });
-
-    inPlace('rejects path traversal', async (one) => {
+    check('rejects path traversal', async (one) => {
       for (const path of ['../x', '/x', 'a//b', 'a/../b', '', '.lock', 'a b'])
-        await expect(one.get(path)).rejects.toThrow('invalid archive path');
+        await expect(one.get(path)).rejects.toThrow('invalid object name');
     });
   });
 }
 
-export async function pathsOf(list: AsyncIterable<string>): Promise<string[]> {
-  const paths: string[] = [];
-  for await (const path of list) paths.push(path);
-  return paths;
+export async function collect<Item>(list: AsyncIterable<Item>): Promise<Item[]> {
+  const items: Item[] = [];
+  for await (const item of list) items.push(item);
+  return items;
 }

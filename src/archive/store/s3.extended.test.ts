@@ -1,37 +1,96 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { randomUUID } from 'node:crypto';
 import {
   noObjectStore,
   startObjectStore,
-  type ObjectStore,
+  type S3Server,
 } from '../../../testutils/e2e/harness/object-store.ts';
-import { describeFiles } from './files.suite.ts';
+import { describeUnless } from '../../../testutils/fixtures/prerequisites.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { collect, describeObjectStore } from './object-store.suite.ts';
+import { type ObjectStore } from './object-store.ts';
+import { type Bucket } from './s3-credentials.ts';
 import { openBucket } from './s3.ts';
 
-if (noObjectStore === undefined) {
-  describe('with an object store', () => {
-    let store: ObjectStore;
-    let number = 0;
-    let path = '';
+const WITH_OBJECT_LOCK = { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } };
+const [first, second] = [encodeUtf8('first'), encodeUtf8('second')];
 
-    beforeAll(async () => {
-      path = await mkdtemp(join(tmpdir(), 'qed-test-'));
-      store = await startObjectStore(path);
-    });
-    afterAll(async () => {
-      await store.close();
-      await rm(path, { recursive: true, force: true });
-    });
+describeUnless(noObjectStore)('SeaweedFS', () => {
+  let server: S3Server;
+  const opened: ObjectStore[] = [];
 
-    describeFiles('a bucket', async (work) => {
-      const location = store.bucket(String(number++));
-      const [one, other] = [0, 1].map(() => openBucket(location, { isConditional: true }));
-      try {
-        await work(one!, other!);
-      } finally {
-        await Promise.all([one, other].map((files) => files!.close()));
-      }
-    });
+  function open(settings: Partial<Bucket>): ObjectStore {
+    opened.push(openBucket({ ...server.bucket(randomUUID()), ...settings }));
+    return opened.at(-1)!;
+  }
+
+  beforeAll(async () => {
+    server = await startObjectStore();
+    await server.send('versioned', WITH_OBJECT_LOCK);
   });
-} else it.skip(`a bucket as an archive backend: ${noObjectStore}`, () => undefined);
+  afterAll(async () => {
+    await Promise.all(opened.map((store) => store.close()));
+    await server.close();
+  });
+
+  describeObjectStore('a bucket', (work) => {
+    const prefix = randomUUID();
+    return work(open({ prefix }), open({ prefix }));
+  });
+
+  it('reads and deletes the old versions of an object', async () => {
+    const store = open({ bucket: 'versioned', prefix: 'log' });
+    await store.checkWritable();
+    for (const name of ['payloads/1', 'payloads/12']) await store.create(name, first);
+    await server.send('versioned', { key: 'log/payloads/1', body: second });
+    await server.send('versioned', { key: 'log/payloads/1', method: 'DELETE' });
+    expect(await store.get('payloads/1')).toBeUndefined();
+    const old = await collect(store.listOldVersions(''));
+    const found = await Promise.all(old.map(({ name, version }) => store.get(name, version)));
+    expect(found.map((object) => object?.bytes)).toEqual([second, first]);
+
+    expect(await store.remove('payloads/1')).toBe(true);
+    for (const { name, version } of old) expect(await store.get(name, version)).toBeUndefined();
+    expect(await collect(store.listOldVersions(''))).toEqual([]);
+    expect(await collect(store.list(''))).toEqual(['payloads/12']);
+  });
+
+  it('locks only sealed objects that have a period, and keeps them listed', async () => {
+    const store = open({ bucket: 'versioned', lockMs: { entries: 86_400_000 } });
+    await store.checkWritable();
+    await store.create('entries/sealed', first, 'entries');
+    await store.create('entries/tail', first);
+    await store.create('payloads/sealed', first, 'payloads');
+    expect(await store.remove('entries/sealed')).toBe(false);
+    expect(await store.remove('entries/tail')).toBe(true);
+    expect(await store.remove('payloads/sealed')).toBe(true);
+    expect(await collect(store.list(''))).toEqual(['entries/sealed']);
+  });
+
+  it('refuses a default retention, and lock periods without Object Lock', async () => {
+    const rule = '<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule>';
+    const xml = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>${rule}</ObjectLockConfiguration>`;
+    await server.send('retained', WITH_OBJECT_LOCK);
+    await server.send('retained', { query: { 'object-lock': '' }, body: encodeUtf8(xml) });
+    const store = open({ bucket: 'retained' });
+    await expect(store.checkWritable()).rejects.toThrow('has a default retention');
+    expect(await collect(store.list(''))).toEqual([]);
+    await expect(open({ lockMs: { entries: 1_000 } }).checkWritable()).rejects.toThrow(
+      'Object Lock is disabled',
+    );
+  });
+
+  const signedBy = (accessKeyId: string) => ({
+    credentials: () => Promise.resolve({ accessKeyId, secretAccessKey: 'wrong' }),
+  });
+
+  it.each<[string, Partial<Bucket>]>([
+    ['AWS_ACCESS_KEY_ID', signedBy('unknown')],
+    ['AWS_SECRET_ACCESS_KEY', signedBy('test')],
+    ['requests are anonymous', { credentials: () => Promise.resolve(undefined) }],
+    ['the bucket exists', { bucket: 'missing' }],
+  ])('explains a refusal with "%s"', async (hint, settings) => {
+    const refusal = open(settings).checkWritable();
+    await expect(refusal).rejects.toHaveProperty('code', 'store-failed');
+    await expect(refusal).rejects.toHaveProperty('hint', expect.stringContaining(hint));
+  });
+});

@@ -1,13 +1,14 @@
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { createServer, type IncomingHttpHeaders } from 'node:http';
+import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { resolveBucket } from './s3-credentials.ts';
-import { type WritableFiles } from '../../storage/archive-files.ts';
+import { collect } from './object-store.suite.ts';
+import { type ObjectStore } from './object-store.ts';
 import { openBucket } from './s3.ts';
 
 const BODY = Uint8Array.of(1, 2, 3);
@@ -31,16 +32,16 @@ async function withBucket(
   await once(server, 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const original = process.env;
-  let files: WritableFiles | undefined;
+  let store: ObjectStore | undefined;
   try {
     await withTempDir(async (HOME) => {
       process.env = { HOME, AWS_EC2_METADATA_DISABLED: 'true', ...environment(url, HOME) };
-      const bucket = (files = openBucket(await resolveBucket('s3://bucket/log'), { isConditional: true }));
-      await work(() => bucket.put('file', BODY, 'new').then(() => headers));
+      const bucket = (store = openBucket(await resolveBucket('s3://bucket/log?lock=2d')));
+      await work(() => bucket.create('file', BODY, 'entries').then(() => headers));
     });
   } finally {
     process.env = original;
-    await files?.close();
+    await store?.close();
     server.closeAllConnections();
     server.close();
   }
@@ -51,6 +52,8 @@ it('sends the signed checksum that Object Lock requires', () =>
     (url) => ({ AWS_ENDPOINT_URL: url, AWS_ACCESS_KEY_ID: 'STATIC', AWS_SECRET_ACCESS_KEY: 's' }),
     async (put) => {
       const headers = await put();
+      const retainUntil = Date.parse(String(headers['x-amz-object-lock-retain-until-date']));
+      expect((retainUntil - Date.now()) / 86_400_000).toBeCloseTo(2, 1);
       expect(headers['content-md5']).toBe(hash('md5', BODY, 'base64'));
       expect(headers.authorization).toMatch(/Credential=STATIC\/.*content-md5/);
     },
@@ -102,30 +105,84 @@ it('requires TLS for a remote endpoint, unless HTTP is allowed', async () => {
   await run({ AWS_ENDPOINT_URL: 'https://store.example' });
 });
 
-it('takes only NoSuchKey for a missing object, and no 412 for a conflict with one', async () => {
-  const server = createServer(({ method, url }, response) => {
-    const code = url!.split('/').at(-1);
-    response
-      .writeHead(method === 'PUT' ? 412 : 404)
-      .end(code === 'html' ? '<h1>Not Found</h1>' : `<Code>${code}</Code>`);
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const original = process.env;
-  process.env = { AWS_ENDPOINT_URL: url, AWS_ACCESS_KEY_ID: 'STATIC', AWS_SECRET_ACCESS_KEY: 's' };
-  const bucket = await resolveBucket('s3://bucket/log');
-  const files = openBucket(bucket, { isConditional: true });
-  try {
-    expect(await files.get('NoSuchKey')).toBeUndefined();
-    await files.remove('NoSuchKey');
-    await expect(files.put('NoSuchKey', new Uint8Array(1), 'new')).rejects.toThrow('status 412');
-    for (const path of ['html', 'NoSuchBucket']) {
-      await expect(files.get(path)).rejects.toThrow('status 404');
-      await expect(files.remove(path)).rejects.toThrow('status 404');
+it.each(['lock=7', 'lock=', 'locks=7d'])('rejects the URL parameter %s', (query) =>
+  expect(resolveBucket(`s3://bucket?${query}`)).rejects.toThrow('invalid S3 URL parameter'),
+);
+
+async function withServer<Result>(
+  respond: RequestListener,
+  work: (store: ObjectStore) => Promise<Result>,
+): Promise<Result> {
+  const server = createServer(respond);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const credentials = () => Promise.resolve(undefined);
+  const store = openBucket({ bucket: 'b', prefix: 'p', lockMs: {}, region: 'r', endpoint, credentials });
+  return work(store).finally(() => store.close().then(() => server.close()));
+}
+
+it('takes only NoSuchKey for a missing object, and no 412 for a conflict with one', () =>
+  withServer(
+    ({ method, url }, response) => {
+      const code = url!.split('/').at(-1);
+      response
+        .writeHead(method === 'PUT' ? 412 : 404)
+        .end(code === 'html' ? '<h1>Not Found</h1>' : `<Code>${code}</Code>`);
+    },
+    async (store) => {
+      expect(await store.get('NoSuchKey')).toBeUndefined();
+      await store.remove('NoSuchKey');
+      await expect(store.create('NoSuchKey', BODY)).rejects.toThrow('conditional writes');
+      for (const name of ['html', 'NoSuchBucket']) {
+        await expect(store.get(name)).rejects.toThrow('status 404');
+        await expect(store.getRange(name, 0, 1)).rejects.toThrow('status 404');
+        await expect(store.remove(name)).rejects.toThrow('status 404');
+      }
+    },
+  ));
+
+it.each(['nothing', 'If-None-Match', 'If-Match', 'If-Match on a missing key'])(
+  'probes a store that ignores %s, and leaves no object',
+  async (ignored) => {
+    let stored: Buffer | undefined;
+    function violated(headers: IncomingHttpHeaders): string | undefined {
+      if (headers['if-none-match']) return stored && 'If-None-Match';
+      if (!stored) return 'If-Match on a missing key';
+      return headers['if-match'] === stored.toString('hex') ? undefined : 'If-Match';
     }
-  } finally {
-    process.env = original;
-    await files.close();
-    server.close();
-  }
+    const respond: RequestListener = (request, response) => {
+      const { method, headers } = request;
+      if (method === 'DELETE') stored = undefined;
+      if (method !== 'PUT') response.setHeader('etag', stored?.toString('hex') ?? '').end(stored);
+      else if ((violated(headers) ?? ignored) !== ignored) response.writeHead(412).end();
+      else request.on('data', (body: Buffer) => (stored = body)).on('end', () => response.end());
+    };
+    const result = await withServer(respond, (store) => store.checkWritable().then(() => 'accepted', String));
+    expect(result).toMatch(ignored === 'nothing' ? 'accepted' : 'does not support conditional writes');
+    expect(stored).toBeUndefined();
+  },
+);
+
+describe('the list of a bucket', () => {
+  const page = (content: string) => `<ListBucketResult>${content}</ListBucketResult>`;
+  const MORE = '<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>';
+  const listOf = (first: string, second = first) =>
+    withServer(
+      ({ url }, response) => response.end(url!.includes('continuation-token=t') ? second : first),
+      (store) => collect(store.list('a/')),
+    );
+
+  it('has the valid names of all pages', async () => {
+    const keys = ['', '.hidden', '0', '0 (1)', 'b/'].map((name) => `<Key>p/a/${name}</Key>`);
+    expect(await listOf(page(keys.join('') + MORE), page('<Key>p/a/1</Key>'))).toEqual(['a/0', 'a/1']);
+  });
+
+  it.each([
+    '<html></html>',
+    '<ListBucketResult><Key>p/a/0</Key>',
+    page('<IsTruncated>true</IsTruncated>'),
+    page(MORE),
+  ])('is rejected if it is %s', (body) =>
+    expect(listOf(body)).rejects.toMatchObject({ code: 'store-failed' }),
+  );
 });

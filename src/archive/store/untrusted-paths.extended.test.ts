@@ -26,7 +26,7 @@ it('excludes this process and others until the lock is released or its holder is
   withProcesses(async ({ start }, directory) => {
     const path = join(directory, '.lock');
     const script = `
-      const { tryLock } = await import(${JSON.stringify(join(process.cwd(), 'src/archive/untrusted-paths.ts'))});
+      const { tryLock } = await import(${JSON.stringify(join(process.cwd(), 'src/archive/store/untrusted-paths.ts'))});
       const unlock = await tryLock(${JSON.stringify(path)});
       console.log(unlock ? 'lock: acquired' : 'lock: held');
       setInterval(() => unlock, 1000);`;

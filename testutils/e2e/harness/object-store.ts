@@ -1,60 +1,88 @@
-// An S3-compatible object store for tests: versitygw, if it is installed.
-import { mkdirSync } from 'node:fs';
+// An S3-compatible server for tests: SeaweedFS, if it is installed. Start one per test file.
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { found } from '../../fixtures/wait-until.ts';
+import { createS3Client, type S3Request } from '../../../src/archive/store/s3-client.ts';
+import { type Bucket } from '../../../src/archive/store/s3-credentials.ts';
 import { freePort } from '../../fixtures/temp.ts';
+import { until } from '../../fixtures/wait-until.ts';
 import { findProgram } from './find-program.ts';
-import { type Bucket } from '../../../src/archive/s3-credentials.ts';
 
-const program = findProgram('versitygw');
+const program = findProgram('weed');
+const [accessKey, secretKey, region] = ['test', 'testsecret', 'us-east-1'];
+const IDENTITY = { name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] };
+const INTERNAL_PORTS = ['master', 'volume', 'filer'].flatMap((name) => [`${name}.port`, `${name}.port.grpc`]);
 
-/** The skip reason, or undefined if versitygw is installed. */
+/** The skip reason, or undefined if SeaweedFS is installed. */
 export const noObjectStore =
-  program === undefined
-    ? 'skipped, there is no versitygw: go install github.com/versity/versitygw/cmd/versitygw@latest'
-    : undefined;
+  program === undefined ? 'there is no weed: install seaweedfs from conda-forge' : undefined;
 
-export interface ObjectStore {
-  /** Standard AWS environment variables. The bucket is named `bucket`. */
+export interface S3Server {
+  /** Standard AWS environment variables. A bucket named `bucket` exists. */
   readonly env: Readonly<Record<string, string>>;
-  /** The files of the bucket on disk. */
-  readonly directory: string;
-  readonly bucket: (prefix: string) => Bucket;
+  readonly bucket: (prefix: string, name?: string) => Bucket;
+  /** Sends a request that must succeed. The default, a PUT without a key, creates the bucket. */
+  readonly send: (bucket: string, request?: Partial<S3Request>) => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
-export async function startObjectStore(path: string): Promise<ObjectStore> {
-  const directory = join(path, 'objects', 'bucket');
-  mkdirSync(directory, { recursive: true });
-  const [key, secret] = ['test', 'testsecret'];
+export async function startObjectStore(): Promise<S3Server> {
+  const path = await mkdtemp(join(tmpdir(), 'qed-test-'));
+  await writeFile(join(path, 's3.json'), JSON.stringify({ identities: [IDENTITY] }));
   const port = await freePort();
   const endpoint = `http://127.0.0.1:${port}`;
-  const args = ['--port', `127.0.0.1:${port}`, '--quiet', 'posix', join(path, 'objects')];
-  const child = spawn(program!, args, {
-    env: { ...process.env, ROOT_ACCESS_KEY: key, ROOT_SECRET_KEY: secret },
-    stdio: 'ignore',
-  });
-  const ended = new Promise<void>((resolve) => child.on('close', () => resolve()));
-  await found('the object store is ready', () => fetch(endpoint).catch(() => undefined));
-  return {
+  const args = `server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.peers=none -master.telemetry=false
+    -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.minFreeSpace=0 -filer.localSocket=filer.sock
+    -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0 -s3.port=${port}`.split(/\s+/);
+  for (const name of [...INTERNAL_PORTS, 's3.port.grpc']) args.push(`-${name}=${await freePort()}`);
+  const child = spawn(program!, args, { cwd: path, env: { HOME: path }, stdio: 'ignore' });
+  const ended = once(child, 'close');
+
+  const server: S3Server = {
     env: {
-      AWS_ACCESS_KEY_ID: key,
-      AWS_SECRET_ACCESS_KEY: secret,
+      AWS_ACCESS_KEY_ID: accessKey,
+      AWS_SECRET_ACCESS_KEY: secretKey,
       AWS_ENDPOINT_URL: endpoint,
-      AWS_REGION: 'us-east-1',
+      AWS_REGION: region,
     },
-    directory,
-    bucket: (prefix) => ({
-      bucket: 'bucket',
+    bucket: (prefix, bucket = 'bucket') => ({
+      bucket,
       prefix,
-      region: 'us-east-1',
+      lockMs: {},
+      region,
       endpoint,
-      credentials: () => Promise.resolve({ accessKeyId: key, secretAccessKey: secret }),
+      credentials: () => Promise.resolve({ accessKeyId: accessKey, secretAccessKey: secretKey }),
     }),
+    async send(bucket, request) {
+      const client = createS3Client(server.bucket('', bucket));
+      const response = await client
+        .send({ action: 'prepare a test', method: 'PUT', ...request })
+        .finally(client.close);
+      if (response.status >= 300) throw response.toError();
+    },
     async close() {
       child.kill('SIGKILL');
       await ended;
+      await rm(path, { recursive: true, force: true });
     },
   };
+  try {
+    await until('SeaweedFS listens', () => succeeds(fetch(endpoint, { method: 'HEAD' })));
+    await server.send('bucket');
+    const upload = { key: '.ready', body: Uint8Array.of(1) };
+    await until('SeaweedFS has a volume', () => succeeds(server.send('bucket', upload)));
+    return server;
+  } catch (error) {
+    await server.close();
+    throw error;
+  }
+}
+
+function succeeds(request: Promise<unknown>): Promise<boolean> {
+  return request.then(
+    () => true,
+    () => false,
+  );
 }
