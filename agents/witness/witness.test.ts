@@ -356,7 +356,7 @@ it('gives the witness client a quorum at each size and after either side restart
     createWitnessClient({
       policy: parsePolicy(`log ${log.signer.vkey}\nwitness w ${cosigner.vkey} http://witness\nquorum w\n`),
       post,
-      incremental: (start, end) => parseIncremental(log.incremental(start, end)),
+      incremental: (start, end) => Promise.resolve(parseIncremental(log.incremental(start, end))),
       isOpen: false,
       onResponse: (_name, outcome) => outcomes.push(outcome),
       onQuorum: (outcome) => outcomes.push(outcome),

@@ -151,8 +151,6 @@ export type ClientRequest = Omit<AddRequest, 'seed' | 'writer' | 'kind'> & {
 
 /** `add` and `addSystemEvent` log the tenant secret before the first event of a named tenant. */
 export interface Writer {
-  /** True while a request of this node awaits its outcome. */
-  readonly isAppending: () => boolean;
   readonly ensureTenantSecret: (writer: string) => Promise<void>;
   /** Throws `rate-limited`. Has its own allowance, so that appends cannot delay an erasure. */
   readonly chargeErasure: (tenant: string) => void;
@@ -183,6 +181,15 @@ export interface Reader {
   readonly linearize: (signal?: AbortSignal) => Promise<void>;
   /** The time since local state was last known to be current. Infinite after a start. */
   readonly stalenessMs: () => number;
+  /**
+   * Fetches these versions from the disk or the bucket, then runs the synchronous `read`. Call the
+   * synchronous methods below inside it, unless their versions were just appended.
+   */
+  readonly load: StateMachine['entries']['load'];
+  /** True if only the bucket has this version. */
+  readonly isEvicted: (version: number) => boolean;
+  /** The version that a membership proof reads. */
+  readonly firstVersion: (eventDigest: Uint8Array) => number | undefined;
   /** The signed snapshot of the record that ends with `version`. */
   readonly signed: (version: number) => Signed;
   /** The unsigned snapshot, for comparisons. */
@@ -202,8 +209,6 @@ export interface Reader {
   readonly receipt: (added: Omit<Added, 'kind'>) => Proven<Receipt>;
   /** A page of the events with a label, tenant or kind. */
   readonly chain: (request: ChainRequest) => Promise<Proven<ChainProof>>;
-  /** The joint inclusion proof of ascending versions in the current tree. */
-  readonly inclusions: (versions: readonly number[]) => readonly Uint8Array[];
   /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
   readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
   /** Resolves when the log grows or the signal is aborted. */
@@ -214,7 +219,7 @@ export interface Reader {
   /** The configuration that system events have established. */
   readonly view: LogView;
   /**
-   * The local payloads of client and system events, verified against their entries. Stops after the
+   * The payloads of client and system events, verified against their entries. Stops after the
    * one that reaches `bytesMax`.
    */
   readonly payloads: (

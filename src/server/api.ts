@@ -55,8 +55,8 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   appendRoutes(app, node);
   multiAppendRoute(app, node);
   for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);
-  proofRoutes(app, node);
-  const schedule = scheduledReads(node);
+  const schedule = scheduledReads();
+  proofRoutes(app, node, schedule);
   labelRoutes(app, node, access, schedule);
   listRoutes(app, node, access, schedule, options.readers);
   outboxRoutes(app, outbox);

@@ -20,7 +20,12 @@ import {
 } from '../http/schemas.ts';
 import { sendBatched } from '../http/response-batcher.ts';
 import { bindEvents } from '../http/tenant-access.ts';
-import { bulkReceiptJson, singleReceiptJson, withIncremental } from '../node/read/receipt-json.ts';
+import {
+  bulkReceiptJson,
+  loadReceipt,
+  singleReceiptJson,
+  withIncremental,
+} from '../node/read/receipt-json.ts';
 
 const VERIFIED_HEADER = 'qed-verified-version';
 
@@ -58,8 +63,10 @@ export function appendRoutes(app: App, node: Node): void {
     );
     const verified = verifiedVersion(request);
     const added = await add(request, events);
-    const eventDigest = events.tenants ? reader.entry(added.versionFirst).eventDigest : events.eventDigests;
-    return withIncremental(singleReceiptJson(reader, added, eventDigest), reader, added, verified);
+    return loadReceipt(reader, added, () => {
+      const eventDigest = events.tenants ? reader.entry(added.versionFirst).eventDigest : events.eventDigests;
+      return withIncremental(singleReceiptJson(reader, added, eventDigest), reader, added, verified);
+    });
   }
 
   async function addMany(request: FastifyRequest, reply: FastifyReply, sent: Events): Promise<FastifyReply> {
@@ -68,7 +75,8 @@ export function appendRoutes(app: App, node: Node): void {
       return created(reply, await appendAsGateway(request, events, node));
     const verified = verifiedVersion(request);
     const added = await add(request, events);
-    return created(reply, withIncremental(bulkReceiptJson(reader, added), reader, added, verified));
+    const json = await loadReceipt(reader, added, () => bulkReceiptJson(reader, added));
+    return created(reply, withIncremental(json, reader, added, verified));
   }
 
   app.post(

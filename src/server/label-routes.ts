@@ -157,10 +157,11 @@ export function labelRoutes(app: App, node: Node, access: () => Access, schedule
     async (request, reply) => {
       checkUnusableBinding(request.credential, request.headers);
       const { eventDigests } = jsonBody(membershipsBody, request, MEMBERSHIPS_LIMITS);
-      const response = await schedule(reply, () => {
-        const { proof, signed } = node.reader.memberships(
-          eventDigests.map((one) => decodeHex(one, DIGEST_BYTES)!),
-        );
+      const response = await schedule(reply, async () => {
+        const { reader } = node;
+        const digests = eventDigests.map((one) => decodeHex(one, DIGEST_BYTES)!);
+        const versions = digests.flatMap((one) => reader.firstVersion(one) ?? []);
+        const { proof, signed } = await reader.load(versions, () => reader.memberships(digests));
         return prunedJson(proof, signed);
       });
       return sendJson(reply, response);

@@ -174,9 +174,9 @@ export function listRoutes(
     const { request } = reply;
     const { reader } = node;
     const { limit, detail } = query;
-    const end = at === undefined ? undefined : (await reader.covering(at)).signedSnapshot.snapshot.version;
     authorize(request, detail);
     return schedule(reply, async () => {
+      const end = at === undefined ? undefined : (await reader.covering(at)).signedSnapshot.snapshot.version;
       const { proof, signed } = await reader.list(query, end);
       if (detail !== 'entries' && proof.entries.length > 0)
         app.countRead?.(request, limit === 1 ? 'reads' : 'exports', proof.entries);

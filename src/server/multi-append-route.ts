@@ -9,7 +9,7 @@ import { badRequest, bytesOf, checkMedia, parseJson } from '../http/request-body
 import { addedMultiResponse, errorResponses, eventBody } from '../http/schemas.ts';
 import { bindEvents } from '../http/tenant-access.ts';
 import { type Node } from '../node/node.ts';
-import { withIncremental } from '../node/read/receipt-json.ts';
+import { loadReceipt, withIncremental } from '../node/read/receipt-json.ts';
 import { formatReceipt } from '../protocol/proofs/receipt.ts';
 import { BULK_LIMITS, readAll, readEvent } from '../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../ingest/http/append-request.ts';
@@ -63,7 +63,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
       async function resultOf(item: unknown): Promise<object> {
         try {
           const added = await append(request, item);
-          const { proof, signed } = reader.receipt(added);
+          const { proof, signed } = await loadReceipt(reader, added, () => reader.receipt(added));
           let snapshot = indexes.get(added.snapshotVersion);
           if (snapshot === undefined) {
             const json = withIncremental(`{"signedSnapshot":${signed.json}}`, reader, added, verified);

@@ -1,4 +1,5 @@
 // Routes for proofs and snapshots. Each response reflects a single committed state.
+import { type FastifyReply } from 'fastify';
 import type { z } from 'zod';
 import { formatIncremental } from '../protocol/proofs/proof.ts';
 import { decodeHex } from '../crypto/encoding.ts';
@@ -20,10 +21,17 @@ import {
 } from '../http/schemas.ts';
 import { jsonBody } from '../http/request-body.ts';
 import { checkUnusableBinding } from '../http/tenant-access.ts';
+import { type ScheduleRead } from './scheduled-reads.ts';
 
 const config = { scope: 'membership' } as const;
 
-export function proofRoutes(app: App, node: Node): void {
+export function proofRoutes(app: App, { reader }: Node, schedule: ScheduleRead): void {
+  /** These proofs are cheap, so they wait for their turn only if they need the bucket. */
+  function load<Result>(reply: FastifyReply, versions: readonly number[], read: () => Result) {
+    const run = () => reader.load(versions, read);
+    return versions.some(reader.isEvicted) ? schedule(reply, run) : run();
+  }
+
   app.post(
     '/proofs/membership',
     {
@@ -42,8 +50,11 @@ export function proofRoutes(app: App, node: Node): void {
     (request, reply) => {
       checkUnusableBinding(request.credential, request.headers);
       const query = jsonBody(membershipBody, request);
-      const { proof, signed } = node.reader.membership(queriedDigest(query), query.version);
-      sendBatched(reply, membershipJson(proof, signed));
+      const eventDigest = queriedDigest(query);
+      const first = reader.firstVersion(eventDigest);
+      load(reply, first === undefined ? [] : [first], () => reader.membership(eventDigest, query.version))
+        .then(({ proof, signed }) => sendBatched(reply, membershipJson(proof, signed)))
+        .catch((error: unknown) => void reply.send(error));
     },
   );
   app.post(
@@ -57,9 +68,10 @@ export function proofRoutes(app: App, node: Node): void {
         response: { 200: incrementalResponse, ...errorResponses },
       },
     },
-    (request, reply) => {
+    async (request, reply) => {
       const { start, end } = jsonBody(incrementalBody, request);
-      return sendJson(reply, JSON.stringify(formatIncremental(node.reader.incremental(start, end))));
+      const proof = await load(reply, [start, end], () => reader.incremental(start, end));
+      return sendJson(reply, JSON.stringify(formatIncremental(proof)));
     },
   );
   app.get(
@@ -72,7 +84,7 @@ export function proofRoutes(app: App, node: Node): void {
         response: { 200: signedSnapshotResponse, ...errorResponses },
       },
     },
-    (_request, reply) => sendJson(reply, node.reader.latest().json),
+    (_request, reply) => sendJson(reply, reader.latest().json),
   );
   app.get(
     '/snapshots/:version',
@@ -85,7 +97,11 @@ export function proofRoutes(app: App, node: Node): void {
         response: { 200: signedSnapshotResponse, ...errorResponses },
       },
     },
-    async (request, reply) => sendJson(reply, (await node.reader.covering(versionOf(request))).json),
+    async (request, reply) => {
+      const version = versionOf(request);
+      const { json } = await schedule(reply, () => reader.covering(version));
+      return sendJson(reply, json);
+    },
   );
 }
 

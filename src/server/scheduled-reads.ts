@@ -3,7 +3,6 @@ import { type FastifyReply } from 'fastify';
 import { nodeClock } from '../base/clock.ts';
 import { isBound } from '../http/auth.ts';
 import { checkConnected } from '../http/create-server.ts';
-import { type Node } from '../node/node.ts';
 import { createReadScheduler } from '../node/read/read-scheduler.ts';
 
 /** `read` should include serialization. It is skipped if the client has disconnected. */
@@ -12,12 +11,8 @@ export type ScheduleRead = <Result>(
   read: () => Result | Promise<Result>,
 ) => Promise<Result>;
 
-export function scheduledReads(node: Node): ScheduleRead {
-  const schedule = createReadScheduler({
-    clock: nodeClock,
-    isAppending: () => node.writer.isAppending(),
-    version: () => node.reader.version,
-  });
+export function scheduledReads(): ScheduleRead {
+  const schedule = createReadScheduler(nodeClock);
   return (reply, read) => {
     const { credential } = reply.request;
     const owner = isBound(credential) ? `tenant ${credential.tenant ?? ''}` : `key ${credential.name}`;

@@ -127,7 +127,7 @@ export class Balloon {
     return this.#index.tree;
   }
 
-  /** The version at a position of a chain, which must be a positive multiple of SEEK_INTERVAL. */
+  /** The version at a position of a chain, which must be a multiple of SEEK_INTERVAL. */
   seek(key: Uint8Array, position: number): number {
     const row = this.#reader.get(seekKey(key, position));
     const version = row && readU64(row);

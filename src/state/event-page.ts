@@ -19,7 +19,7 @@ import { type ChainSource } from './chains/chain.ts';
 import { type StateMachine } from './state-machine.ts';
 
 export interface ProofSource extends Pick<StateMachine, 'balloon' | 'systemPayload' | 'tenantOf'> {
-  readonly entries: ChainSource['entries'] & Pick<StateMachine['entries'], 'headerBytes'>;
+  readonly entries: ChainSource['entries'] & Pick<StateMachine['entries'], 'headerBytes' | 'versionsAround'>;
   readonly payloads: Pick<StateMachine['payloads'], 'read' | 'erasedBy'>;
 }
 
@@ -29,6 +29,8 @@ export type Sign = (version: number) => SignedSnapshot;
 export interface Draft<Proof> {
   /** The versions whose payloads to read. */
   readonly wanted: readonly number[];
+  /** The versions that `finish` proves, apart from erasures. */
+  readonly proven: readonly number[];
   /** `rows` corresponds to `wanted`. If it is shorter, so is the page. */
   readonly finish: (
     rows: readonly (StoredPayload | undefined)[],
@@ -60,7 +62,7 @@ export function eventAt({ balloon, entries }: ProofSource, version: number, hasH
 }
 
 /** Several times faster than a spread, and gives all events one shape. */
-export function listed(
+function listed(
   version: number,
   { eventDigest, hyperDigest, time, indexDigest, headerDigest, kind }: Entry,
   header: Uint8Array | undefined,

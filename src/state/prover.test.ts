@@ -195,7 +195,7 @@ it('detects a corrupt payload and a corrupt seek row', () => {
   state.stored.set(129, { version: 129, payload: Uint8Array.of(1), labels: [] });
   expect(codes()).toEqual(['accepted', 'store-corrupt']);
   state.values.write([
-    { type: 'put', key: seekKey(indexKey(hash, chainIdOf(hash, {}, undefined)), 64), value: encodeU64(65) },
+    { type: 'put', key: seekKey(indexKey(hash, chainIdOf(hash, {}, undefined)), 0), value: encodeU64(65) },
   ]);
   expect(codes()).toEqual(['store-corrupt', 'store-corrupt']);
 });

@@ -11,7 +11,8 @@ import {
 import { encodeReceiptHeaders, type Receipt } from '../protocol/proofs/receipt.ts';
 import { inclusionsProof } from '../trees/history/reader.ts';
 import { readEntry } from './balloon.ts';
-import { createChainCache } from './chains/chain-cache.ts';
+import { runReads, type Reads } from './chains/reads.ts';
+import { type StateMachine } from './state-machine.ts';
 import { draftChain } from './chains/chain-prover.ts';
 import {
   draftPage,
@@ -34,16 +35,19 @@ export interface ProverOptions {
 /** Events of one writer within one batch. */
 export type AppendedRange = Pick<Outcome, 'versionFirst' | 'count' | 'seed'>;
 
-export function createProver(source: ProofSource, { sign }: ProverOptions) {
-  const cache = createChainCache(source);
-  async function prove<Proof>(draft: () => Draft<Proof>) {
-    const { wanted, finish } = draft();
-    return finish(await source.payloads.read(wanted, (3 / 4) * PAGE_BYTES), sign);
+export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>, { sign }: ProverOptions) {
+  const { entries, payloads } = source;
+  async function prove<Proof>(at: number | undefined, draft: Reads<Draft<Proof>>) {
+    const { wanted, proven, finish } = await runReads(entries, at === undefined ? [] : [at, at + 1], draft);
+    const rows = await payloads.read(wanted, (3 / 4) * PAGE_BYTES);
+    // An erasure that is applied after this line is recent, and needs no loading.
+    const erasures = wanted.flatMap((version) => payloads.erasedBy(version) ?? []);
+    return entries.load([...proven, ...erasures], () => finish(rows, sign));
   }
   return {
     receipt: (range: AppendedRange, snapshotVersion: number) => proveReceipt(source, range, snapshotVersion),
-    list: (query: ListRequest, at?: number) => prove(() => draftList(source, query, at)),
-    chain: (request: ChainRequest) => prove(() => draftChain(source, request, cache)),
+    list: (query: ListRequest, at?: number) => prove(at, draftList(source, query, at)),
+    chain: (request: ChainRequest) => prove(request.at, draftChain(source, request)),
   };
 }
 
@@ -74,12 +78,13 @@ export function proveReceipt(
 }
 
 /** Proves a range in the current snapshot, or in that of the batch that ends with `at`. */
-export function draftList(source: ProofSource, query: ListRequest, at?: number): Draft<ListProof> {
+export function* draftList(source: ProofSource, query: ListRequest, at?: number): Reads<Draft<ListProof>> {
   const { from, limit, detail } = resolveListQuery(query);
   const snapshot = pinSnapshot(source, at);
   const [step, available] = query.order === 'desc' ? [-1, from + 1] : [1, snapshot.version + 1 - from];
   const length = from > snapshot.version ? 0 : Math.min(limit, available);
   const versions = Array.from({ length }, (_, i) => from + step * i);
+  yield versions;
   const candidates = versions.map((version) => eventAt(source, version, detail !== 'entries'));
   const { wanted, fill, prove } = draftPage(
     source,
@@ -90,6 +95,7 @@ export function draftList(source: ProofSource, query: ListRequest, at?: number):
   );
   return {
     wanted,
+    proven: [snapshot.version, ...versions],
     finish(rows, sign) {
       const { events, erasures } = fill(rows, sign);
       return {

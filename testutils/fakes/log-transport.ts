@@ -15,7 +15,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { createLogSigner } from '../../src/crypto/signer.ts';
 import { errorTable, QedError } from '../../src/base/errors.ts';
 import { type HyperTree } from '../../src/trees/hyper/tree.ts';
-import { memoryBalloon } from './memory-balloon.ts';
+import { memoryBalloon, provePage } from './memory-balloon.ts';
 import { batchOf, keyOfSeed } from '../fixtures/signed-log.ts';
 import { formatReceipt } from '../../src/protocol/proofs/receipt.ts';
 import { idempotencyKeyFromText } from '../../src/protocol/salt.ts';
@@ -105,7 +105,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree
 
   function list({ query }: FakeRequest, from: number): unknown {
     const detail = LIST_DETAILS.find((one) => one === query.get('detail'));
-    const { wanted, finish } = draftList(
+    const draft = draftList(
       state,
       {
         from,
@@ -115,11 +115,7 @@ export function logTransport({ origin = 'example.org/log', seed = 1 } = {}, tree
       },
       Number(query.get('at') ?? currentVersion()),
     );
-    const { proof, snapshot } = finish(
-      wanted.map((version) => state.stored.get(version)),
-      sign,
-    );
-    return formatList({ proof, signedSnapshot: sign(snapshot.version) });
+    return formatList(provePage(state, draft, sign));
   }
 
   function handle(method: string, request: FakeRequest): unknown {

@@ -7,7 +7,8 @@ import { admit } from '../../src/state/admission.ts';
 import { openView } from '../../src/state/balloon-rows.ts';
 import { Balloon, readEntry, type Plan } from '../../src/state/balloon.ts';
 import { type Batch } from '../../src/state/batch.ts';
-import { type ProofSource } from '../../src/state/event-page.ts';
+import { type Draft, type ProofSource, type Sign } from '../../src/state/event-page.ts';
+import { type Reads } from '../../src/state/chains/reads.ts';
 import { headerRunOf } from '../../src/state/chains/label-index.ts';
 import { erasedVersions, versionsFrom } from '../../src/state/payloads.ts';
 import { rebuildHyper, rebuildIndex } from '../../src/state/rebuild-hyper.ts';
@@ -41,6 +42,18 @@ export interface MemoryBalloon extends ProofSource {
 
 const HEADER = 0x48;
 
+/** Completes a page synchronously, since everything is in memory. */
+export function provePage<Proof>({ stored }: MemoryBalloon, reads: Reads<Draft<Proof>>, sign: Sign) {
+  let step = reads.next();
+  while (!step.done) step = reads.next();
+  const { wanted, finish } = step.value;
+  const { proof, snapshot } = finish(
+    wanted.map((version) => stored.get(version)),
+    sign,
+  );
+  return { proof, signedSnapshot: sign(snapshot.version) };
+}
+
 /** Pass `tree` to simulate a forged hyper tree. Reopening `values` restores only the trees. */
 export function memoryBalloon(hash: Hash, values = memoryValues(), tree?: HyperTree): MemoryBalloon {
   const history = openView(hash, values);
@@ -53,6 +66,7 @@ export function memoryBalloon(hash: Hash, values = memoryValues(), tree?: HyperT
   const entries = {
     header,
     headerBytes: (from: number, to: number) => concatAll(versionsFrom(from, to - from).map(header)),
+    versionsAround: () => [0, balloon.size] as const,
     time: (version: number) => readEntry(balloon.view, version).time,
     kind: (version: number) => readEntry(balloon.view, version).kind,
   };

@@ -137,13 +137,17 @@ function checkChains(
       const chain = chains.get(key) ?? [];
       if (link !== u64(chain.length) + u64(chain.at(-1) ?? 0))
         problems.push(`wrong link at version ${version}`);
-      const row = `73${key}${u64(chain.length)}`;
-      const expected = chain.length > 0 && chain.length % 64 === 0 ? u64(version) : undefined;
+      chain.push(version);
+      chains.set(key, chain);
+    }
+  }
+  for (const [key, chain] of chains) {
+    for (const [position, version] of chain.entries()) {
+      const row = `73${key}${u64(position)}`;
+      const expected = chain.length > 1 && position % 64 === 0 ? u64(version) : undefined;
       if (stored.get(row)?.toString('hex') !== expected)
         problems.push(`wrong seek row for version ${version}`);
       stored.delete(row);
-      chain.push(version);
-      chains.set(key, chain);
     }
   }
   const index = new ReferenceHyper();

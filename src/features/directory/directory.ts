@@ -11,7 +11,7 @@ import { isDefaultTenant } from '../../protocol/tenant.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { Names, type Name } from './names.ts';
 
-export type DirectorySource = Pick<Reader, 'header' | 'entry' | 'payloads' | 'erasedBy' | 'view'>;
+export type DirectorySource = Pick<Reader, 'load' | 'header' | 'entry' | 'payloads' | 'erasedBy' | 'view'>;
 
 /** What a directory lists. */
 interface Subject {
@@ -19,14 +19,18 @@ interface Subject {
   readonly linksOf: (header: Header) => readonly (readonly [key: string, link: Link])[];
   readonly namesOf: (row: StoredPayload) => readonly (string | undefined)[];
   /** The next version to scan, or -1. */
-  readonly before: (version: number, header: Header, headerAt: (version: number) => Header) => number;
+  readonly before: (
+    version: number,
+    header: Header,
+    headerAt: (version: number) => Promise<Header>,
+  ) => Promise<number>;
 }
 
 /** Follows the chain of one tenant, so the cost does not depend on other tenants. */
 export const LABELS: Subject = {
   linksOf: ({ given, derived }) => [...given, ...derived].map((link) => [encodeHex(link.labelDigest), link]),
   namesOf: ({ labels }) => labels,
-  before: (_version, { link }) => previousOf(link),
+  before: (_version, { link }) => Promise.resolve(previousOf(link)),
 };
 
 const STRIDES = [65_536, 4_096, 256];
@@ -35,13 +39,14 @@ export const TENANTS: Subject = {
   linksOf: ({ tenantId, link }) => (isDefaultTenant(tenantId) ? [] : [[encodeHex(tenantId), link]]),
   namesOf: ({ tenant }) => [tenant],
   // Skips runs of one tenant, so that a large import does not hide the tenants before it.
-  before(version, { tenantId, link }, headerAt) {
-    const stride = STRIDES.find((length) => {
-      if (version % length !== 0 || link.position < length) return false;
-      const earlier = headerAt(version - length);
-      return equalBytes(earlier.tenantId, tenantId) && earlier.link.position === link.position - length;
-    });
-    return version - (stride ?? 1);
+  async before(version, { tenantId, link }, headerAt) {
+    for (const stride of STRIDES) {
+      if (version % stride !== 0 || link.position < stride) continue;
+      const earlier = await headerAt(version - stride);
+      if (equalBytes(earlier.tenantId, tenantId) && earlier.link.position === link.position - stride)
+        return version - stride;
+    }
+    return version - 1;
   },
 };
 
@@ -85,22 +90,25 @@ export class Directory {
   }
 
   /** Returns only names of events that are readable now. */
-  suggest(text: string, limit: number): string[] {
+  async suggest(text: string, limit: number): Promise<string[]> {
     const found: string[] = [];
     const budget = { events: REPLACEMENT_EVENTS_MAX };
     for (const name of this.#names.search(text)) {
       if (found.length === limit || budget.events === 0) break;
-      if (this.#confirm(name, budget)) found.push(name.text);
+      if (await this.#confirm(name, budget)) found.push(name.text);
     }
     return found;
   }
 
   /** Moves back along the name's chain to a readable event. Forgets the name if there is none. */
-  #confirm(name: Name, budget: { events: number }): boolean {
+  async #confirm(name: Name, budget: { events: number }): Promise<boolean> {
     // A long erased chain must not use up the budget of the other names.
     for (let left = REPLACEMENT_EVENTS_MAX / 8; left > 0 && budget.events > 0; left--) {
-      const header = this.#header(name.version);
-      if (this.#isReadable(name.version, header)) return true;
+      const { version } = name;
+      const header = await this.#header(version);
+      if (await this.#isReadable(version, header)) return true;
+      // A concurrent request may have moved it.
+      if (name.version !== version) continue;
       budget.events -= 1;
       const [, link] = this.#subject.linksOf(header).find(([key]) => key === name.key)!;
       if (link.position === 0) {
@@ -124,24 +132,25 @@ export class Directory {
     for (let [events, bytes] = [0, 0]; events < SCAN_EVENTS_MAX; events += STEP_EVENTS) {
       const gap = gaps.at(-1);
       if (!gap || bytes >= SCAN_BYTES_MAX || performance.now() > deadline) return;
-      bytes += await this.#step(gap, SCAN_BYTES_MAX - bytes);
+      bytes += await this.#step(gap, SCAN_BYTES_MAX - bytes, deadline);
       if (gap.next <= gap.after) gaps.pop();
       await setImmediate();
     }
   }
 
   /** Scans the newest events of the gap. Returns the number of bytes read. */
-  async #step(gap: Gap, bytesMax: number): Promise<number> {
+  async #step(gap: Gap, bytesMax: number, deadline: number): Promise<number> {
     const wanted = new Map<number, ReturnType<Subject['linksOf']>>();
     const unknown = new Set<string>();
     let version = gap.next;
     for (let left = STEP_EVENTS; left > 0 && version > gap.after; left--) {
-      const header = this.#header(version);
+      const header = await this.#header(version);
       const links = this.#subject.linksOf(header);
       const isNews = ([key]: (typeof links)[number]) =>
         !unknown.has(key) && (this.#names.get(key)?.version ?? -1) < version;
       const news = links.filter(isNews);
-      for (const [key, { position }] of news.length > 0 && this.#isReadable(version, header) ? news : []) {
+      const isReadable = news.length > 0 && (await this.#isReadable(version, header));
+      for (const [key, { position }] of isReadable ? news : []) {
         const known = this.#names.get(key);
         if (known) Object.assign(known, { version, count: position + 1 });
         else {
@@ -149,7 +158,8 @@ export class Directory {
           wanted.set(version, links);
         }
       }
-      version = this.#subject.before(version, header, (at) => this.#header(at));
+      version = await this.#subject.before(version, header, (at) => this.#header(at));
+      if (performance.now() > deadline) break;
     }
     const versions = [...wanted.keys()];
     const rows = await this.#source.payloads(versions, bytesMax);
@@ -168,19 +178,21 @@ export class Directory {
     return bytes;
   }
 
-  #header(version: number): Header {
-    return decodeHeader(this.#source.header(version))!;
+  #header(version: number): Promise<Header> {
+    return this.#source.load([version], () => decodeHeader(this.#source.header(version))!);
   }
 
   /** Expiry counts at once, although the payload is deleted later. */
-  #isReadable(version: number, { stored, given, derived }: Header): boolean {
+  #isReadable(version: number, { stored, given, derived }: Header): Promise<boolean> {
     const source = this.#source;
-    return (
-      stored &&
-      // Only client events have labels, and reading the entry is slow.
-      (given.length + derived.length > 0 || source.entry(version).kind === KIND.client) &&
-      source.erasedBy(version) === undefined &&
-      isOwed({ entries: source, view: source.view }, version, Date.now())
+    return source.load(
+      [version],
+      () =>
+        stored &&
+        // Only client events have labels, and reading the entry is slow.
+        (given.length + derived.length > 0 || source.entry(version).kind === KIND.client) &&
+        source.erasedBy(version) === undefined &&
+        isOwed({ entries: source, view: source.view }, version, Date.now()),
     );
   }
 }

@@ -41,7 +41,7 @@ export function createSuggestions(reader: Reader, bytesMax = BYTES_MAX) {
     const bound = [...reader.view.credentials.values()].flatMap(({ tenant, keyHash }) =>
       keyHash && tenant !== null ? [tenant] : [],
     );
-    const names = [...new Set([...allTenants.suggest(text, limit), ...bound])];
+    const names = [...new Set([...(await allTenants.suggest(text, limit)), ...bound])];
     return matching(
       names.map((name) => ({ text: name })),
       text,

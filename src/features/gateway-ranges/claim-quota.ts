@@ -24,8 +24,8 @@ export function createClaimQuota(reader: Node['reader']): ClaimQuota {
         payloads: false,
       });
       if (proof.events.length === 0) return;
-      for (const { version } of proof.events) {
-        const writer = decodeHeader(reader.headers(version, version + 1)[0]!)?.writer;
+      for (const { version, header } of proof.events) {
+        const writer = decodeHeader(header!)?.writer;
         counts.set(writer, (counts.get(writer) ?? 0) + 1);
         from = version + 1;
       }

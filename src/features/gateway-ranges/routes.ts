@@ -12,7 +12,7 @@ import { RangeTable, type RangeRow } from './table.ts';
 import { randomSeed, type AppendRequest } from '../../state/request.ts';
 import { decodeDecimal, decodeHex, encodeHex, equalBytes, isUnicode } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { bulkReceiptJson } from '../../node/read/receipt-json.ts';
+import { bulkReceiptJson, loadReceipt } from '../../node/read/receipt-json.ts';
 import { jsonBody } from '../../http/request-body.ts';
 import { QedError } from '../../base/errors.ts';
 import { validate } from '../../http/validation.ts';
@@ -187,7 +187,7 @@ function receiptRoute(app: App, { reader }: Node): void {
       const run = offset < row.offset && (await reader.table(RangeTable).runFrom(row.range, offset));
       if (!run) throw offsetMismatch(row, offset);
       const added = { ...run, count: Math.min(run.count, limit), snapshotVersion: reader.version! };
-      return sendJson(reply, receiptFor(request, reader, added));
+      return sendJson(reply, await loadReceipt(reader, added, () => receiptFor(request, reader, added)));
     },
   );
 }
@@ -236,7 +236,7 @@ export async function appendAsGateway(
   const gateway = { range, owner, offset, saltKey: gatewaySaltKey(nativeHash, saltSecret, range) };
   const added = await writer.add({ ...events, key: undefined, writer: request.credential.name, gateway });
   if (added.kind === 'conflict') throw offsetMismatch(ownedRow(reader, range, owner), offset);
-  return receiptFor(request, reader, added);
+  return loadReceipt(reader, added, () => receiptFor(request, reader, added));
 }
 
 /** The secret of a range does not give a bound key the receipts of other tenants. */

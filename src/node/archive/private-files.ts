@@ -9,17 +9,22 @@ export function readPrivateFile(reader: Reader, path: string): Promise<Uint8Arra
   const readers: PrivateReaders = {
     headers: {
       items: (from, to) =>
-        Promise.resolve(
+        reader.load(versionsFrom(from, to - from), () =>
           reader.headers(from, to).map((header, i) => ({ header, payload: reader.systemPayload(from + i) })),
         ),
     },
     payloads: {
-      items: async (from, to) =>
-        (await reader.payloads(versionsFrom(from, to - from), CHUNK_BYTES)).map((row, i) => {
-          if (row) return reader.systemPayload(from + i) ? undefined : row;
-          const erasedBy = reader.erasedBy(from + i);
-          return erasedBy === undefined ? undefined : { erasedBy };
-        }),
+      async items(from, to) {
+        const versions = versionsFrom(from, to - from);
+        const rows = await reader.payloads(versions, CHUNK_BYTES);
+        return reader.load(versions, () =>
+          rows.map((row, i) => {
+            const erasedBy = reader.erasedBy(from + i);
+            if (erasedBy !== undefined) return { erasedBy };
+            return reader.systemPayload(from + i) ? undefined : row;
+          }),
+        );
+      },
     },
   };
   return serveChunk(readers, (reader.version ?? -1) + 1, path);

@@ -2,7 +2,7 @@
 import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { concatAll, decodeDecimal, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
-import { consistencyProof, entryRuns } from '../../trees/history/reader.ts';
+import { consistencyProof } from '../../trees/history/reader.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import {
   encodeHeaderPage,
@@ -14,9 +14,11 @@ import {
   ROWS_BYTES,
 } from './catch-up-protocol.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
-import { KIND } from '../../protocol/entry-kinds.ts';
+import { versionsFrom } from '../../state/payloads.ts';
 
 const ENTRIES_MAX = 65_536;
+/** Bounds the time for which one step blocks the event loop. */
+const LOAD_VERSIONS = 8_192;
 /** Rows are read individually, so their count per response is limited too. */
 const ROWS_MAX = 2_000;
 
@@ -45,11 +47,11 @@ export function createCatchUpServer(
     if (to < from || rest.length !== 2) return undefined;
     if (what === 'requests') return serveRows(state, from, to);
     if (to > balloon.size) return undefined;
-    if (what === 'entries' && to - from <= ENTRIES_MAX)
-      return concatAll(Array.from(entryRuns(balloon.view, from, to), ({ entries }) => entries));
+    if (what === 'entries' && to - from <= ENTRIES_MAX) return serveEntries(state, from, to);
     if (what === 'headers') return serveHeaders(state, from, to);
     if (what === 'events') return encodePayloadPage(await state.payloads.page(from, to, PAGE_BYTES));
-    return what === 'proof' && from > 0 ? concatAll(consistencyProof(balloon.view, from, to)) : undefined;
+    if (what !== 'proof' || from === 0) return undefined;
+    return state.entries.load([from - 1, to - 1], () => concatAll(consistencyProof(balloon.view, from, to)));
   };
 }
 
@@ -74,14 +76,31 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
   });
 }
 
-function serveHeaders({ entries, systemPayload }: StateMachine, from: number, to: number): Uint8Array {
-  const items: HeaderItem[] = [];
-  for (let version = from, bytes = 0; version < to && bytes < PAGE_BYTES; version++) {
-    const header = entries.header(version);
-    const payload = entries.kind(version) === KIND.client ? undefined : systemPayload(version);
-    items.push({ header, payload });
-    bytes += header.length + (payload?.length ?? 0);
+async function serveEntries({ entries }: StateMachine, from: number, to: number): Promise<Uint8Array> {
+  const runs: Uint8Array[] = [];
+  for (let first = from; first < to; first += LOAD_VERSIONS) {
+    const versions = versionsFrom(first, Math.min(LOAD_VERSIONS, to - first));
+    runs.push(await entries.loadHeaders(versions, () => entries.entries(first, first + versions.length)));
   }
+  return concatAll(runs);
+}
+
+async function serveHeaders(
+  { entries, systemPayload }: StateMachine,
+  from: number,
+  to: number,
+): Promise<Uint8Array> {
+  const items: HeaderItem[] = [];
+  const versions = versionsFrom(from, Math.min(LOAD_VERSIONS, to - from));
+  await entries.loadHeaders(versions, () => {
+    let bytes = 0;
+    for (const version of versions) {
+      const [header, payload] = [entries.header(version), systemPayload(version)];
+      items.push({ header, payload });
+      bytes += header.length + (payload?.length ?? 0);
+      if (bytes >= PAGE_BYTES) break;
+    }
+  });
   return encodeHeaderPage(items);
 }
 

@@ -36,6 +36,7 @@ afterEach(async () => {
 
 async function open(at: Fixture, options: Partial<OutboxOptions> = {}, of: SignedLog = log): Promise<Outbox> {
   const outbox = await openOutbox({
+    load: (_versions, read) => Promise.resolve().then(read),
     store: openMemoryStore(at.disk),
     version: () => at.version,
     signed: (version) => parseSignedSnapshot(of.signedSnapshot(version)),

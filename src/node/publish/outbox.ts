@@ -39,6 +39,8 @@ export interface OutboxOptions {
   readonly signed: (version: number) => SignedSnapshot;
   /** The same without a signature, for a node that cannot sign at the moment. */
   readonly snapshot: (version: number) => Snapshot;
+  /** Makes old versions available to `signed` and `snapshot` while `read` runs. */
+  readonly load: <Result>(versions: readonly number[], read: () => Result) => Promise<Result>;
   /** True on the one node of the cluster that publishes. */
   readonly isLeader: () => boolean;
   /**
@@ -119,7 +121,7 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
   let cursor = await lastPublished(store);
   if (cursor !== undefined && options.isLeader()) {
     try {
-      checkContinues(cursor, options);
+      await options.load([cursor], () => checkContinues(cursor!, options));
     } catch (error) {
       await store.close();
       throw error;
@@ -232,7 +234,7 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
    * the log is still alive.
    */
   async function cosignAndSend(version: number): Promise<void> {
-    const signedSnapshot = options.signed(version);
+    const signedSnapshot = await options.load([version], () => options.signed(version));
     const { lines, isComplete } = await options.cosign(signedSnapshot);
     if (isStopped()) return;
     await record({ snapshot: signedSnapshot.snapshot, lines }, true);
@@ -285,12 +287,13 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
     for await (const [key, value] of store.range(range)) {
       // Signing is slow, so yield to request handlers.
       if (found.length % SIGNED_AT_A_TIME === 0) await setImmediate();
-      found.push(publishedAs(versionOf(key), value));
+      const version = versionOf(key);
+      found.push(await options.load([version], () => publishedAs(version, value)));
     }
     return found;
   }
 
-  begin();
+  if (cursor !== undefined && options.isLeader()) await options.load([cursor], begin);
   const running = run();
 
   return {

@@ -118,7 +118,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     const version = size - 1;
     if (version > (node.reader.version ?? -1))
       await withTimeout(APPLY_MS, stop.signal, node.reader.linearize);
-    const snapshot = node.reader.snapshot(version);
+    const snapshot = await node.reader.load([version], () => node.reader.snapshot(version));
     if (!equalBytes(snapshot.historyDigest, root))
       throw new QedError(
         'diverged',
@@ -165,6 +165,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     version: () => node.reader.version,
     signed: (version) => node.reader.signed(version).signedSnapshot,
     snapshot: node.reader.snapshot,
+    load: node.reader.load,
     isLeader: gate.isOpen,
     async cosign(signedSnapshot) {
       const own = await node.checkpoints.cosigning.collect(signedSnapshot, witnesses !== undefined);
@@ -187,9 +188,9 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     await sourcesChecked;
     await withTimeout(LEADER_READ_MS, stop.signal, node.reader.linearize);
     try {
-      outbox.check();
+      await node.reader.load([outbox.stats().version ?? -1], outbox.check);
     } catch (error) {
-      if (error instanceof QedError) node.health.reportCorruption(error);
+      if (error instanceof QedError && error.kind === 'verification') node.health.reportCorruption(error);
       throw error;
     }
   }
@@ -291,7 +292,7 @@ function witnessHooks(
   { metrics, logger }: Pick<PublishingOptions, 'metrics' | 'logger'>,
 ): Omit<WitnessClientOptions, keyof WitnessConfig> {
   return {
-    incremental: node.reader.incremental,
+    incremental: (start, end) => node.reader.load([start, end], () => node.reader.incremental(start, end)),
     onResponse: (witness, outcome) => metrics.witnessRequests.inc({ witness, outcome }),
     onQuorum: (outcome) => metrics.witnessQuorum.inc({ outcome }),
     onError: (_name, error) => logger.warn(`${error.message} (${error.code})`),

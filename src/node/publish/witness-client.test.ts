@@ -79,7 +79,7 @@ function open(at: Fixture, options: Partial<WitnessClientOptions> = {}) {
       const { status, text } = await Promise.race([pending, gone]);
       return { status, bytes: encodeUtf8(text) };
     },
-    incremental: (start, end) => parseIncremental(log.incremental(start, end)),
+    incremental: (start, end) => Promise.resolve(parseIncremental(log.incremental(start, end))),
     isOpen: false,
     onResponse: (name, outcome) => at.reported.push(`${name.slice(-1)} ${outcome}`),
     onQuorum: (outcome) => at.reported.push(outcome),

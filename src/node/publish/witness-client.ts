@@ -36,7 +36,7 @@ export type Post = (
 export interface WitnessClientOptions {
   readonly policy: Policy;
   readonly post: Post;
-  readonly incremental: (start: number, end: number) => IncrementalProof;
+  readonly incremental: (start: number, end: number) => Promise<IncrementalProof>;
   /** True if snapshots are also published without a quorum. */
   readonly isOpen: boolean;
   readonly onResponse: (name: string, outcome: WitnessOutcome) => void;
@@ -146,7 +146,7 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
     // A startup query can overlap a publication, which changes the cached size.
     let oldSize = Math.min(witness.size, submission.size);
     for (let tries = 1; ; tries++) {
-      const body = encodeUtf8(formatRequest(oldSize, submission, options.incremental));
+      const body = encodeUtf8(await formatRequest(oldSize, submission, options.incremental));
       const signal = AbortSignal.timeout(waitMs);
       const response = await options.post(url, body, signal);
       const text = decodeUtf8(response.bytes) ?? '';
@@ -251,12 +251,12 @@ function severityOf(seen: number | 'other'): number {
   return seen === 'other' ? Number.MAX_VALUE : seen;
 }
 
-function formatRequest(
+async function formatRequest(
   oldSize: number,
   { size, checkpoint }: SizedCheckpoint,
   incremental: WitnessClientOptions['incremental'],
-): string {
-  const hashes = oldSize > 0 && oldSize < size ? incremental(oldSize - 1, size - 1).hashes : [];
+): Promise<string> {
+  const hashes = oldSize > 0 && oldSize < size ? (await incremental(oldSize - 1, size - 1)).hashes : [];
   return `old ${oldSize}\n${hashes.map((hash) => `${encodeBase64(hash)}\n`).join('')}\n${checkpoint}`;
 }
 

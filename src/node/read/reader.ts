@@ -1,4 +1,4 @@
-// Serves signed snapshots, proofs, entries and payloads from local state.
+// Serves signed snapshots, proofs, entries and payloads.
 import { type Balloon } from '../../state/balloon.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { QedError } from '../../base/errors.ts';
@@ -6,12 +6,12 @@ import { tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { type NodeContext, type Reader } from '../node.ts';
 import { createProver } from '../../state/prover.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { inclusionsProof } from '../../trees/history/reader.ts';
+import { type StoredPayload } from '../../storage/segments/types.ts';
 import { payloadMatches } from './payload-matches.ts';
 
 export function createReader(context: NodeContext, nextAppend: Reader['nextAppend']): Reader {
   const { identity, state, hash, signed, health, metrics } = context;
-  const { balloon } = state;
+  const { balloon, entries } = state;
   const prover = createProver(state, { sign: (version) => signed.at(version).signedSnapshot });
   let linearizedAt = -Infinity;
 
@@ -40,6 +40,15 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
     return { proof, signed: signed.at(snapshot.version) };
   }
 
+  function provenPage<Proof>(kind: string, page: { proof: Proof; snapshot: Snapshot }) {
+    return entries.load([page.snapshot.version], () => proven(kind, page));
+  }
+
+  async function covering(version: number) {
+    const end = await state.batchEnd(version);
+    return entries.load([end], () => signed.at(end));
+  }
+
   function membership(eventDigest: Uint8Array, version: number | undefined) {
     currentVersion(balloon);
     if (version !== undefined) balloon.checkVersion(version);
@@ -54,16 +63,21 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
 
   async function payloads(versions: readonly number[], bytesMax?: number) {
     for (const version of versions) balloon.checkVersion(version);
-    return (await state.payloads.read(versions, bytesMax)).map((stored, i) => {
-      const version = versions[i]!;
-      const payload = state.entries.kind(version) === KIND.client ? undefined : state.systemPayload(version);
-      const row = payload ? { version, payload, labels: [] } : stored;
-      if (!row || payloadMatches({ hash, state }, row)) return row;
-      throw new QedError(
-        'store-corrupt',
-        `the payload stored for version ${version} does not match its digest`,
-      );
-    });
+    const rows = await state.payloads.read(versions, bytesMax);
+    const read = versions.slice(0, rows.length);
+    return entries.loadHeaders(read, () => read.map((version, i) => verifiedPayload(version, rows[i])));
+  }
+
+  function verifiedPayload(version: number, stored: StoredPayload | undefined) {
+    // It may have been erased since it was read.
+    if (state.payloads.erasedBy(version) !== undefined) return undefined;
+    const payload = state.entries.kind(version) === KIND.client ? undefined : state.systemPayload(version);
+    const row = payload ? { version, payload, labels: [] } : stored;
+    if (!row || payloadMatches({ hash, state }, row)) return row;
+    throw new QedError(
+      'store-corrupt',
+      `the payload stored for version ${version} does not match its digest`,
+    );
   }
 
   return {
@@ -82,10 +96,13 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
       linearizedAt = Math.max(linearizedAt, startedAt);
     },
     stalenessMs: () => performance.now() - linearizedAt,
+    load: (versions, read) => guardedAsync(() => entries.load(versions, read)),
+    isEvicted: (version) => entries.isEvicted(version),
+    firstVersion: (eventDigest) => guardedRead(() => balloon.firstVersion(eventDigest)),
     signed: (version) => guardedRead(() => signed.at(version)),
     snapshot: (version) => guardedRead(() => balloon.snapshotAt(version).snapshot),
     latest: () => guardedRead(() => signed.at(currentVersion(balloon))),
-    covering: (version) => guardedAsync(async () => signed.at(await state.batchEnd(version))),
+    covering: (version) => guardedAsync(() => covering(version)),
     membership: (eventDigest, version) => guardedRead(() => membership(eventDigest, version)),
     memberships: (eventDigests) =>
       guardedRead(() => proven('memberships', balloon.memberships(eventDigests))),
@@ -94,9 +111,8 @@ export function createReader(context: NodeContext, nextAppend: Reader['nextAppen
         proof: prover.receipt(added, added.snapshotVersion),
         signed: signed.at(added.snapshotVersion),
       })),
-    chain: (request) => guardedAsync(async () => proven('label', await prover.chain(request))),
-    list: (query, at) => guardedAsync(async () => proven('list', await prover.list(query, at))),
-    inclusions: (versions) => guardedRead(() => inclusionsProof(balloon.view, versions)),
+    chain: (request) => guardedAsync(async () => provenPage('label', await prover.chain(request))),
+    list: (query, at) => guardedAsync(async () => provenPage('list', await prover.list(query, at))),
     incremental: (start, end) =>
       guardedRead(() => {
         const proof = balloon.incremental(start, end);

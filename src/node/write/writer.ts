@@ -22,21 +22,15 @@ export function createWriter(context: NodeContext): Writer {
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
   const [charge, chargeErasure] = [createLimit(), createLimit()];
   let loggingSecret: Promise<unknown> | undefined;
-  let pending = 0;
 
   async function propose(request: AddRequest): Promise<Added> {
-    pending += 1;
-    try {
-      health.checkWritable();
-      checkRequest(request);
-      // Rejected before it is proposed, so that the client can safely retry on another node.
-      const { alarm } = log.status();
-      if (alarm) throw alarm;
-      if (request.tenants?.some(Boolean) && !state.view.tenantSecret) await logTenantSecret(request.writer);
-      return await pipeline().proposer.add(request, derivedLabelsMax(state.view, request));
-    } finally {
-      pending -= 1;
-    }
+    health.checkWritable();
+    checkRequest(request);
+    // Rejected before it is proposed, so that the client can safely retry on another node.
+    const { alarm } = log.status();
+    if (alarm) throw alarm;
+    if (request.tenants?.some(Boolean) && !state.view.tenantSecret) await logTenantSecret(request.writer);
+    return pipeline().proposer.add(request, derivedLabelsMax(state.view, request));
   }
 
   /** Retries are refunded, or an OTLP export in several parts would never get past the first. */
@@ -61,7 +55,6 @@ export function createWriter(context: NodeContext): Writer {
   }
 
   return {
-    isAppending: () => pending > 0,
     async ensureTenantSecret(writer) {
       if (state.view.tenantSecret) return;
       health.checkWritable();

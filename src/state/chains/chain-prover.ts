@@ -5,8 +5,7 @@ import { entriesOf, type ChainProof } from '../../protocol/proofs/chain-proof.ts
 import {
   chainIdOf,
   createMatcher,
-  isAfter,
-  isBefore,
+  PAGE_EVENTS_DEFAULT,
   resolveChainRequest,
   shortestChain,
   type ChainRequest,
@@ -16,16 +15,12 @@ import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
 import { corrupt } from '../balloon-rows.ts';
 import { Chain, headerAt, linkAt } from './chain.ts';
-import { createChainCache, type ChainCache } from './chain-cache.ts';
+import { both, type Reads } from './reads.ts';
 import { draftPage, eventAt, pinSnapshot, type Draft, type ProofSource } from '../event-page.ts';
 
 type OpenedChain = Pick<ChainProof, 'index' | 'heads' | 'read'> & { readonly chain: Chain };
 
-export function draftChain(
-  source: ProofSource,
-  input: ChainRequest,
-  cache = createChainCache(source),
-): Draft<ChainProof> {
+export function* draftChain(source: ProofSource, input: ChainRequest): Reads<Draft<ChainProof>> {
   const request = resolveChainRequest(input);
   const { hash } = source.balloon.view;
   const snapshot = pinSnapshot(source, request.at);
@@ -35,24 +30,20 @@ export function draftChain(
   const ids = request.chains.map((selector) => chainIdOf(hash, selector, tenant));
   const { chain, ...opened } =
     request.head === undefined
-      ? openCurrent(source, cache, ids, request, snapshot)
-      : openPinned(cache, ids[0]!, request.head, snapshot);
-  // A scan must not evict the first pages of other chains.
-  const reader =
-    request.position === undefined
-      ? cache
-      : { ...cache, eventAt: (version: number) => eventAt(source, version) };
-  const { bounds, candidates } = select(reader, chain, request);
+      ? yield* openCurrent(source, ids, request, snapshot)
+      : yield* openPinned(source, ids[0]!, request.head, snapshot);
+  const { bounds, candidates } = yield* select(source, chain, request, snapshot);
   const matches = createMatcher(hash, request.match, tenant);
   const { wanted, fill, prove } = draftPage(
     source,
     snapshot,
     candidates,
-    ({ version }) => request.payloads && (request.match.length === 0 || matches(headerAt(cache, version))),
+    ({ version }) => request.payloads && (request.match.length === 0 || matches(headerAt(source, version))),
     request.encoding,
   );
   return {
     wanted,
+    proven: [snapshot, ...entriesOf({ ...opened, bounds, events: candidates })].map(({ version }) => version),
     finish(rows, sign) {
       const page = { ...opened, bounds, ...fill(rows, sign) };
       return { snapshot, proof: { ...page, history: prove(entriesOf(page)) } };
@@ -60,13 +51,13 @@ export function draftChain(
   };
 }
 
-function openCurrent(
+/** Reads the index before it yields, because the index has only its current state. */
+function* openCurrent(
   source: ProofSource,
-  cache: ChainCache,
   ids: readonly ChainId[],
   { read: requested, among }: ResolvedChainRequest,
   snapshot: Snapshot,
-): OpenedChain {
+): Reads<OpenedChain> {
   const { view, index: tree } = source.balloon;
   const keys = ids.map((id) => indexKey(view.hash, id));
   const index = tree.prune(keysQuery(keys));
@@ -74,11 +65,18 @@ function openCurrent(
     throw corrupt('the label index does not match its digest');
   const latest = keys.map((key) => tree.latest(key));
   const read = requested ?? shortestChain(latest.slice(0, among).map((head) => head?.count ?? 0));
-  const heads = latest.map((head) => (head ? cache.eventAt(head.version) : null));
-  return { index, heads, read, chain: new Chain(cache, ids[read]!, latest[read]) };
+  yield latest.flatMap((head) => (head ? [head.version] : []));
+  const heads = latest.map((head) => (head ? eventAt(source, head.version) : null));
+  return { index, heads, read, chain: new Chain(source, ids[read]!, latest[read]) };
 }
 
-function openPinned(source: ChainCache, id: ChainId, version: number, snapshot: Snapshot): OpenedChain {
+function* openPinned(
+  source: ProofSource,
+  id: ChainId,
+  version: number,
+  snapshot: Snapshot,
+): Reads<OpenedChain> {
+  yield [version];
   const link = version <= snapshot.version && linkAt(source, id, version);
   // One error for all causes, so that it reveals nothing about events of other chains.
   if (!link)
@@ -91,27 +89,49 @@ function openPinned(source: ChainCache, id: ChainId, version: number, snapshot: 
   };
 }
 
-function select(source: ChainCache, chain: Chain, request: ResolvedChainRequest) {
-  const { from, since, order, limit, position } = request;
-  const momentOf = (version: number) => ({ version, time: source.entries.time(version) });
-  // The interval is the positions in [start, end).
-  const start = from || since ? chain.countWhile((version) => isBefore(momentOf(version), request)) : 0;
-  const end = Math.max(
-    start,
-    chain.countWhile((version) => !isAfter(momentOf(version), request)),
+/** The first version of the snapshot that has at least this time, or its size. */
+function* versionAtTime({ entries }: ProofSource, time: number, snapshot: Snapshot): Reads<number> {
+  if (time === 0) return 0;
+  if (time > snapshot.time) return snapshot.version + 1;
+  let [low, high] = entries.versionsAround(time);
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    yield [middle];
+    if (entries.time(middle) < time) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** The positions [start, end) of the events inside the interval. */
+function* findInterval(source: ProofSource, chain: Chain, request: ResolvedChainRequest, snapshot: Snapshot) {
+  const { from = 0, to = Infinity, since = 0, until = Infinity, order, limit, position } = request;
+  const [first, after] = yield* both(
+    versionAtTime(source, since, snapshot),
+    versionAtTime(source, until + 1, snapshot),
   );
+  // Capped, because the interval may turn out to be shorter than the page.
+  const ahead = position === undefined ? Math.min(limit, PAGE_EVENTS_DEFAULT) : 0;
+  const [start, end] = yield* both(
+    chain.countBefore(Math.max(from, first), order === 'asc' ? ahead : 0),
+    chain.countBefore(Math.min(to + 1, after), order === 'asc' ? 0 : -ahead),
+  );
+  return { start, end: Math.max(start, end) };
+}
+
+function* select(source: ProofSource, chain: Chain, request: ResolvedChainRequest, snapshot: Snapshot) {
+  const { order, limit, position } = request;
+  const { start, end } = yield* findInterval(source, chain, request, snapshot);
   if (position !== undefined && (position < start || position >= end))
     throw new QedError('bad-request', `position ${position} is outside the interval`);
-
-  function eventOf(at: number) {
-    const version = chain.at(at);
-    return version === undefined ? null : source.eventAt(version);
-  }
-
   const near = position ?? (order === 'asc' ? start : end - 1);
   const [step, available] = order === 'asc' ? [1, end - near] : [-1, near - start + 1];
-  const candidates = Array.from({ length: Math.min(limit, available) }, (_, i) => eventOf(near + i * step)!);
+  const page = Array.from({ length: Math.min(limit, available) }, (_, i) => near + i * step);
+  const edges = position === undefined ? [start - 1, start, end - 1, end].filter((at) => chain.has(at)) : [];
+  const events = (yield* chain.versionsAt([...edges, ...page])).map((version) => eventAt(source, version));
+  const candidates = events.slice(edges.length);
   if (position !== undefined) return { candidates, bounds: null };
-  const [first, last] = start < end ? [eventOf(start), eventOf(end - 1)] : [null, null];
-  return { candidates, bounds: { before: eventOf(start - 1), first, last, after: eventOf(end) } };
+  const edgeAt = (at: number) => events[edges.indexOf(at)] ?? null;
+  const [first, last] = start < end ? [edgeAt(start), edgeAt(end - 1)] : [null, null];
+  return { candidates, bounds: { before: edgeAt(start - 1), first, last, after: edgeAt(end) } };
 }

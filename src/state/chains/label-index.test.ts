@@ -59,7 +59,7 @@ it(`assigns and accepts the links, roots and seek rows of the definition, seed $
     auditor.commit();
   }
   const rows = [...chains].flatMap(([key, versions]) =>
-    versions.flatMap((version, i) => (i > 0 && i % 64 === 0 ? [`${key} ${i} ${version}`] : [])),
+    versions.flatMap((version, i) => (versions.length > 1 && i % 64 === 0 ? [`${key} ${i} ${version}`] : [])),
   );
   expect(rows.length).toBeGreaterThan(5);
   expect(seeks.toSorted()).toEqual(rows.toSorted());

@@ -13,7 +13,7 @@ import { ChainGrouper, type HeaderRun, LINK_WORDS } from './batch-chains.ts';
 
 export type { HeaderRun };
 
-/** Positive multiples of this position get a seek row. Short chains need no rows. */
+/** Multiples of this position get a seek row, except in a chain of one event. */
 export const SEEK_INTERVAL = 64;
 
 export interface SeekRow {
@@ -108,6 +108,7 @@ export class LabelIndex {
         const found = { position: getU64(view, at), previous: getU64(view, at + U64_BYTES) };
         return { mismatch: { version, key: keyOf(chain), expected: { position, previous }, found } };
       }
+      if (position === 1) seeks.push({ key: keyOf(chain), position: 0, version: previous });
       if (position > 0 && position % SEEK_INTERVAL === 0)
         seeks.push({ key: keyOf(chain), position, version });
     }

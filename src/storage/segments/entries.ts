@@ -106,6 +106,22 @@ export class Entries implements EntrySegments {
     return this.#runOf(version).kind(version);
   }
 
+  versionsAround(): readonly [number, number] {
+    return [0, this.size];
+  }
+
+  async load<Result>(_versions: readonly number[], read: () => Result): Promise<Result> {
+    return read();
+  }
+
+  loadHeaders<Result>(versions: readonly number[], read: () => Result): Promise<Result> {
+    return this.load(versions, read);
+  }
+
+  isEvicted(): boolean {
+    return false;
+  }
+
   /** The length of each file according to the Store. */
   lengths(): (readonly [name: string, length: number])[] {
     return Array.from(split(0, this.#flushed, FILE_EVENTS), ([from, to]) => [

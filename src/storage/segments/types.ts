@@ -38,6 +38,17 @@ export interface EntrySegments {
   eventDigests(from: number, to: number): Uint8Array;
   time(version: number): number;
   kind(version: number): number;
+  /** Inclusive bounds of the first version with at least this time. Reads no block. */
+  versionsAround(time: number): readonly [low: number, high: number];
+  /**
+   * Fetches the entries, headers and level-0 tiles of these versions without blocking, and keeps
+   * them in memory while the synchronous `read` runs. Ignores versions that do not exist. Other
+   * reads block on the disk, and fail if their segment is evicted.
+   */
+  load<Result>(versions: readonly number[], read: () => Result): Promise<Result>;
+  /** Like `load`, without the tiles that proofs need. */
+  loadHeaders<Result>(versions: readonly number[], read: () => Result): Promise<Result>;
+  isEvicted(version: number): boolean;
 }
 
 export interface StoredPayload {

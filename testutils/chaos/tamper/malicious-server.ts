@@ -229,7 +229,6 @@ function nodeOf(served: ServedState): Node {
       host: undefined,
     },
     writer: {
-      isAppending: () => false,
       add: none,
       chargeErasure: none,
       ensureTenantSecret: none,
@@ -240,7 +239,9 @@ function nodeOf(served: ServedState): Node {
       linearize: () => Promise.resolve(),
       view: EMPTY_VIEW,
       receipt: none,
-      inclusions: none,
+      load: (_versions, read) => Promise.resolve().then(read),
+      isEvicted: () => false,
+      firstVersion: (eventDigest) => served.log.balloon.firstVersion(eventDigest),
       table: none,
       signed,
       snapshot: (version) => signed(version).signedSnapshot.snapshot,
