@@ -1,0 +1,35 @@
+// Decides whether a log may write to a location. The key owns the archive.
+import { QedError } from '../../base/errors.ts';
+import { parseNote } from '../../crypto/note.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
+import { openManifest, type Manifest } from '../manifest.ts';
+
+export const REPAIR_HINT = 'Check the location. If it is correct, run qed archive repair.';
+
+/** Throws `archive-foreign` for the manifest of another key, and `archive-damaged` if corrupt. */
+export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], location: string): Manifest {
+  try {
+    return openManifest(bytes, keys);
+  } catch (cause) {
+    if (!(cause instanceof QedError)) throw cause;
+    if (cause.code === 'note-unsigned') {
+      const { name } = parseNote(bytes).signatures[0]!;
+      throw new QedError('archive-foreign', `${location} is the archive of another log or key (${name})`, {
+        hint: 'Use another directory or prefix. To keep an archive across a key change, pass it to qed recover as --archive.',
+      });
+    }
+    throw new QedError('archive-damaged', `the manifest of ${location} is corrupt`, { cause, hint: REPAIR_HINT });
+  }
+}
+
+export function copyError(location: string): QedError {
+  return new QedError('archive-foreign', `${location} is a copy of an archive`, {
+    hint: 'Nodes never write to a backup. Use another location, or continue from the copy with qed recover.',
+  });
+}
+
+export function notPrefixError(location: string, size: number): QedError {
+  return new QedError('archive-foreign', `${location} has a checkpoint of size ${size} that this log does not extend`, {
+    hint: 'Keep the archive: it has events that this node lacks. See docs/guides/recovery.md.',
+  });
+}
