@@ -11,7 +11,7 @@ import { decodeHex, decodeJson, encodeHex, encodeUtf8, equalBytes } from '../cry
 import { openNote, parseNote } from '../crypto/note.ts';
 import { MANIFEST_HEADER, type LogSigner } from '../crypto/signer.ts';
 import { type Verifier } from '../crypto/vkey.ts';
-import { type Descriptor } from '../storage/sealed/descriptor.ts';
+import type { Descriptor, VersionRange } from '../storage/sealed/object.ts';
 import { MANIFEST, parseObjectName } from './object-names.ts';
 
 export const PAGE_SEGMENTS = 1_024;
@@ -24,18 +24,12 @@ export interface ObjectRef {
 
 export type ArchivedObject = Descriptor & { readonly name: string };
 
-/** The versions [first, end). */
-export interface Range {
-  readonly first: number;
-  readonly end: number;
-}
-
 /** A sealed segment or a part of the tail: one entries object, and any payloads objects. */
-export interface Part extends Range {
+export interface Part extends VersionRange {
   readonly objects: readonly ArchivedObject[];
 }
 
-export interface CatalogRef extends ObjectRef, Range {}
+export interface CatalogRef extends ObjectRef, VersionRange {}
 
 export interface StateSnapshot {
   readonly size: number;
@@ -73,12 +67,14 @@ const digest = z
   .transform((hex) => decodeHex(hex)!);
 const range = { first: count, end: count };
 const reference = { name: z.string().refine(parseObjectName), length: count, sha256: digest };
-const archivedObject = z.object({
-  ...reference,
-  ...range,
-  kind: z.enum(['entries', 'payloads']),
-  //FIELDS
-});
+const extent = { ...reference, ...range, footerOffset: count, footerSha256: digest };
+const tallies = { count, erased: count, withheld: count, lastErasure: count };
+const archivedObject = z
+  .discriminatedUnion('kind', [
+    z.object({ ...extent, kind: z.literal('entries'), time: count, root: digest }),
+    z.object({ ...extent, ...tallies, kind: z.literal('payloads'), deadline: count }),
+  ])
+  .refine(({ first, end, footerOffset, length }) => first < end && footerOffset < length);
 const partsSchema = z.array(z.object({ ...range, objects: z.array(archivedObject) }).refine(isWhole));
 const manifestSchema = z.object({
   sequence: count,
@@ -158,9 +154,15 @@ export function replaceObjects(
   function replaceIn(part: Part): Part {
     const kept = part.objects.filter(({ name }) => !remaining.delete(name));
     const own = added.filter(({ first }) => first >= part.first && first < part.end);
-    return kept.length === part.objects.length && own.length === 0 ? part : { ...part, objects: [...kept, ...own] };
+    return kept.length === part.objects.length && own.length === 0
+      ? part
+      : { ...part, objects: [...kept, ...own] };
   }
-  const next = { ...contents, segments: contents.segments.map(replaceIn), tail: contents.tail.map(replaceIn) };
+  const next = {
+    ...contents,
+    segments: contents.segments.map(replaceIn),
+    tail: contents.tail.map(replaceIn),
+  };
   if (remaining.size > 0) throw new QedError('busy', `${[...remaining][0]} was replaced concurrently`);
   return next;
 }
@@ -171,7 +173,7 @@ function isWhole({ first, end, objects }: Part): boolean {
   return isInside && entries.length === 1 && covers(entries, { first, end });
 }
 
-function covers(ranges: readonly Range[], whole: Range): boolean {
+function covers(ranges: readonly VersionRange[], whole: VersionRange): boolean {
   let next = whole.first;
   for (const { first, end } of ranges) {
     if (first !== next || end <= first) return false;

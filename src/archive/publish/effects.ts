@@ -12,7 +12,8 @@ export interface LogEffects {
   readonly hasEvicted: () => Promise<boolean>;
 }
 
-export interface Effects extends LogEffects, Pick<ObjectStore, 'get' | 'create' | 'swap' | 'remove' | 'checkWritable'> {
+export interface Effects
+  extends LogEffects, Pick<ObjectStore, 'get' | 'create' | 'swap' | 'remove' | 'checkWritable'> {
   readonly list: () => Promise<readonly string[]>;
   /** Payloads objects that a versioned bucket has kept after another program deleted them. */
   readonly listDeleted: () => Promise<readonly string[]>;
@@ -34,7 +35,8 @@ export function* perform<Name extends keyof Effects>(
 }
 
 export async function runSteps<Result>(steps: Steps<Result>, effects: Effects): Promise<Result> {
-  const execute = async ({ name, args }: Effect): Promise<unknown> => Reflect.apply(effects[name], undefined, args);
+  const execute = async ({ name, args }: Effect): Promise<unknown> =>
+    Reflect.apply(effects[name], undefined, args);
   let step = steps.next();
   while (!step.done) {
     step = await execute(step.value).then(

@@ -82,7 +82,9 @@ export class ManifestWriter {
     const stored = yield* perform('get', MANIFEST);
     const floor = yield* perform('readFloor');
     if (!stored) yield* this.#checkCreatable();
-    const found = stored ? openOwnManifest(stored.bytes, [signer.verifier], location) : this.#emptyManifest(floor);
+    const found = stored
+      ? openOwnManifest(stored.bytes, [signer.verifier], location)
+      : this.#emptyManifest(floor);
     this.#checkFloor(found, floor);
     yield* this.#checkPrefix(found.checkpoint);
     const segments: Part[] = [];
@@ -190,7 +192,17 @@ export class ManifestWriter {
     const sequence = manifest.sequence + 1;
     const isTailOnly = isSame(catalog, manifest.catalog) && isSame(snapshots, manifest.snapshots);
     const floor = isTailOnly ? manifest.floor : sequence;
-    yield* this.#write(claim, { ...manifest, sequence, floor, checkpoint, size, purged, catalog, tail, snapshots });
+    yield* this.#write(claim, {
+      ...manifest,
+      sequence,
+      floor,
+      checkpoint,
+      size,
+      purged,
+      catalog,
+      tail,
+      snapshots,
+    });
     claim.contents = next;
     for (const { name } of [...added, ...catalog]) claim.pending.delete(name);
     const oldPages = manifest.catalog.filter((page, index) => page !== catalog[index]);
@@ -288,7 +300,17 @@ export class ManifestWriter {
 
   #emptyManifest(sequence: number): Manifest {
     const checkpoint = this.#options.signer.signCheckpoint({ size: 0, root: emptyRoot(nativeHash) });
-    return { sequence, epoch: 0, floor: 0, checkpoint, size: 0, purged: 0, catalog: [], tail: [], snapshots: [] };
+    return {
+      sequence,
+      epoch: 0,
+      floor: 0,
+      checkpoint,
+      size: 0,
+      purged: 0,
+      catalog: [],
+      tail: [],
+      snapshots: [],
+    };
   }
 
   #claimLost(): QedError {
@@ -296,7 +318,9 @@ export class ManifestWriter {
   }
 
   #damaged(name: string, state: 'missing' | 'corrupt'): QedError {
-    return new QedError('archive-damaged', `${name} of ${this.#options.location} is ${state}`, { hint: REPAIR_HINT });
+    return new QedError('archive-damaged', `${name} of ${this.#options.location} is ${state}`, {
+      hint: REPAIR_HINT,
+    });
   }
 }
 
@@ -320,7 +344,10 @@ function onlyIn(one: Objects, other: Objects): ObjectRef[] {
 
 /** Skips identical segments, which are nearly all of a large log. */
 function unshared(one: Objects, other: Objects): ObjectRef[] {
-  return objectsOf({ ...one, segments: one.segments.filter((part, index) => part !== other.segments[index]) });
+  return objectsOf({
+    ...one,
+    segments: one.segments.filter((part, index) => part !== other.segments[index]),
+  });
 }
 
 function namesOf(refs: readonly ObjectRef[]): Set<string> {

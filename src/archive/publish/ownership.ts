@@ -18,7 +18,10 @@ export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], lo
         hint: 'Use another directory or prefix. To keep an archive across a key change, pass it to qed recover as --archive.',
       });
     }
-    throw new QedError('archive-damaged', `the manifest of ${location} is corrupt`, { cause, hint: REPAIR_HINT });
+    throw new QedError('archive-damaged', `the manifest of ${location} is corrupt`, {
+      cause,
+      hint: REPAIR_HINT,
+    });
   }
 }
 
@@ -29,7 +32,11 @@ export function copyError(location: string): QedError {
 }
 
 export function notPrefixError(location: string, size: number): QedError {
-  return new QedError('archive-foreign', `${location} has a checkpoint of size ${size} that this log does not extend`, {
-    hint: 'Keep the archive: it has events that this node lacks. See docs/guides/recovery.md.',
-  });
+  return new QedError(
+    'archive-foreign',
+    `${location} has a checkpoint of size ${size} that this log does not extend`,
+    {
+      hint: 'Keep the archive: it has events that this node lacks. See docs/guides/recovery.md.',
+    },
+  );
 }
