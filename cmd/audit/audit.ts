@@ -13,11 +13,15 @@ import { openProgressBar } from '../cli/progress-bar.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { commandAdder, formatJson, type Command } from '../cli/command.ts';
 import { readSeconds, splitList, usage } from '../cli/flags.ts';
+import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { software } from '../version/version.ts';
 import { printVerdict } from '../archive/print-verdict.ts';
 import { readScope, scopeOptions } from '../agent/audit-flags.ts';
+
+/** The audit of a log up to this size needs no writable disk. */
+const IN_MEMORY_MAX = 100_000;
 
 const options = {
   trust: { ...trustOption, demandOption: true },
@@ -31,6 +35,7 @@ const options = {
   'state-dir': {
     type: 'string',
     describe: 'State directory from which the next audit resumes',
+    defaultDescription: 'a temporary directory',
   },
   report: { type: 'string', describe: 'Write an HTML report to this file' },
   evidence: {
@@ -88,6 +93,7 @@ const auditCommand: Command<typeof options> = {
       return files;
     }
     const scope = readScope(flags);
+    const temporary = temporaryDirectory('qed-audit-');
     const bar = await openProgressBar(context, 'events');
     try {
       const files = await open(target, 'TARGET');
@@ -109,6 +115,7 @@ const auditCommand: Command<typeof options> = {
         sleep: context.network?.sleep,
         isArchive: !isUrl(target),
         statePath: flags['state-dir'],
+        temporaryPath: (size) => (size > IN_MEMORY_MAX ? temporary.create() : undefined),
         now: context.now,
         onProgress: bar.update,
       });
@@ -116,6 +123,7 @@ const auditCommand: Command<typeof options> = {
       await reportAudit(audited, { ...flags, target }, context);
     } finally {
       bar.stop();
+      temporary.remove();
       await Promise.all(opened.map((one) => one.close()));
     }
   },

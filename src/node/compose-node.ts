@@ -208,7 +208,8 @@ function createCheckpoints(
 ): Checkpoints {
   const { identity, state, log, health, metrics, onEvent } = context;
   const { balloon } = state;
-  const rootAt = (size: number): Uint8Array => balloon.snapshotAt(size - 1).snapshot.historyDigest;
+  const rootAt = (size: number): Promise<Uint8Array> =>
+    reader.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest);
   const cosigning = createCosigning({
     origin: identity.origin,
     cosigner: identity.cosigner,

@@ -34,10 +34,11 @@ export function lineOf(trust: TrustRoot, vkey: string): PastKey | undefined {
   });
 }
 
-export function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTree): string[] {
+export async function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTree): Promise<string[]> {
   const line = lineOf(trust, vkey);
   for (const past of trust.past)
-    if (relationOf(past, tree) === 'other') throw otherHistory(`the past line of ${past.verifier.name}`);
+    if ((await relationOf(past, tree)) === 'other')
+      throw otherHistory(`the past line of ${past.verifier.name}`);
   if (!line) return [];
   if (tree.size > line.size) throw otherHistory(`the cut of ${line.verifier.name} at size ${line.size}`);
   return [`the data is from ${line.verifier.name}, and lacks all events of ${trust.log.name}`];
@@ -91,14 +92,15 @@ async function readOutbox(directory: string): Promise<TreeHead | undefined> {
   return lastPublishedHead(store).finally(() => store.close());
 }
 
-export function checkHeads(heads: readonly KnownHead[], tree: LocalTree): string[] {
-  return heads.flatMap(({ source, head, error, isForgeable }) => {
+export async function checkHeads(heads: readonly KnownHead[], tree: LocalTree): Promise<string[]> {
+  const risks = heads.map(async ({ source, head, error, isForgeable }) => {
     if (error !== undefined) return `${source} cannot be checked: ${error}`;
-    if (!head || relationOf(head, tree) === 'ours') return [];
+    if (!head || (await relationOf(head, tree)) === 'ours') return [];
     if (head.size > tree.size) return `${source} shows ${head.size} entries, but the data has ${tree.size}`;
     if (isForgeable) return `${source} shows a different history`;
     throw otherHistory(`the checkpoint of ${source}`);
   });
+  return (await Promise.all(risks)).flat();
 }
 
 function otherHistory(what: string): QedError {

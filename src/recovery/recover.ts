@@ -189,16 +189,16 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
       hint: 'Recover another node, or use --from with an archive.',
     });
   const heads = await fetchHeads(trustRoot, { ...context, archive: context.from ?? context.archive });
-  const checkTree = (): string[] => [
-    ...checkLineage(trustRoot, vkey, treeOf(state)),
-    ...checkHeads(heads, treeOf(state)),
+  const checkTree = async (): Promise<string[]> => [
+    ...(await checkLineage(trustRoot, vkey, treeOf(state))),
+    ...(await checkHeads(heads, treeOf(state))),
   ];
   // Also before the WAL is applied, so that a wrong trust file leaves the node unchanged.
-  checkTree();
+  await checkTree();
   await checkEarlierKeys(trustRoot, state);
   const { risks, term } = await drainEngine(state, vkey, context);
   if (stateOf(path) === 'read-only') risks.push(FROM_ARCHIVE);
-  const warnings = [...new Set([...risks, ...checkTree()])];
+  const warnings = [...new Set([...risks, ...(await checkTree())])];
   requireConsent(warnings, context);
   if (acceptsDataLoss || warnings.length > 0) warnings.push(...(await scanData(state, context.now())));
   const { size, rootAt } = treeOf(state);
@@ -208,16 +208,19 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
     cut: size,
     acceptsDataLoss,
     isRevoked,
-    trust: continueTrust(context.trust, key, { size, root: rootAt(size) }, isRevoked),
+    trust: continueTrust(context.trust, key, { size, root: await rootAt(size) }, isRevoked),
     warnings,
   };
   return { plan, term };
 }
 
-function treeOf({ balloon }: StateMachine): LocalTree {
+function treeOf({ balloon, entries }: StateMachine): LocalTree {
   return {
     size: balloon.size,
-    rootAt: (size) => (size === 0 ? emptyRoot(hash) : balloon.snapshotAt(size - 1).snapshot.historyDigest),
+    rootAt: async (size) =>
+      size === 0
+        ? emptyRoot(hash)
+        : entries.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest),
   };
 }
 

@@ -21,6 +21,7 @@ const forked = signedLog([...batches.slice(0, 4), ...batches.slice(4).map(() => 
 const impostor = signedLog(batches, { seed: 5 });
 const noteOf = (of: SignedLog, size: number): string => of.signedSnapshot(size - 1).checkpoint;
 const rootAt = (size: number): Uint8Array => log.snapshots[size - 1]!.historyDigest;
+const treeOf = (size: number) => ({ size, rootAt: (at: number) => Promise.resolve(rootAt(at)) });
 
 interface Fixture {
   /** `size` is the number of events in this node, `committed` the number in its cluster. */
@@ -40,7 +41,7 @@ function open(size: number, committed = size): Fixture {
   const events: ForkGuardEvent[] = [];
   const heads = createForkGuard({
     log: log.trust.log,
-    held: () => ({ size: at.size, rootAt }),
+    held: () => treeOf(at.size),
     async linearize() {
       await Promise.resolve();
       if (!at.hasLeader) throw new QedError('no-leader', 'no leader');
@@ -56,8 +57,8 @@ function open(size: number, committed = size): Fixture {
 
 const codeAt = ({ watch }: Fixture): string | undefined => watch.status().error?.code;
 
-it('classifies checkpoints as contained, ahead or conflicting', () => {
-  const held = { size: 5, rootAt };
+it('classifies checkpoints as contained, ahead or conflicting', async () => {
+  const held = treeOf(5);
   const rows = [
     [0, new Uint8Array(32), 'ours'],
     [1, rootAt(1), 'ours'],
@@ -69,7 +70,7 @@ it('classifies checkpoints as contained, ahead or conflicting', () => {
     [9, undefined, 'ahead'],
   ] as const;
   for (const [size, root, relation] of rows)
-    expect([size, relationOf({ size, root }, held)]).toEqual([size, relation]);
+    expect([size, await relationOf({ size, root }, held)]).toEqual([size, relation]);
 });
 
 it('is not stopped by old states, nor by notes that the log has not signed', async () => {

@@ -24,15 +24,15 @@ export interface TreeHead {
 
 export interface LocalTree {
   readonly size: number;
-  /** Defined for all sizes from 1 up to the current one. */
-  readonly rootAt: (size: number) => Uint8Array;
+  /** Defined for all sizes from 1 up to the current one. Rejects if the data is unavailable. */
+  readonly rootAt: (size: number) => Promise<Uint8Array>;
 }
 
 export type Relation = 'ours' | 'ahead' | 'other';
 
-export function relationOf({ size, root }: TreeHead, held: LocalTree): Relation {
+export async function relationOf({ size, root }: TreeHead, held: LocalTree): Promise<Relation> {
   if (size > held.size) return 'ahead';
-  return size === 0 || !root || equalBytes(root, held.rootAt(size)) ? 'ours' : 'other';
+  return size === 0 || !root || equalBytes(root, await held.rootAt(size)) ? 'ours' : 'other';
 }
 
 /** An external source that may have a newer checkpoint. */
@@ -106,7 +106,7 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
 
   /** Catches up before reporting a conflict, because the node may only be lagging. */
   async function classify(head: TreeHead): Promise<Relation> {
-    if (relationOf(head, held()) === 'ours') return 'ours';
+    if ((await relationOf(head, held())) === 'ours') return 'ours';
     await withTimeout(REQUEST_TIMEOUT_MS, stop.signal, linearize);
     return relationOf(head, held());
   }

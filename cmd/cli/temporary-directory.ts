@@ -1,0 +1,42 @@
+// A private directory that is created on demand, and removed even if a signal ends the command.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
+
+export interface TemporaryDirectory {
+  readonly create: () => string;
+  readonly remove: () => void;
+}
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+export function temporaryDirectory(prefix: string): TemporaryDirectory {
+  let path: string | undefined;
+
+  function create(): string {
+    if (path !== undefined) return path;
+    try {
+      path = mkdtempSync(join(tmpdir(), prefix));
+    } catch (cause) {
+      throw new QedError('store-failed', `cannot create a temporary directory: ${reasonOf(cause)}`, {
+        hint: 'Set TMPDIR to a writable directory.',
+        cause,
+      });
+    }
+    for (const signal of SIGNALS) process.on(signal, onSignal);
+    return path;
+  }
+
+  function remove(): void {
+    for (const signal of SIGNALS) process.off(signal, onSignal);
+    if (path !== undefined) rmSync(path, { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  function onSignal(signal: NodeJS.Signals): void {
+    remove();
+    process.kill(process.pid, signal);
+  }
+
+  return { create, remove };
+}
