@@ -1,0 +1,108 @@
+// Extends an archive to a checkpoint: uploads new sealed segments and the changed parts of the
+// tail. A sealed segment is uploaded once. Erasure and expiry later rewrite the archive's own
+// objects, because payload files differ between nodes.
+import { parseCheckpoint } from '../../crypto/checkpoint.ts';
+import { parseNote } from '../../crypto/note.ts';
+import type { EncodedObject, VersionRange } from '../../storage/sealed/object.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { type ArchivedObject, type Contents, type Part } from '../manifest.ts';
+
+/** Objects contain no payload that was erased before they were requested. */
+export interface LocalSegments {
+  readonly segmentLength: number;
+  readonly sealed: (segment: VersionRange) => AsyncIterable<EncodedObject>;
+  readonly render: (part: VersionRange) => AsyncIterable<EncodedObject>;
+  /** Changes whenever `render` would give other payloads. */
+  readonly revision: (part: VersionRange) => number;
+  /** Copies the payloads that only this published part has, before it is replaced. */
+  readonly fillWithheld: (part: Part) => Promise<void>;
+  readonly hasErasure: (range: VersionRange) => Promise<boolean>;
+  /** The checkpoint of the last batch that ends within the range, if one does. */
+  readonly lastCheckpoint: (range: VersionRange) => Promise<string | undefined>;
+}
+
+export interface Extension {
+  readonly log: LocalSegments;
+  /** The revisions of the tail parts uploaded under this claim. Others may be stale or lost. */
+  readonly revisions: WeakMap<Part, number>;
+  readonly upload: (object: EncodedObject, isSealed: boolean) => Promise<string>;
+  readonly saveCheckpoint: (note: string) => Promise<void>;
+}
+
+export type Edit = (latest: Contents) => Contents;
+
+/** Returns undefined if the archive is up to date. */
+export async function extend(
+  base: Contents,
+  checkpoint: string,
+  extension: Extension,
+): Promise<Edit | undefined> {
+  const { log, revisions } = extension;
+  const size = sizeOf(checkpoint);
+  const ranges = splitRange({ first: base.segments.at(-1)?.end ?? 0, end: size }, log.segmentLength);
+  const kept = ranges.tail.map(({ first, end }) =>
+    base.tail.find(
+      (part) => part.first === first && part.end === end && revisions.get(part) === log.revision(part),
+    ),
+  );
+  if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
+  for (const part of base.tail) if (!kept.includes(part)) await log.fillWithheld(part);
+
+  const segments: Part[] = [];
+  for (const range of ranges.segments) segments.push(await uploadSegment(range, extension));
+  const tail: Part[] = [];
+  for (const [index, range] of ranges.tail.entries())
+    tail.push(kept[index] ?? (await uploadTailPart(range, extension)));
+
+  const isPurged = base.segments.length === 0 || !(await log.hasErasure({ first: base.purged, end: size }));
+  return (latest) => ({
+    ...latest,
+    checkpoint,
+    size,
+    purged: isPurged ? size : latest.purged,
+    segments: [...latest.segments, ...segments],
+    tail,
+  });
+}
+
+/**
+ * The tail follows the binary digits of its length, so that it has few parts and each event is
+ * uploaded a logarithmic number of times.
+ */
+export function splitRange(
+  { first, end }: VersionRange,
+  segmentLength: number,
+): { readonly segments: VersionRange[]; readonly tail: VersionRange[] } {
+  const segments: VersionRange[] = [];
+  const tail: VersionRange[] = [];
+  let from = first;
+  for (let length = segmentLength; length >= TILE_WIDTH; length /= 2) {
+    const parts = length === segmentLength ? segments : tail;
+    for (; from + length <= end; from += length) parts.push({ first: from, end: from + length });
+  }
+  if (from < end) tail.push({ first: from, end });
+  return { segments, tail };
+}
+
+export function sizeOf(checkpoint: string): number {
+  return parseCheckpoint(parseNote(checkpoint).text).size;
+}
+
+async function uploadSegment(range: VersionRange, { log, upload, saveCheckpoint }: Extension): Promise<Part> {
+  const objects: ArchivedObject[] = [];
+  for await (const object of log.sealed(range))
+    objects.push({ ...object.descriptor, name: await upload(object, true) });
+  const note = await log.lastCheckpoint(range);
+  if (note !== undefined) await saveCheckpoint(note);
+  return { ...range, objects };
+}
+
+async function uploadTailPart(range: VersionRange, { log, upload, revisions }: Extension): Promise<Part> {
+  const revision = log.revision(range);
+  const objects: ArchivedObject[] = [];
+  for await (const object of log.render(range))
+    objects.push({ ...object.descriptor, name: await upload(object, false) });
+  const part = { ...range, objects };
+  revisions.set(part, revision);
+  return part;
+}

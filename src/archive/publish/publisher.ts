@@ -1,0 +1,188 @@
+// Runs the publishing protocol (manifest-writer.ts) against a store. It has no timers. Uploads run
+// concurrently, so that a large one does not delay new events; commits run one at a time.
+import { randomBytes } from 'node:crypto';
+import { QedError } from '../../base/errors.ts';
+import { Mutex } from '../../base/mutex.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { type LogSigner } from '../../crypto/signer.ts';
+import { refOf, type Contents, type ObjectRef, type Part } from '../manifest.ts';
+import { checkpointName, type ObjectClass } from '../object-names.ts';
+import { type LockClass, type ObjectStore } from '../store/object-store.ts';
+import { runSteps, storeEffects, type Effects, type LogEffects, type Steps } from './effects.ts';
+import { extend, sizeOf, type Edit, type Extension, type LocalSegments } from './extend.ts';
+import { ManifestWriter } from './manifest-writer.ts';
+
+export interface PublishedLog extends LocalSegments, LogEffects {
+  readonly signer: LogSigner;
+  /** The checkpoint to publish. Undefined while there is none. */
+  readonly checkpoint: () => string | undefined;
+}
+
+export interface Transaction {
+  /** Uploads a sealed object or a part of a state snapshot. It is deleted unless committed. */
+  readonly upload: (of: ObjectClass, bytes: Uint8Array) => Promise<ObjectRef>;
+}
+
+type Upload = (of: ObjectClass, bytes: Uint8Array, lock?: LockClass) => Promise<string>;
+
+/** Bounds the work that a failure repeats when a large log is first published. */
+const STEP_SEGMENTS = 16;
+
+export class Publisher {
+  readonly #log: PublishedLog;
+  readonly #effects: Effects;
+  readonly #writer: ManifestWriter;
+  readonly #commits = new Mutex();
+  #tenure = newTenure();
+  #contents: Contents | undefined;
+
+  constructor(store: ObjectStore, log: PublishedLog) {
+    this.#log = log;
+    this.#effects = { ...log, ...storeEffects(store) };
+    this.#writer = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
+  }
+
+  /** As of the last commit whose deletions have finished. Undefined unless this is the writer. */
+  get contents(): Contents | undefined {
+    return this.#writer.contents && this.#contents;
+  }
+
+  /** Whether a sweep was attempted since the last takeover. */
+  get hasSwept(): boolean {
+    return this.#tenure.hasSwept;
+  }
+
+  /**
+   * Takes over the archive if necessary, and extends it towards the log's checkpoint. Call again
+   * after `partial`. A checkpoint of unchanged size is replaced only if `isFresher` says so.
+   */
+  publish(
+    isFresher = (_offered: string, _published: string) => false,
+  ): Promise<'unchanged' | 'partial' | 'published'> {
+    return this.#exclusively(async () => {
+      const offered = this.#log.checkpoint();
+      if (offered === undefined) return 'unchanged';
+      if (!this.#writer.contents) await this.#claim(this.#writer.claim());
+      const base = this.#writer.contents!;
+      const size = sizeOf(offered);
+      const isNewer = size > base.size || (size === base.size && isFresher(offered, base.checkpoint));
+      const step = { first: base.size, end: base.size + STEP_SEGMENTS * this.#log.segmentLength };
+      const stop = step.end < size ? await this.#log.lastCheckpoint(step) : undefined;
+      const checkpoint = stop ?? (isNewer ? offered : base.checkpoint);
+      return this.#transact(async (upload) => {
+        const edit = await extend(base, checkpoint, this.#extension(upload));
+        if (!edit) return 'unchanged';
+        await this.#run(this.#writer.commit(edit));
+        return stop === undefined ? 'published' : 'partial';
+      });
+    });
+  }
+
+  /** Commits the edit that `prepare` returns. Rejects with `busy` if the claim ends meanwhile. */
+  update(prepare: (transaction: Transaction) => Promise<Edit>): Promise<void> {
+    const tenure = this.#tenure;
+    return this.#transact(async (upload) => {
+      const edit = await prepare(transactionOf(upload));
+      await this.#exclusively(async () => {
+        // Even an edit without uploads may depend on contents that have since been rolled back.
+        if (tenure !== this.#tenure)
+          throw new QedError('busy', 'the archive was taken over during an update');
+        await this.#run(this.#writer.commit(edit));
+      });
+    });
+  }
+
+  /**
+   * Replaces a manifest in any state. `prepare` returns the first sealed segments, which may use
+   * objects that already exist. The rest of the log is uploaded from local files.
+   */
+  rebuild(
+    prepare: (transaction: Transaction) => Promise<Pick<Contents, 'segments' | 'purged'>>,
+  ): Promise<void> {
+    return this.#exclusively(async () => {
+      try {
+        await this.#claim(this.#writer.claimDamaged());
+        const empty = this.#writer.contents!;
+        await this.#transact(async (upload) => {
+          const { segments, purged } = await prepare(transactionOf(upload));
+          const checkpoint = this.#log.checkpoint();
+          if (checkpoint === undefined || sizeOf(checkpoint) < (segments.at(-1)?.end ?? 0))
+            throw new QedError('busy', 'this node has no published checkpoint that covers the archive yet');
+          const base = { ...empty, segments, purged: Math.min(purged, sizeOf(checkpoint)) };
+          const edit = await extend(base, checkpoint, this.#extension(upload));
+          await this.#run(this.#writer.commit(() => edit?.(base) ?? base));
+        });
+      } finally {
+        // The next publication takes over normally, and sweeps.
+        this.#writer.release();
+      }
+    });
+  }
+
+  /** Detects a rollback or another writer while the log is idle. */
+  confirm(): Promise<void> {
+    return this.#exclusively(() => this.#run(this.#writer.confirm()));
+  }
+
+  sweep(): Promise<void> {
+    this.#tenure.hasSwept = true;
+    return this.#exclusively(() => this.#run(this.#writer.sweep()));
+  }
+
+  /** Stops writing. The next publication takes over again, and uploads the whole tail. */
+  release(): void {
+    this.#writer.release();
+  }
+
+  async #claim(steps: Steps<void>): Promise<void> {
+    this.#contents = undefined;
+    this.#tenure = newTenure();
+    await this.#run(steps);
+  }
+
+  #extension(upload: Upload): Extension {
+    return {
+      log: this.#log,
+      revisions: this.#tenure.revisions,
+      upload: ({ descriptor, bytes }, isSealed) =>
+        upload(descriptor, bytes, isSealed ? descriptor.kind : undefined),
+      saveCheckpoint: async (note) => {
+        const name = checkpointName(sizeOf(note), this.#log.signer.verifier);
+        await this.#effects.create(name, encodeUtf8(note), 'entries');
+      },
+    };
+  }
+
+  async #transact<Result>(work: (upload: Upload) => Promise<Result>): Promise<Result> {
+    const names: string[] = [];
+    try {
+      return await work(async (of, bytes, lock) => {
+        const name = await this.#run(this.#writer.upload(of, bytes, lock));
+        names.push(name);
+        return name;
+      });
+    } finally {
+      await this.#run(this.#writer.discard(names));
+    }
+  }
+
+  #exclusively<Result>(task: () => Promise<Result>): Promise<Result> {
+    return this.#commits.run(() => task().finally(() => (this.#contents = this.#writer.contents)));
+  }
+
+  #run<Result>(steps: Steps<Result>): Promise<Result> {
+    return runSteps(steps, this.#effects);
+  }
+}
+
+/** The state that lasts from one takeover to the next. */
+function newTenure() {
+  return { revisions: new WeakMap<Part, number>(), hasSwept: false };
+}
+
+function transactionOf(upload: Upload): Transaction {
+  return {
+    upload: async (of, bytes) =>
+      refOf(await upload(of, bytes, typeof of === 'string' ? undefined : of.kind), bytes),
+  };
+}

@@ -1,0 +1,87 @@
+// Decides when to publish, to check an idle archive, and to sweep.
+import { readU64 } from '../../crypto/encoding.ts';
+import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
+import { sizeOf } from './extend.ts';
+import { type PublishedLog, type Publisher } from './publisher.ts';
+
+export interface ScheduleOptions {
+  readonly publisher: Publisher;
+  readonly log: Pick<PublishedLog, 'checkpoint' | 'hasErasure'>;
+  /** The pause after a publication, which costs at least three writes. */
+  readonly everyMs: number;
+  readonly monotonic: () => number;
+}
+
+export interface Round {
+  readonly pauseMs: number;
+  /** Why the last sweep failed. It does not stop publications. */
+  readonly sweepError?: unknown;
+}
+
+export const POLL_MS = 250;
+const IDLE_CHECK_MS = 60_000;
+const SWEEP_MS = 24 * 3_600_000;
+const SWEEP_RETRY_MS = 300_000;
+/** How long an erasure may delay a publication while it waits for its checkpoint. */
+const ERASURE_WAIT_MS = 5_000;
+
+/** Returns a function that performs one round. */
+export function createSchedule({
+  publisher,
+  log,
+  everyMs,
+  monotonic,
+}: ScheduleOptions): () => Promise<Round> {
+  const pollMs = Math.min(POLL_MS, everyMs);
+  let checkAt = 0;
+  let sweep: { readonly at: number; readonly error?: unknown } = { at: 0 };
+  let waitingSince: number | undefined;
+
+  /** Readers accept a tombstone only with a checkpoint that includes its erasure. */
+  async function awaitsErasure(): Promise<boolean> {
+    const offered = log.checkpoint();
+    if (
+      offered !== undefined &&
+      (await log.hasErasure({ first: sizeOf(offered), end: Number.MAX_SAFE_INTEGER }))
+    ) {
+      waitingSince ??= monotonic();
+      if (monotonic() - waitingSince < ERASURE_WAIT_MS) return true;
+    }
+    waitingSince = undefined;
+    return false;
+  }
+
+  async function publish(): Promise<number> {
+    const isCheckDue = monotonic() >= checkAt;
+    // An idle log is cosigned every few seconds. Storing that serves as the idle check.
+    const outcome = await publisher.publish(
+      (offered, published) =>
+        (isCheckDue || cosignedAt(published) === 0) && cosignedAt(offered) > cosignedAt(published),
+    );
+    if (outcome === 'unchanged') {
+      if (!isCheckDue || !publisher.contents) return pollMs;
+      await publisher.confirm();
+    }
+    checkAt = monotonic() + IDLE_CHECK_MS;
+    return { unchanged: pollMs, partial: 0, published: everyMs }[outcome];
+  }
+
+  return async () => {
+    if (await awaitsErasure()) return { pauseMs: pollMs, sweepError: sweep.error };
+    const pauseMs = await publish();
+    if (publisher.contents && (!publisher.hasSwept || monotonic() >= sweep.at))
+      sweep = await publisher.sweep().then(
+        () => ({ at: monotonic() + SWEEP_MS }),
+        (error: unknown) => ({ at: monotonic() + SWEEP_RETRY_MS, error }),
+      );
+    return { pauseMs, sweepError: sweep.error };
+  };
+}
+
+/** The time of the latest cosignature, or 0. Unverified: an archive has no witness policy. */
+function cosignedAt(note: string): number {
+  const cosignatures = parseNote(note).signatures.filter(
+    ({ signature }) => signature.length === COSIGNATURE_BYTES,
+  );
+  return Math.max(0, ...cosignatures.map(({ signature }) => readU64(signature) ?? 0));
+}
