@@ -162,7 +162,7 @@ export interface Writer {
     writer?: string,
     tenant?: string,
     readAtSize?: number,
-  ) => Promise<Added>;
+  ) => Promise<Added & Pick<AddRequest, 'scope'>>;
 }
 
 export interface Proven<Proof> {

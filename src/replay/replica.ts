@@ -19,6 +19,8 @@ export interface Replica {
   readonly last: Entry | undefined;
   /** False if `view` has only hashes, so that old entries must be fetched again. */
   readonly hasEntries: boolean;
+  /** Makes entries that may be evicted readable through `view`. */
+  readonly load?: StateMachine['entries']['load'];
   /** The configuration after the last entry. */
   readonly config: LogView;
   /** Called before `apply`, so that no entry lacks its payload after a crash. */
@@ -65,6 +67,7 @@ export function stateReplica(state: StateMachine): Replica {
       return balloon.snapshot;
     },
     hasEntries: true,
+    load: (versions, read) => state.entries.load(versions, read),
     get config() {
       return state.view;
     },
@@ -85,11 +88,12 @@ export function stateReplica(state: StateMachine): Replica {
 /** A verified entry in or before the segment. */
 export async function earlierEntry(
   source: LogSource,
-  { view, hasEntries }: Replica,
+  { view, hasEntries, load }: Replica,
   segment: Segment,
   version: number,
 ): Promise<Uint8Array> {
   if (version >= segment.from) return entriesOf(segment, version, 1);
+  if (load) return load([version], () => entryAt(view, version));
   if (hasEntries) return entryAt(view, version);
   const entry = await source.entries(version, version + 1);
   const {

@@ -1,7 +1,9 @@
 // Decides which requests of a well-formed record may be appended.
+import { KIND } from '../protocol/entry-kinds.ts';
 import { effectivePolicy } from '../protocol/system-events/retention.ts';
 import { tenantIdOf } from '../protocol/tenant.ts';
 import { BatchBuilder, type BatchContext } from './batch-builder.ts';
+import { namedVersions } from './erasure-scope.ts';
 import { type Rejections } from './idempotency.ts';
 import { type AppendRequest } from './request.ts';
 import { planSystemEvent, type ValidSystemEvent } from './system-rows.ts';
@@ -9,7 +11,6 @@ import { type Admission, type Table } from './table.ts';
 
 export interface AdmissionContext extends BatchContext {
   readonly tables: readonly Table[];
-  readonly timeOf: (version: number) => number;
 }
 
 export interface Admitted {
@@ -39,13 +40,20 @@ export function admit(context: AdmissionContext, requests: readonly AppendReques
 }
 
 function systemEventIn(
-  { hash, view, versionFirst: version, time, tenantOf, timeOf }: AdmissionContext,
-  { kind, events, tenants, readAtSize }: AppendRequest,
+  { hash, view, versionFirst: version, time, tenantOf }: AdmissionContext,
+  { kind, events, tenants, readAtSize, scope }: AppendRequest,
 ): ValidSystemEvent | string | undefined {
   const payload = events?.[0];
   if (!kind || !payload) return undefined;
   const tenantId = tenantIdOf(tenantOf(tenants?.[0]));
   if (readAtSize !== undefined && (effectivePolicy(view, tenantId)?.version ?? -1) >= readAtSize)
     return 'the retention policy was changed concurrently';
-  return planSystemEvent(hash, { kind, version, time, tenantId, payload }, view, timeOf);
+  const event = { kind, version, time, tenantId, payload };
+  const planned = planSystemEvent(hash, event, view, () => scope?.referencedTime ?? 0);
+  if (typeof planned === 'string' || kind !== KIND.erasure) return planned;
+  if (!scope) return 'the erasure names a version that was appended after it was requested';
+  const named = new Set(namedVersions(kind, payload));
+  return scope.covered.every((one) => named.has(one))
+    ? planned
+    : 'the erasure covers a version that it does not name';
 }

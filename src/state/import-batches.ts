@@ -8,10 +8,12 @@ import { type LogView } from '../protocol/system-events/index.ts';
 import { type EntrySegments } from '../storage/segments/types.ts';
 import { type Write } from '../storage/store.ts';
 import { type Appended } from '../trees/history/append.ts';
-import { type Entry } from '../trees/history/entry.ts';
+import { ENTRY_KIND_AT, type Entry } from '../trees/history/entry.ts';
 import { type Balloon, type Plan } from './balloon.ts';
 import { lastEntryOf, type EncodedBatch } from './batch.ts';
-import { type PayloadWriter } from './payloads.ts';
+import { loadScope, namedVersions, scopeOf } from './erasure-scope.ts';
+import { tenantIdIn, type PayloadWriter } from './payloads.ts';
+import { type ErasureScope } from './request.ts';
 import { planSystemEvent, type ValidSystemEvent } from './system-rows.ts';
 import { addRun, planTables, type Table, type WriterRun } from './table.ts';
 
@@ -30,8 +32,15 @@ export interface ImportInput {
   readonly batches: readonly EncodedBatch[];
   /** Untrusted, by version. */
   readonly systemPayloads: ReadonlyMap<number, Uint8Array>;
+  readonly earlier: EarlierScopes;
   /** The resulting history tree, if it is already computed. */
   readonly appended: Appended | undefined;
+}
+
+/** The scopes of the imported erasures, by version, among the `size` events before the import. */
+interface EarlierScopes {
+  readonly size: number;
+  readonly scopes: ReadonlyMap<number, ErasureScope>;
 }
 
 interface ParsedBatch {
@@ -40,6 +49,25 @@ interface ParsedBatch {
   readonly runs: readonly WriterRun[];
   readonly owed: readonly number[];
   readonly systemEvent: ValidSystemEvent | undefined;
+}
+
+/** Reads everything that `importInto` needs from events that may be evicted. */
+export async function loadEarlierScopes(
+  entries: EntrySegments,
+  { batches, systemPayloads }: Pick<ImportInput, 'batches' | 'systemPayloads'>,
+): Promise<EarlierScopes> {
+  const { size } = entries;
+  const scopes = new Map<number, ErasureScope>();
+  let version = size;
+  for (const batch of batches) {
+    const [header] = batch.headers;
+    const named = namedVersions(batch.entries[ENTRY_KIND_AT], systemPayloads.get(version));
+    const earlier = named.filter((one) => one < size);
+    if (header && earlier.length > 0)
+      scopes.set(version, await loadScope(entries, earlier, tenantIdIn(header)));
+    version += batch.headers.length;
+  }
+  return { size, scopes };
 }
 
 /** Batches before the first invalid one are imported. */
@@ -56,7 +84,7 @@ export function importInto(target: ImportTarget, input: ImportInput): void {
       importInto(target, { ...input, batches: [batch], appended: undefined });
     return;
   }
-  target.atomically(() => commit(target, plan, parsed));
+  target.atomically(() => commit(target, plan, parsed, input.earlier));
 }
 
 function parseAll(
@@ -66,8 +94,11 @@ function parseAll(
   const { hash } = balloon.view;
   const parsed: ParsedBatch[] = [];
   let [view, next] = [viewOf(), balloon.size];
-  const timeOf = (version: number): number =>
-    parsed.findLast(({ versionFirst }) => versionFirst <= version)?.time ?? entries.time(version);
+
+  function timeOf(version: number): number {
+    if (version < input.earlier.size) return input.earlier.scopes.get(next)!.referencedTime;
+    return parsed.findLast(({ versionFirst }) => versionFirst <= version)?.time ?? entries.time(version);
+  }
 
   function systemEventOf({ kind, time, eventDigest }: Entry, header: Uint8Array): ValidSystemEvent {
     const payload = input.systemPayloads.get(next);
@@ -104,7 +135,12 @@ function parseHeaders(headers: readonly Uint8Array[], kind: number, versionFirst
   return { runs, owed };
 }
 
-function commit(target: ImportTarget, plan: Plan, batches: readonly ParsedBatch[]): void {
+function commit(
+  target: ImportTarget,
+  plan: Plan,
+  batches: readonly ParsedBatch[],
+  earlier: EarlierScopes,
+): void {
   const { balloon, entries, tables, payloads, write } = target;
   write(plan.writes);
   entries.append(plan.entries, plan.headers);
@@ -115,7 +151,13 @@ function commit(target: ImportTarget, plan: Plan, batches: readonly ParsedBatch[
     update.commit();
     if (!batch.systemEvent) continue;
     write(batch.systemEvent.writes);
-    payloads.apply(batch.systemEvent);
+    const { kind, payload, tenantId, version } = batch.systemEvent;
+    const imported = namedVersions(kind, payload).filter((one) => one >= earlier.size);
+    const scopes = [earlier.scopes.get(version), scopeOf(entries, imported, tenantId)];
+    payloads.erase(
+      scopes.flatMap((scope) => scope?.covered ?? []),
+      version,
+    );
     target.setView(batch.systemEvent.view);
   }
   const isMissing = (version: number): boolean =>

@@ -27,7 +27,7 @@ import { IdempotencyTable, requestsFrom, requestsTo, rowKey } from './idempotenc
 import { decodeUtf8, encodeHex, encodeU64, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { checkClusterVersion, PEER_VERSION_MIN } from '../base/versions.ts';
-import { importInto } from './import-batches.ts';
+import { importInto, loadEarlierScopes } from './import-batches.ts';
 import { findBatchBoundaries, SizesByIndex } from './batch-boundaries.ts';
 import {
   type Applied,
@@ -246,12 +246,10 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     // The clock of a new leader may be behind that of the last one. All nodes see the same two
     // times, so they all choose the same one.
     const time = Math.max(proposedAt, balloon.snapshot?.time ?? 0);
-    const timeOf = (version: number): number => entries.time(version);
     const context = {
       hash,
       tables,
       tenantOf,
-      timeOf,
       time,
       view: storage.view(),
       versionFirst: balloon.size,
@@ -280,7 +278,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
         if (plan) entries.append(plan.entries, plan.headers);
         writeBuffer.add(writes);
         payloads.add(batch.payloads);
-        if (systemEvent) payloads.apply(systemEvent);
+        if (systemEvent) payloads.erase(record.requests[0]!.scope?.covered ?? [], systemEvent.version);
         for (const [i, outcome] of outcomes.entries())
           if (outcome.kind !== 'logged') payloads.noteDuplicates([record.requests[i]!], outcome);
         writeBuffer.add(records.writes(row));
@@ -348,10 +346,11 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     systemPayloads: ReadonlyMap<number, Uint8Array> = new Map(),
     appended?: Appended,
   ): Promise<void> {
+    const earlier = await loadEarlierScopes(entries, { batches, systemPayloads });
     checkUsable();
     discardPrepared();
     try {
-      importInto({ ...storage, write: writeImported }, { batches, systemPayloads, appended });
+      importInto({ ...storage, write: writeImported }, { batches, systemPayloads, earlier, appended });
     } finally {
       await flush();
       await hyperStore.maintain();

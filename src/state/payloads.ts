@@ -2,16 +2,13 @@
 // may still contain a payload that was erased or has expired.
 //
 //   'b' 'l' → u64 purge generation: set while the replicated log needs purging
-import { encodeU64, equalBytes, readU64 } from '../crypto/encoding.ts';
+import { encodeU64, readU64 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { HEADER_EXPIRES_AT, HEADER_STORED_AT, HEADER_TENANT_AT } from '../protocol/header.ts';
-import { KIND } from '../protocol/entry-kinds.ts';
-import { erasureEvent } from '../protocol/system-events/erasure.ts';
+import { HEADER_EXPIRES_AT, HEADER_TENANT_AT } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { holdOn } from '../protocol/system-events/retention.ts';
 import { blindAll, TENANT_ID_BYTES } from '../protocol/tenant.ts';
 import {
-  type EntrySegments,
   type Holds,
   type PayloadSegments,
   type Segments,
@@ -20,7 +17,6 @@ import {
 import { type Effect } from './applied-records.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
-import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
 
 /** The payloads of client events. */
@@ -52,8 +48,7 @@ export interface PayloadStore extends Readonly<
 }
 
 export interface PayloadWriter extends PayloadStore {
-  /** Applies a valid system event. */
-  readonly apply: (event: SystemRow) => void;
+  readonly erase: PayloadSegments['erase'];
   /**
    * Call this for requests that took no effect, with the versions of the original if known. The
    * replicated log is purged only if one of their payloads is gone: a lagging node resubmits its
@@ -117,10 +112,9 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     withheld: (from, limit) => payloads.withheld(from, limit),
     markWithheld: (versions) => payloads.markWithheld(versions),
     clearWithheld: (versions) => payloads.clearWithheld(versions),
-    apply(event) {
-      const versions = erasedVersions(entries, event);
+    erase(versions, by) {
       if (versions.length === 0) return;
-      payloads.erase(versions, event.version);
+      payloads.erase(versions, by);
       requestPurge();
     },
     noteDuplicates(requests, original) {
@@ -154,20 +148,6 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       writeBuffer.add([{ type: 'del', key: PURGE_GENERATION_KEY }]);
     },
   };
-}
-
-/** An erasure covers the named versions that are stored client events of its own tenant. */
-export function erasedVersions(
-  entries: Pick<EntrySegments, 'header' | 'kind'>,
-  event: SystemRow,
-): readonly number[] {
-  const erasure = event.kind === KIND.erasure ? erasureEvent.decode(event.payload) : undefined;
-  const named = erasure?.ranges.flatMap(([first, last]) => versionsFrom(first, last - first + 1)) ?? [];
-  return named.filter((version) => {
-    const header = entries.header(version);
-    const isOwn = entries.kind(version) === KIND.client && equalBytes(tenantIdIn(header), event.tenantId);
-    return isOwn && header[HEADER_STORED_AT] === 1;
-  });
 }
 
 export function versionsFrom(first: number, length: number): number[] {

@@ -2,6 +2,7 @@
 //
 //   request   u8 kind ‖ u8 length ‖ writer ‖ seed[16] ‖ source ‖ content ‖ flags(payload is stored)
 //             ‖ for a retention policy: (0 | 1 ‖ u64 readAtSize)
+//             ‖ for an erasure: (0 | 1 ‖ u64 referenced time ‖ u16 count ‖ u64 covered versions)
 //   source    0 ‖ idempotency key[16], zeros if none
 //           | 1 ‖ u64 range ‖ u64 offset ‖ salt key[32] ‖ u8 length ‖ owner
 //   content   u16 number of events ‖ digests ‖ flags(payload was sent)
@@ -19,7 +20,7 @@ import { SEED_BYTES } from '../protocol/salt.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { upgradeRequired } from '../base/versions.ts';
 import { parseWriter, RANGE_MAX } from '../protocol/writer-identity.ts';
-import { REQUEST_KEY_BYTES, type AppendRequest, type GatewayDelivery } from './request.ts';
+import { REQUEST_KEY_BYTES, type AppendRequest, type ErasureScope, type GatewayDelivery } from './request.ts';
 
 const NO_KEY = new Uint8Array(REQUEST_KEY_BYTES);
 const LENGTH_BYTES = 4;
@@ -40,6 +41,7 @@ export function entryCountOf({ eventDigests }: Pick<AppendRequest, 'eventDigests
 export function requestBytes({
   kind,
   readAtSize,
+  scope,
   writer,
   eventDigests,
   gateway,
@@ -50,6 +52,7 @@ export function requestBytes({
   let bytes = FIXED_BYTES + writer.length + eventDigests.length;
   bytes += gateway ? GATEWAY_BYTES + gateway.owner.length : REQUEST_KEY_BYTES;
   if (kind === KIND.retention) bytes += readAtSize === undefined ? 1 : 1 + U64_BYTES;
+  if (kind === KIND.erasure) bytes += scope ? 1 + U64_BYTES + 2 + scope.covered.length * U64_BYTES : 1;
   if (events?.some(isSent)) bytes += events.length;
   if (events?.some(isStored))
     for (const event of events) bytes += event ? 1 + LENGTH_BYTES + event.length : 1;
@@ -81,9 +84,17 @@ export function writeRequest(out: ByteWriter, request: AppendRequest): void {
   } else out.bytes(key);
   writeContent(out, request);
   writeFlags(out, request.events, isStored);
+  if (kind === KIND.erasure) writeScope(out, request.scope);
   if (kind !== KIND.retention) return;
   out.flag(request.readAtSize !== undefined);
   if (request.readAtSize !== undefined) out.u64(request.readAtSize);
+}
+
+function writeScope(out: ByteWriter, scope: ErasureScope | undefined): void {
+  out.flag(scope !== undefined);
+  if (!scope) return;
+  out.u64(scope.referencedTime).u16(scope.covered.length);
+  for (const version of scope.covered) out.u64(version);
 }
 
 /** The part of a request that must not change in a retry. The encoding is canonical. */
@@ -139,10 +150,15 @@ export function readRequest(reader: ByteReader): () => AppendRequest {
   const stored = readFlags(reader, count);
   if (stored?.some((isSet, i) => isSet && !sent?.[i])) reader.fail('a stored payload was not sent');
   const readAtSize = kind === KIND.retention && reader.flag() ? reader.u64() : undefined;
+  const scope = kind === KIND.erasure && reader.flag() ? readScope(reader) : undefined;
   return () => {
     const events = sent?.map((isSet, i) => (stored?.[i] ? reader.sized() : isSet ? null : undefined));
-    return { kind, writer, seed, key, gateway, eventDigests, tenants, labels, events, readAtSize };
+    return { kind, writer, seed, key, gateway, eventDigests, tenants, labels, events, readAtSize, scope };
   };
+}
+
+function readScope(reader: ByteReader): ErasureScope {
+  return { referencedTime: reader.u64(), covered: Array.from({ length: reader.u16() }, () => reader.u64()) };
 }
 
 function readGateway(reader: ByteReader): GatewayDelivery {

@@ -29,6 +29,15 @@ export interface AppendRequest {
    * rejected if the tenant's effective policy has changed since.
    */
   readonly readAtSize?: number | undefined;
+  /** Only for an erasure, which is rejected without it. See erasure-scope.ts. */
+  readonly scope?: ErasureScope | undefined;
+}
+
+export interface ErasureScope {
+  /** The versions whose payloads are erased, ascending. */
+  readonly covered: readonly number[];
+  /** The time of the highest named version. */
+  readonly referencedTime: number;
 }
 
 export interface GatewayDelivery {

@@ -10,7 +10,7 @@ import { type Batch } from '../../src/state/batch.ts';
 import { type Draft, type ProofSource, type Sign } from '../../src/state/event-page.ts';
 import { type Reads } from '../../src/state/chains/reads.ts';
 import { headerRunOf } from '../../src/state/chains/label-index.ts';
-import { erasedVersions, versionsFrom } from '../../src/state/payloads.ts';
+import { versionsFrom } from '../../src/state/payloads.ts';
 import { rebuildHyper, rebuildIndex } from '../../src/state/rebuild-hyper.ts';
 import { type AppendRequest } from '../../src/state/request.ts';
 import { readSystemEvent } from '../../src/state/system-rows.ts';
@@ -22,7 +22,7 @@ import { type HyperTree } from '../../src/trees/hyper/tree.ts';
 import { concatAll } from '../../src/crypto/encoding.ts';
 import { memoryValues, type MemoryValues } from '../fixtures/history-log.ts';
 import { splitHeaders } from '../fixtures/split-headers.ts';
-import { requestOf, type TestRequest } from '../fixtures/records.ts';
+import { requestOf, withScope, type TestRequest } from '../fixtures/records.ts';
 
 /** A record with one request. */
 export type TestBatch = TestRequest & Pick<Batch, 'index' | 'time'>;
@@ -76,19 +76,18 @@ export function memoryBalloon(hash: Hash, values = memoryValues(), tree?: HyperT
   const tenantOf = createTenantCache(hash, () => view.tenantSecret);
 
   function build({ index, time, ...fields }: TestBatch) {
-    const requests: AppendRequest[] = [requestOf(fields)];
+    const requests: AppendRequest[] = [withScope({ balloon, entries, tenantOf }, requestOf(fields))];
     const context = {
       hash,
       view,
       tenantOf,
       time,
       tables: [],
-      timeOf: entries.time,
       versionFirst: balloon.size,
     };
     const { rejections, builder, systemEvent } = admit(context, requests);
     if (rejections[0]) throw new Error(rejections[0].reason);
-    return { index, time, systemEvent, ...builder.build(requests) };
+    return { index, time, systemEvent, scope: requests[0]!.scope, ...builder.build(requests) };
   }
 
   function write({ writes, headers, versionFirst }: Plan): void {
@@ -103,7 +102,7 @@ export function memoryBalloon(hash: Hash, values = memoryValues(), tree?: HyperT
   }
 
   function apply(input: TestBatch): Snapshot {
-    const { systemEvent, payloads, ...batch } = build(input);
+    const { systemEvent, scope, payloads, ...batch } = build(input);
     const plan = balloon.plan(batch);
     write(plan);
     balloon.commit(plan);
@@ -111,7 +110,7 @@ export function memoryBalloon(hash: Hash, values = memoryValues(), tree?: HyperT
     if (!systemEvent) return plan.snapshot;
     values.write(systemEvent.writes);
     view = systemEvent.view;
-    for (const version of erasedVersions(entries, systemEvent)) {
+    for (const version of scope?.covered ?? []) {
       stored.delete(version);
       erased.set(version, erased.get(version) ?? systemEvent.version);
     }

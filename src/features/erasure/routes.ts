@@ -11,7 +11,7 @@ import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import { ORIGIN_HEADER } from '../../protocol/origin-header.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
 import { type RouteOptions } from '../feature.ts';
-import { eraseEvents, ignoredVersions } from './service.ts';
+import { eraseEvents } from './service.ts';
 
 const JSON_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 4_000 };
 const WAIT_SECONDS = 30;
@@ -82,13 +82,12 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
         });
       // Erasures are permanent events, so a bound key could otherwise grow the log at any rate.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
-      const { version } = await eraseEvents(
+      const { version, ignored } = await eraseEvents(
         node,
         { ...erasure, salt: saltFor(request) },
         request.credential.name,
       );
       const signed = node.reader.signed(version);
-      const ignored = ignoredVersions(node, version, erasure.ranges);
       const archived = await waitForArchive(version, wait);
       return sendJson(reply.code(201), withSnapshot({ version, archived, ignored }, signed));
     },

@@ -1,9 +1,8 @@
 // Erases payloads by appending an erasure event. The retention service then deletes the bytes.
 import { QedError } from '../../base/errors.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
 import { type Node } from '../../node/node.ts';
 import { erasureEvent, type Erasure } from '../../protocol/system-events/erasure.ts';
-import { tenantIdIn, versionsFrom } from '../../state/payloads.ts';
+import { versionsFrom } from '../../state/payloads.ts';
 import { randomSeed } from '../../state/request.ts';
 
 export interface ErasureRequest extends Pick<Erasure, 'ranges' | 'reason'> {
@@ -11,30 +10,29 @@ export interface ErasureRequest extends Pick<Erasure, 'ranges' | 'reason'> {
   readonly salt?: Uint8Array;
 }
 
-/** Returns the version of the erasure. Each node deletes the bytes seconds after applying it. */
+export interface Erased {
+  /** The version of the erasure. */
+  readonly version: number;
+  /**
+   * The named versions that are not erased events of the tenant. Gives no cause, which would
+   * disclose the state of other tenants.
+   */
+  readonly ignored: readonly number[];
+}
+
+/** Each node deletes the bytes seconds after applying the erasure. */
 export async function eraseEvents(
   node: Node,
   { ranges, reason, tenant, salt = randomSeed() }: ErasureRequest,
   writer?: string,
-): Promise<{ readonly version: number }> {
+): Promise<Erased> {
   // A future date would pass the minimum age, and readers could not verify the erasure until then.
   // An erasure inherits the time of the last entry, so the check needs the current state.
   await node.reader.linearize();
   const wrong = node.clock.error();
   if (wrong) throw new QedError(wrong.code, `cannot erase while ${wrong.message}`, { hint: wrong.hint });
   const added = await node.writer.addSystemEvent(erasureEvent, { ranges, reason, salt }, writer, tenant);
-  return { version: added.versionFirst };
-}
-
-/**
- * The named versions that are not erased events of the erasure's tenant. Gives no cause, which
- * would disclose the state of other tenants.
- */
-export function ignoredVersions({ reader }: Node, erasure: number, ranges: Erasure['ranges']): number[] {
-  const tenantId = tenantIdIn(reader.header(erasure));
-  const isErased = (version: number): boolean =>
-    equalBytes(tenantIdIn(reader.header(version)), tenantId) && reader.erasedBy(version) !== undefined;
-  return ranges
-    .flatMap(([first, last]) => versionsFrom(first, last - first + 1))
-    .filter((version) => !isErased(version));
+  const covered = new Set(added.scope?.covered);
+  const named = ranges.flatMap(([first, last]) => versionsFrom(first, last - first + 1));
+  return { version: added.versionFirst, ignored: named.filter((version) => !covered.has(version)) };
 }

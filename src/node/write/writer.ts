@@ -1,5 +1,7 @@
 // The entry points of the write path: client events, system events and forwarded records.
 import { decodeLogItem } from '../../state/record.ts';
+import { loadScope, namedVersions } from '../../state/erasure-scope.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Added, type AddRequest } from './proposer.ts';
@@ -7,7 +9,7 @@ import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Writer } from '../node.ts';
 import { type LogView } from '../../protocol/system-events/index.ts';
 import { randomSeed, systemRequest } from '../../state/request.ts';
-import { DEFAULT_TENANT_ID, TENANT_SECRET_BYTES } from '../../protocol/tenant.ts';
+import { DEFAULT_TENANT_ID, TENANT_SECRET_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
 import { DERIVED_LABELS_MAX } from '../../protocol/header.ts';
 import { effectiveRules } from '../../protocol/system-events/label-rules.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
@@ -54,12 +56,28 @@ export function createWriter(context: NodeContext): Writer {
       .finally(() => (loggingSecret = undefined)));
   }
 
+  async function ensureTenantSecret(writer: string): Promise<void> {
+    if (state.view.tenantSecret) return;
+    health.checkWritable();
+    await logTenantSecret(writer);
+  }
+
+  /** Undefined if the erasure names a future version. Admission then rejects it. */
+  async function resolveErasure({ kind, events, tenants, writer }: AddRequest): Promise<AddRequest['scope']> {
+    health.checkWritable();
+    // Without the secret, a named tenant would resolve to the default one.
+    if (tenants?.some(Boolean)) await ensureTenantSecret(writer);
+    const named = namedVersions(kind, events?.[0]);
+    if (named.some((version) => version >= state.balloon.size)) return undefined;
+    try {
+      return await loadScope(state.entries, named, tenantIdOf(state.tenantOf(tenants?.[0])));
+    } catch (error) {
+      throw health.reportReadError(error);
+    }
+  }
+
   return {
-    async ensureTenantSecret(writer) {
-      if (state.view.tenantSecret) return;
-      health.checkWritable();
-      await logTenantSecret(writer);
-    },
+    ensureTenantSecret,
     chargeErasure: (tenant) => void chargeErasure?.(1, [tenant]),
     async add({ key, writer = '', eventDigests, tenants, labels, events: sent, gateway }) {
       try {
@@ -86,8 +104,10 @@ export function createWriter(context: NodeContext): Writer {
       }
     },
     async addSystemEvent(type, value, writer, tenant, readAtSize) {
-      const added = await propose(systemRequest(hash, type, value, { writer, tenant, readAtSize }));
-      if (added.kind === 'logged' || added.kind === 'repeated') return added;
+      const request = systemRequest(hash, type, value, { writer, tenant, readAtSize });
+      const scope = type.kind === KIND.erasure ? await resolveErasure(request) : undefined;
+      const added = await propose({ ...request, scope });
+      if (added.kind === 'logged' || added.kind === 'repeated') return { ...added, scope };
       throw new QedError('system-event-rejected', reasonFor(added));
     },
   };
