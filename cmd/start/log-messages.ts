@@ -32,6 +32,7 @@ function throttleKey(event: NodeEvent): string | undefined {
   if (
     event.kind === 'catch-up-failed' ||
     event.kind === 'leader-task-failed' ||
+    event.kind === 'seal-failed' ||
     event.kind === 'purge-failed'
   )
     return `${event.kind} ${String(event.error)}`;
@@ -141,6 +142,9 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
       return;
     case 'leader-task-failed':
       logger.warn({ err: event.error }, 'periodic leader task failed; retrying');
+      return;
+    case 'seal-failed':
+      logger.error({ err: event.error }, 'cannot seal a segment; retrying');
       return;
     case 'purge-failed':
       logger.error({ err: event.error }, 'cannot purge erased or expired payloads from disk; retrying');

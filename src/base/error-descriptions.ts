@@ -92,6 +92,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'A disk operation has not completed in time. Use another node; this one recovers when its disk does.',
   'store-closed':
     'The database is closed, or an earlier write failed and its outcome is unknown. Open it again.',
+  'block-damaged':
+    'A block of stored events is missing or corrupt. Retry, or use another node while this one repairs it.',
   'store-corrupt':
     'Stored data is corrupt or was modified. Do not use this copy; rebuild it from a peer or the archive.',
   'archive-damaged':

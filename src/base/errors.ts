@@ -92,6 +92,7 @@ const rows = {
   'store-failed': { kind: 'unavailable', status: 503 },
   'store-stalled': { kind: 'unavailable', status: 503 },
   'store-closed': { kind: 'unavailable', status: 503 },
+  'block-damaged': { kind: 'unavailable', status: 503 },
   'store-corrupt': { kind: 'verification', status: 500 },
 
   // --- the archive

@@ -47,6 +47,7 @@ import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
 import { withheldPayloadService } from './read/withheld-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
+import { sealingService } from './storage/sealing.ts';
 
 export interface NodeParts {
   readonly identity: Identity;
@@ -139,7 +140,11 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   for (const { service } of options.features) if (service) services.push(service(node, context));
   const clocks = registerSkewGuard(context);
   runtime.clocks = clocks;
-  services.push(withheldPayloadService(node, context), clusterVersionService(context));
+  services.push(
+    withheldPayloadService(node, context),
+    clusterVersionService(context),
+    sealingService(context),
+  );
   // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
 

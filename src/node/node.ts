@@ -69,6 +69,8 @@ export type NodeEvent =
   | { readonly kind: 'leader-task-failed'; readonly error: unknown }
   /** Deleting erased or expired payloads failed and will be retried. */
   | { readonly kind: 'purge-failed'; readonly error: unknown }
+  /** Sealing a segment failed and will be retried. */
+  | { readonly kind: 'seal-failed'; readonly error: unknown }
   /** The background check of the database files could not finish. */
   | { readonly kind: 'check-failed'; readonly error: unknown }
   /** The last entry has a time in the future. New entries get the same time until then. */

@@ -29,6 +29,10 @@ const copyOnWrite: Disk = {
         reader.close();
       }
     },
+    read(position, length) {
+      const reader = nodeDisk.openReader(path);
+      return reader.read(position, length).finally(() => reader.close());
+    },
     size: () => statSync(path).size,
     close: () => undefined,
   }),

@@ -419,6 +419,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     entries,
     payloads,
     tenantOf,
+    sealed: storage.sealed,
     systemPayload: storage.systemPayload,
     systemEvents: (from, to) =>
       readSystemEvents({ get: writeBuffer.get, range }, from, Math.min(to, balloon.size)),

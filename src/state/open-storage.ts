@@ -27,14 +27,21 @@ export const FLUSH_BYTES = 1024 * 1024;
 const BUFFER_BYTES_MAX = 8 * FLUSH_BYTES;
 
 export async function openStorage(options: StateMachineOptions) {
-  const { store, hash, files } = options;
+  const { store, hash, files, segmentLength } = options;
   let torn: { readonly cause: unknown } | undefined;
   /** Segments also flush on their own, so a partial change must be stopped at the store. */
   const guarded: Store = {
     ...store,
     write: (...args) => (torn ? Promise.reject(writeFailed(torn.cause)) : store.write(...args)),
   };
-  const segments = await openSegments({ store: guarded, hash, ...(files && { files }) });
+  const systemPayload = (version: number) => readSystemEvent(segments.writeBuffer, version)?.payload;
+  const segments: Segments = await openSegments({
+    store: guarded,
+    hash,
+    files,
+    segmentLength,
+    systemPayload,
+  });
   const flusher = createFlusher(segments.writeBuffer, options.durable ?? true);
 
   /** If `change` throws, its buffered writes never reach the store. */
@@ -65,7 +72,7 @@ async function openContent(
   const { writeBuffer, entries } = segments;
   const { size } = readState(writeBuffer);
   if (size !== entries.size) throw corrupt(`the segments hold ${entries.size} of ${size} entries`);
-  const history = openView(hash, { get: writeBuffer.get, entries: (from, to) => entries.entries(from, to) });
+  const history = openView(hash, segments.history);
   let view = await loadView(hash, store, isLogged);
   const tables = await openTables(options.tables, { get: writeBuffer.get, range }, hash);
   const hyperStore = await openHyper(history, {
@@ -108,7 +115,7 @@ async function openContent(
     view = next;
   }
 
-  const parts = { writeBuffer, entries, balloon, hyperStore, tables, payloads };
+  const parts = { writeBuffer, entries, sealed: segments.sealed, balloon, hyperStore, tables, payloads };
   return { ...parts, tenantOf, range, systemPayload, close, setView, view: () => view };
 }
 

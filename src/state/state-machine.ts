@@ -23,7 +23,7 @@ import { type Store, type Write } from '../storage/store.ts';
 import { type Table, type TableType } from './table.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { type Appended } from '../trees/history/append.ts';
-import { type EntrySegments, type SegmentFiles } from '../storage/segments/types.ts';
+import { type EntrySegments, type SealedSegments, type SegmentFiles } from '../storage/segments/types.ts';
 import { type EncodedBatch } from './batch.ts';
 import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
@@ -37,6 +37,8 @@ export interface StateMachineOptions {
   readonly store: Store;
   /** Holds entries, headers and payloads. By default they are kept inside the store. */
   readonly files?: SegmentFiles | undefined;
+  /** For a new log. Only tests change the default. */
+  readonly segmentLength?: number | undefined;
   readonly hash: Hash;
   /** Must be the same on all nodes of a log, at every start. */
   readonly tables: readonly TableType[];
@@ -89,6 +91,7 @@ export interface StateMachine extends Pick<OpenedHyper, 'imagedSize' | 'imageTre
   readonly archiveFloor: number;
   /** Not verified against the history tree. Read only versions below `balloon.size`. */
   readonly entries: Omit<EntrySegments, 'append'>;
+  readonly sealed: SealedSegments;
   readonly payloads: PayloadStore;
   /** Matches the entry's digest. Undefined unless the version is a system event. */
   readonly systemPayload: (version: number) => Uint8Array | undefined;

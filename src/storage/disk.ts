@@ -29,6 +29,7 @@ export interface DiskFile {
 }
 
 export interface DiskReader extends Pick<DiskFile, 'readSync'> {
+  read(position: number, length: number): Promise<Uint8Array>;
   size(): number;
   close(): void;
 }
@@ -40,7 +41,7 @@ export interface Disk {
   read(path: string): Promise<Uint8Array>;
   /** Opens a file for reading and writing, and creates it if it does not exist. */
   open(path: string): Promise<DiskFile>;
-  /** Opens an existing file for short synchronous reads. */
+  /** Opens an existing file for reading. */
   openReader(path: string): DiskReader;
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
@@ -54,6 +55,7 @@ const files = {
   fdatasync: promisify(fs.fdatasync),
   ftruncate: promisify(fs.ftruncate),
   open: promisify(fs.open),
+  read: promisify(fs.read),
   write: promisify(fs.write),
 };
 
@@ -75,6 +77,16 @@ export const nodeDisk: Disk = {
     const fd = fs.openSync(path, 'r');
     return {
       readSync: (position, length) => readAt(fd, position, length),
+      async read(position, length) {
+        const bytes = new Uint8Array(length);
+        let done = 0;
+        while (done < length) {
+          const { bytesRead } = await files.read(fd, bytes, done, length - done, position + done);
+          if (bytesRead === 0) break;
+          done += bytesRead;
+        }
+        return bytes.subarray(0, done);
+      },
       size: () => fs.fstatSync(fd).size,
       close: () => fs.closeSync(fd),
     };

@@ -160,7 +160,9 @@ export function createFakeDisk(
     },
     openReader(path) {
       const inode = inodeAt(path);
-      return { ...fakeFile(inode), size: () => inode.visible.length, close: () => undefined };
+      const file = fakeFile(inode);
+      const read = (position: number, length: number) => Promise.resolve(file.readSync(position, length));
+      return { ...file, read, size: () => inode.visible.length, close: () => undefined };
     },
     async rename(from, to) {
       await Promise.resolve();

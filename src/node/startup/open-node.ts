@@ -86,6 +86,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly signal?: AbortSignal | undefined;
   /** Bytes of memory for the hyper tree and the label index. */
   readonly memory?: number | undefined;
+  /** For a new log. Only tests change the default. */
+  readonly segmentLength?: number | undefined;
   /** See `Identity.keepsEvents`. Default: as at the last start or on the joined node, else true. */
   readonly storeEvents?: boolean | undefined;
   /** Limits the disk reserve. */
@@ -140,6 +142,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       hash: nativeHash,
       openHyper,
       files: diskFiles(nodeDisk, join(path, 'segments')),
+      segmentLength: options.segmentLength,
       durable: false,
       onEvent,
     });

@@ -86,7 +86,10 @@ it.each([ENTRIES, PAYLOADS])('detects every flipped byte in %s', async (path) =>
   await read(await reopen(log));
   for (const [at, byte] of intact.entries()) {
     log.disk.corrupt(path, () => intact.with(at, byte ^ (1 << (at % 8))));
-    await expect(reopen(log).then(read)).rejects.toMatchObject(CORRUPT);
+    await expect(reopen(log).then(read)).rejects.toMatchObject({
+      code: 'block-damaged',
+      damage: { first: 0, end: 2 },
+    });
   }
 });
 

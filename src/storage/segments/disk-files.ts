@@ -1,18 +1,38 @@
-// Segment files in a directory, with the WAL's checksum (CRC-32) and Brotli.
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from 'node:zlib';
+// Segment files in a directory.
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 import { Lru } from '../../base/lru.ts';
 import { diskError, type Disk, type DiskFile, type DiskReader } from '../disk.ts';
+import { nodeCodec } from '../sealed/codec-node.ts';
 import { type SegmentFiles } from './types.ts';
 
 export const OPEN_FILES_MAX = 64;
 
-/** Quality 1 makes audit events a fifth smaller, but takes almost twice the CPU time. */
-const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 0 } };
-/** A typical block fits into one chunk, which avoids a copy. */
-const DECOMPRESSION = { chunkSize: 20 * 1024 };
+/** Lets tests with real processes seal small logs. */
+function segmentLengthForTests(): number | undefined {
+  const value = process.env['TEST_SEGMENT_LENGTH'];
+  return value === undefined ? undefined : Number(value);
+}
+
+/** A missing file or a bad sector is damage to the block, not a failure of the disk. */
+function unreadable(path: string, error: unknown): undefined {
+  const code = fieldOf(error, 'code');
+  if (code !== 'ENOENT' && code !== 'EIO') throw diskError(`read ${path}`, error);
+  return undefined;
+}
+
+/** Has its own descriptor, because the cache may close one while the read is in flight. */
+async function readRange(disk: Disk, path: string, position: number, length: number) {
+  let reader: DiskReader | undefined;
+  try {
+    reader = disk.openReader(path);
+    return await reader.read(position, length);
+  } catch (error) {
+    return unreadable(path, error);
+  } finally {
+    reader?.close();
+  }
+}
 
 /** The caller must have exclusive use of the directory, normally through the lock of the Store. */
 export function diskFiles(disk: Disk, directory: string): SegmentFiles {
@@ -44,6 +64,8 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
   }
 
   return {
+    ...nodeCodec,
+    segmentLength: segmentLengthForTests(),
     list: () =>
       attempt('list', '', async () => {
         await disk.makeDirectory(directory);
@@ -59,11 +81,11 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
       try {
         return readerOf(name).readSync(position, length);
       } catch (error) {
-        throw diskError(`read ${pathOf(name)}`, error);
+        return unreadable(pathOf(name), error);
       }
     },
-    read: (name) => attempt('read', name, () => disk.read(pathOf(name))),
-    append: (name, position, bytes) =>
+    read: (name, position, length) => readRange(disk, pathOf(name), position, length),
+    write: (name, position, bytes) =>
       attempt('write', name, async () => {
         await modify(name, (file) => file.write(bytes, position));
         if (position === 0) await disk.syncDirectory(directory);
@@ -81,9 +103,5 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
       isClosed = true;
       readers.clear();
     },
-    checksum: crc32,
-    // Passing a block to the thread pool costs this thread as much as compressing it.
-    compress: (bytes) => nextTurn().then(() => brotliCompressSync(bytes, COMPRESSION)),
-    decompress: (bytes) => brotliDecompressSync(bytes, DECOMPRESSION),
   };
 }

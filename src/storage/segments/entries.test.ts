@@ -11,7 +11,6 @@ import { concat, concatAll, encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { decodeEntry } from '../../trees/history/entry.ts';
 import { crashDisk, openMemoryStore } from '../memory.ts';
-import { FILE_EVENTS } from './entries.ts';
 import { openSegments } from './open.ts';
 import { type EntrySegments } from './types.ts';
 
@@ -76,11 +75,10 @@ it.each([
 });
 
 it('continues in a new file in the middle of a batch', async () => {
-  const { entries, flush, disk, db } = await openOnFakeDisk();
-  const filler = batchAt(0, 511, () => new Uint8Array(0));
-  while (entries.size + 511 < FILE_EVENTS) entries.append(...filler);
+  const { entries, flush, disk, db } = await openOnFakeDisk({ segmentLength: 512 });
+  entries.append(...batchAt(0, 500));
   const from = entries.size;
-  const batch = batchAt(from, FILE_EVENTS + 40);
+  const batch = batchAt(from, 552);
   entries.append(...batch);
   await flush();
   crashDisk(db);

@@ -1,48 +1,65 @@
-// Entry segments. Files, pages and blocks cover aligned ranges of versions; a flush also ends a
-// block. A page's row is varint(offset) ‖ (varint(events) ‖ varint(bytes))*, so a cold read costs
-// one Store lookup and one read of a few kilobytes.
+// Entries by version, and the files of unsealed segments. Files, pages and blocks cover aligned
+// ranges of versions; a flush also ends a block. A page's row is
+// varint(offset) ‖ (varint(events) ‖ varint(bytes))*.
 import { ByteWriter, isSize } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { Lru } from '../../base/lru.ts';
 import { concatAll, encodeU64 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { tileKey } from '../../trees/history/store-layout.ts';
+import { frame, unframe } from '../sealed/codec.ts';
+import { type VersionRange } from '../sealed/object.ts';
 import { type Store, type Write } from '../store.ts';
-import { allocateEntry, packBlock, PackedRun, PlainRun, type EventRun } from './entry-block.ts';
+import {
+  allocateEntry,
+  BLOCK_EVENTS,
+  packBlock,
+  PackedRun,
+  PlainRun,
+  plainRunOf,
+  type EventRun,
+} from './entry-block.ts';
 import {
   corrupt,
-  frame,
+  del,
+  fileName,
   keyOf,
+  pageOf,
   put,
-  readBlock,
   readerOf,
   ROW,
+  split,
   type BlockLocation,
   type Written,
 } from './layout.ts';
+import { type IndexChange } from './rewrites.ts';
+import { type SealedFiles } from './sealed-files.ts';
+import { readBlockSync, type SealedReads } from './sealed-reads.ts';
 import { type EntrySegments, type JoinedHeaders, type SegmentFiles } from './types.ts';
 
-const BLOCK_EVENTS = 32;
-const PAGE_EVENTS = 256;
-export const FILE_EVENTS = 2 ** 18;
 const CACHE_BYTES = 8 * 1024 * 1024;
 const CACHE_PAGES = 4096;
 
-const pageOf = (version: number): number => Math.floor(version / PAGE_EVENTS);
-const fileOf = (version: number): string =>
-  `${String(Math.floor(version / FILE_EVENTS)).padStart(10, '0')}.entries`;
-
-/** Splits [from, to) at the multiples of `step`. */
-function* split(from: number, to: number, step: number): Generator<readonly [from: number, to: number]> {
-  for (let at = from; at < to; at += step - (at % step)) yield [at, Math.min(to, at + step - (at % step))];
+interface EntriesParts {
+  readonly store: Store;
+  readonly files: SegmentFiles;
+  readonly hash: Hash;
+  readonly sealed: SealedFiles;
+  readonly reads: SealedReads;
 }
 
 export class Entries implements EntrySegments {
   readonly #store: Store;
   readonly #files: SegmentFiles;
   readonly #hash: Hash;
+  readonly #sealed: SealedFiles;
+  readonly #reads: SealedReads;
   readonly #pages = new Lru<number, Uint8Array>(CACHE_PAGES);
   readonly #blocks = new Lru<number, PackedRun>(CACHE_BYTES, { weigh: (run) => run.memoryBytes });
+  /** Rows that are being deleted. The Store shows a write before its commit switches readers. */
+  readonly #previous = new Map<string, Uint8Array | undefined>();
   /** The events from `#flushed` on. */
   readonly #pending: PlainRun[] = [];
   #flushed: number;
@@ -50,10 +67,12 @@ export class Entries implements EntrySegments {
   /** Appended since the last cut. */
   pendingBytes = 0;
 
-  constructor(store: Store, files: SegmentFiles, hash: Hash) {
+  constructor({ store, files, hash, sealed, reads }: EntriesParts) {
     this.#store = store;
     this.#files = files;
     this.#hash = hash;
+    this.#sealed = sealed;
+    this.#reads = reads;
     const size = store.get(keyOf(ROW.size));
     this.#flushed = size ? readerOf(size).u64() : 0;
   }
@@ -122,10 +141,73 @@ export class Entries implements EntrySegments {
     return false;
   }
 
-  /** The length of each file according to the Store. */
+  /** Unpacks each header only once. */
+  withHeaders(from: number, to: number): { entries: Uint8Array; headers: Uint8Array[] } {
+    const entries = new Uint8Array((to - from) * ENTRY_BYTES);
+    const headers: Uint8Array[] = [];
+    for (let version = from; version < to; version++) {
+      const run = this.#runOf(version);
+      headers.push(run.header(version));
+      run.copyEntry(version, entries, (version - from) * ENTRY_BYTES);
+    }
+    return { entries, headers };
+  }
+
+  /** A level-0 tile that sealing has removed from the Store. */
+  sealedTile(page: number): Uint8Array | undefined {
+    const first = page * TILE_WIDTH;
+    return first < this.#sealed.end ? this.#reads.tile(first) : this.#previous.get(tileKey(0, page).join());
+  }
+
+  fileOf(version: number): string {
+    return this.#sealed.at(version)?.entries.name ?? fileName(this.#sealed.firstOf(version), '.entries');
+  }
+
+  /** Removes what a sealed file replaces: the unsealed one, its pages and the level-0 tiles. */
+  planRemoval({ first, end }: VersionRange): IndexChange {
+    const pages = Array.from(split(first, end, TILE_WIDTH), ([from]) => pageOf(from));
+    const rows = pages.flatMap((page) => [del(keyOf(ROW.entryPage, page)), del(tileKey(0, page))]);
+    for (const { key } of rows) this.#previous.set(key.join(), this.#store.get(key));
+    const commit = (): void => {
+      this.#previous.clear();
+      this.forget();
+    };
+    return { rows, obsolete: [this.fileOf(first)], commit };
+  }
+
+  planAdoption(size: number): IndexChange {
+    return {
+      rows: [put(keyOf(ROW.size), encodeU64(size))],
+      obsolete: [],
+      commit: () => (this.#flushed = size),
+    };
+  }
+
+  /** Packing is deterministic, so a block gets its original bytes, and a torn write is harmless. */
+  async repair(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): Promise<void> {
+    const run = plainRunOf(first, entries, headers);
+    for (let version = Math.max(first, this.#sealed.end); version < Math.min(run.end, this.#flushed);) {
+      const block = this.#locate(version);
+      version = block.end;
+      if (block.first < first || block.end > run.end) continue;
+      const body = packBlock(block.first, block.end, () => run);
+      const bytes = frame(this.#files, body, block.first);
+      if (bytes.length !== block.length) throw corrupt(`the location of entry ${block.first} is wrong`);
+      await this.#files.write(this.fileOf(block.first), block.offset, bytes);
+    }
+    this.forget();
+  }
+
+  /** Drops the cached blocks, after their file was replaced. */
+  forget(): void {
+    this.#blocks.clear();
+    this.#lastRead = undefined;
+  }
+
+  /** The length of each unsealed file according to the Store. */
   lengths(): (readonly [name: string, length: number])[] {
-    return Array.from(split(0, this.#flushed, FILE_EVENTS), ([from, to]) => [
-      fileOf(from),
+    return Array.from(split(this.#sealed.end, this.#flushed, this.#sealed.segmentLength), ([from, to]) => [
+      this.fileOf(from),
       this.#endOf(to - 1),
     ]);
   }
@@ -142,21 +224,21 @@ export class Entries implements EntrySegments {
     };
     return async () => {
       const rows = runs > 0 ? [put(keyOf(ROW.size), encodeU64(size))] : [];
-      for (const [from, to] of split(first, size, FILE_EVENTS))
+      for (const [from, to] of split(first, size, this.#sealed.segmentLength))
         rows.push(...(await this.#writeFile(from, to)));
       return { rows, commit };
     };
   }
 
   async #writeFile(first: number, end: number): Promise<Write[]> {
-    const start = first % FILE_EVENTS === 0 ? 0 : this.#endOf(first - 1);
+    const start = first % this.#sealed.segmentLength === 0 ? 0 : this.#endOf(first - 1);
     const blocks: Uint8Array[] = [];
     const rows: Write[] = [];
     const runOf = (version: number): PlainRun => this.#pendingRun(version);
     let offset = start;
-    for (const [pageFrom, pageTo] of split(first, end, PAGE_EVENTS)) {
+    for (const [pageFrom, pageTo] of split(first, end, TILE_WIDTH)) {
       const row = new ByteWriter();
-      if (pageFrom % PAGE_EVENTS === 0) row.varint(offset);
+      if (pageFrom % TILE_WIDTH === 0) row.varint(offset);
       else row.bytes(this.#page(pageOf(pageFrom)));
       for (const [from, to] of split(pageFrom, pageTo, BLOCK_EVENTS)) {
         const block = frame(this.#files, packBlock(from, to, runOf), from);
@@ -166,7 +248,7 @@ export class Entries implements EntrySegments {
       }
       rows.push(put(keyOf(ROW.entryPage, pageOf(pageFrom)), row.finish()));
     }
-    await this.#files.append(fileOf(first), start, concatAll(blocks));
+    await this.#files.write(this.fileOf(first), start, concatAll(blocks));
     return rows;
   }
 
@@ -190,10 +272,21 @@ export class Entries implements EntrySegments {
   }
 
   #flushedRun(version: number): PackedRun {
-    const block = this.#locate(version);
-    return this.#blocks.get(block.first, () => {
-      const body = readBlock(this.#files, fileOf(version), block, block.first);
-      return new PackedRun(this.#hash, body, block.first, block.end);
+    if (version < this.#sealed.end)
+      return this.#blocks.get(version - (version % BLOCK_EVENTS), () => this.#reads.run(version));
+    const { first, end, offset, length } = this.#locate(version);
+    return this.#blocks.get(first, () => {
+      const parse = (bytes: Uint8Array) =>
+        new PackedRun(this.#hash, unframe(this.#files, bytes, first), first, end);
+      return readBlockSync(this.#files, {
+        name: this.fileOf(first),
+        kind: 'entries',
+        first,
+        end,
+        offset,
+        length,
+        parse,
+      });
     });
   }
 
@@ -204,7 +297,7 @@ export class Entries implements EntrySegments {
 
   #locate(version: number): BlockLocation & { readonly first: number; readonly end: number } {
     const row = readerOf(this.#page(pageOf(version)));
-    for (let first = version - (version % PAGE_EVENTS), offset = row.varint(); ;) {
+    for (let first = version - (version % TILE_WIDTH), offset = row.varint(); ;) {
       const end = first + row.varint();
       const length = row.varint();
       if (version < end) return { first, end, offset, length };
@@ -215,8 +308,9 @@ export class Entries implements EntrySegments {
 
   #page(page: number): Uint8Array {
     return this.#pages.get(page, () => {
-      const row = this.#store.get(keyOf(ROW.entryPage, page));
-      if (!row) throw corrupt(`the location of entry ${page * PAGE_EVENTS} is missing`);
+      const key = keyOf(ROW.entryPage, page);
+      const row = this.#store.get(key) ?? this.#previous.get(key.join());
+      if (!row) throw corrupt(`the location of entry ${page * TILE_WIDTH} is missing`);
       return row;
     });
   }

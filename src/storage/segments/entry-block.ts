@@ -16,6 +16,7 @@ import {
   viewOf,
   type ByteReader,
 } from '../../base/bytes.ts';
+import { concatAll } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import {
   compactLink,
@@ -35,8 +36,10 @@ import {
   ENTRY_KIND_AT,
   ENTRY_TIME_AT,
 } from '../../trees/history/entry.ts';
-import { readerOf } from './layout.ts';
+import { parserOf } from '../sealed/object.ts';
 import { type JoinedHeaders } from './types.ts';
+
+export const BLOCK_EVENTS = 32;
 
 // Shared fields. In the entry: hyperDigest, time, indexDigest, kind. In the header: tenantId,
 // stored with expiresAt, and the writer, whose first byte is its length.
@@ -119,6 +122,12 @@ export class PlainRun implements EventRun {
   kind(version: number): number {
     return this.entries[this.offset(version) + ENTRY_KIND_AT]!;
   }
+}
+
+export function plainRunOf(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): PlainRun {
+  let end = 0;
+  const ends = headers.map(({ length }) => (end += length));
+  return new PlainRun(first, entries, { bytes: concatAll(headers), ends });
 }
 
 export function packBlock(from: number, to: number, runOf: (version: number) => PlainRun): Uint8Array {
@@ -269,7 +278,7 @@ export class PackedRun implements EventRun {
     this.#bytes = bytes;
     this.#view = viewOf(bytes);
     const table = (this.#table = new Uint32Array((end - first) * COLUMNS));
-    const reader = readerOf(bytes);
+    const reader = parserOf(bytes);
     for (let row = 0; row < table.length; row += COLUMNS) {
       const flags = reader.u8();
       for (let field = 0; field < FIELDS; field++) {
@@ -306,7 +315,7 @@ export class PackedRun implements EventRun {
   #unpackHeader(version: number): Uint8Array {
     const view = this.#view;
     const size = this.#cell(version, HEADER_BYTES);
-    const reader = readerOf(this.#bytes);
+    const reader = parserOf(this.#bytes);
     reader.skip(this.#cell(version, DIGEST) + DIGEST_BYTES);
     if (size === 0) return reader.sized();
     const start = allocate(size);

@@ -1,36 +1,49 @@
-// What entry and payload segments share: their Store keys, and the framing of blocks in files.
-// A file is a sequence of `body ‖ u32 checksum`. Only the Store records where blocks are.
+// What entry and payload segments share: their Store keys, and lists and ranges of versions.
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { QedError } from '../../base/errors.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { type Write } from '../store.ts';
-import { type SegmentFiles } from './types.ts';
 
 const PREFIX = 0x53;
 
-/** A key is 'S', one of these bytes, and u64 numbers. A page is a fixed range of versions. */
+/** A key is 'S', one of these bytes, and u64 numbers. A page is a bundle of 256 versions. */
 export const ROW = {
-  /** Empty. Written before the first file. */
-  owner: 0,
+  /** Written before the first file. */
+  segmentLength: 0,
   /** The number of entries. */
   size: 1,
-  /** page → its blocks of entries. */
+  /** page → its unsealed blocks of entries. */
   entryPage: 2,
-  /** page → its blocks of payloads. */
+  /** page → its unsealed blocks of payloads. */
   payloadPage: 3,
-  /** file → length and expiry. */
+  /** unsealed file → versions, length and expiry. */
   payloadFile: 4,
-  /** file, page → empty, if the file has a block of that page. */
-  filePage: 5,
+  /** first version → the files of a sealed segment. */
+  sealed: 5,
   /** version → version of its erasure. */
   erased: 6,
   /** first version → erased versions that files may still contain. */
   purge: 7,
   /** page → withheld versions. */
   withheld: 8,
+  /** first version → empty, while the files of a segment lag behind the other rows. */
+  unsettled: 9,
+  /** The number in the name of the next sealed file. */
+  nextSealedFile: 10,
 } as const;
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
-const CHECKSUM_BYTES = 4;
+export const fileName = (number: number, suffix: string): string => String(number).padStart(10, '0') + suffix;
+export const pageOf = (version: number): number => Math.floor(version / TILE_WIDTH);
+
+/** Splits [from, to) at the multiples of `step`. */
+export function* split(
+  from: number,
+  to: number,
+  step: number,
+): Generator<readonly [from: number, to: number]> {
+  for (let at = from; at < to; at += step - (at % step)) yield [at, Math.min(to, at + step - (at % step))];
+}
 
 export function keyOf(row: number, ...numbers: readonly number[]): Uint8Array {
   const key = new ByteWriter(2 + 8 * numbers.length).u8(PREFIX).u8(row);
@@ -56,28 +69,9 @@ export interface Written {
   readonly commit: () => void;
 }
 
-/** The block's first version seeds the checksum, which detects valid blocks in the wrong place. */
-export function frame(files: SegmentFiles, body: Uint8Array, first: number): Uint8Array {
-  const checksum = files.checksum(body, first >>> 0);
-  return new ByteWriter(body.length + CHECKSUM_BYTES).bytes(body).u32(checksum).finish();
-}
-
-/** Undefined if the block is corrupt. */
-export function unframe(files: SegmentFiles, block: Uint8Array, first: number): Uint8Array | undefined {
-  if (block.length <= CHECKSUM_BYTES) return undefined;
-  const body = block.subarray(0, -CHECKSUM_BYTES);
-  return readerOf(block.subarray(body.length)).u32() === files.checksum(body, first >>> 0) ? body : undefined;
-}
-
 export interface BlockLocation {
   readonly offset: number;
   readonly length: number;
-}
-
-export function readBlock(files: SegmentFiles, name: string, at: BlockLocation, first: number): Uint8Array {
-  const body = unframe(files, files.readSync(name, at.offset, at.length), first);
-  if (!body) throw corrupt(`checksum mismatch in ${name} at offset ${at.offset}`);
-  return body;
 }
 
 /** Writes ascending versions as runs: (length, gap before the run)*, then 0. */
@@ -89,10 +83,12 @@ export function writeVersions(writer: ByteWriter, versions: readonly number[]): 
   return writer.u8(0);
 }
 
-export function readVersions(reader: ByteReader): number[] {
+export function readVersions(reader: ByteReader, within = { first: 0, end: Infinity }): number[] {
   const versions: number[] = [];
   for (let length = reader.varint(); length > 0; length = reader.varint()) {
     const first = (versions.at(-1) ?? 0) + reader.varint();
+    if (first === versions.at(-1) || first < within.first || first + length > within.end)
+      reader.fail('invalid list of versions');
     for (let i = 0; i < length; i++) versions.push(first + i);
   }
   return versions;

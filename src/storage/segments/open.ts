@@ -4,14 +4,20 @@
 // lengths in the same atomic write as all other buffered rows. Opening discards whatever the Store
 // does not record, and the WAL supplies it again. So no tail is ever parsed, and a short file or a
 // wrong checksum is always corruption, never the result of a crash.
-import { Mutex } from '../../base/mutex.ts';
+import { encodeU64 } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
+import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { type Store } from '../store.ts';
 import { createWriteBuffer } from '../write-buffer.ts';
+import { Changes } from './changes.ts';
 import { Entries } from './entries.ts';
 import { corrupt, keyOf, put, ROW } from './layout.ts';
 import { PayloadFiles } from './payload-files.ts';
 import { Payloads } from './payloads.ts';
+import { Rewrites } from './rewrites.ts';
+import { filesOf, SealedFiles } from './sealed-files.ts';
+import { SealedReads } from './sealed-reads.ts';
+import { Sealer } from './sealer.ts';
 import { storeFiles } from './store-files.ts';
 import { type SegmentFiles, type Segments } from './types.ts';
 
@@ -20,31 +26,53 @@ export interface SegmentsOptions {
   readonly hash: Hash;
   /** By default the files are rows of `store`, which suits a store in memory. */
   readonly files?: SegmentFiles | undefined;
+  /** For a new log: a power of two from 256 to 65,536, the default. */
+  readonly segmentLength?: number | undefined;
+  /** Sealing copies the payloads of system events, which are rows of the caller. */
+  readonly systemPayload?: (version: number) => Uint8Array | undefined;
 }
 
-const SEGMENT_NAME = /^\d+\.(entries|payloads)$/;
+const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
 
 export async function openSegments({
   store,
   hash,
   files = storeFiles(store),
+  segmentLength = files.segmentLength,
+  systemPayload = () => undefined,
 }: SegmentsOptions): Promise<Segments> {
-  const flushLock = new Mutex();
+  const { checksum, compress, decompress, pause } = files;
+  const codec = { hash, checksum, compress, decompress, pause };
   const pendingBytes = (): number => entries.pendingBytes + payloads.pendingBytes;
-  const writeBuffer = createWriteBuffer({ get: (key) => store.get(key), write }, pendingBytes);
-  const entries = new Entries(store, files, hash);
-  const payloadFiles = new PayloadFiles(store, files, flushLock);
-  const payloads = new Payloads(store, writeBuffer, payloadFiles);
+  const buffer = createWriteBuffer({ get: (key) => store.get(key), write }, pendingBytes);
+  const sealed = new SealedFiles(files);
+  const rewrites = new Rewrites(store, buffer, files);
+  const changes = new Changes(buffer, sealed, (): number => entries.size);
+  const reads = new SealedReads(codec, files, sealed);
+  const parts = { store, hash, codec, files, buffer, sealed, rewrites, changes, reads };
+  const entries = new Entries(parts);
+  const payloadFiles = new PayloadFiles(parts);
+  const payloads: Payloads = new Payloads({
+    ...parts,
+    payloadFiles,
+    revise: (...args) => sealer.revise(...args),
+  });
+  const sealer = new Sealer({ ...parts, entries, payloads, payloadFiles, systemPayload });
+  await sealed.load(store, segmentLength);
+  await changes.load(store);
   await payloadFiles.load();
   await payloads.load();
-  await recover(store, files, new Map([...entries.lengths(), ...payloadFiles.lengths()]));
+  await recover(parts, new Map([...entries.lengths(), ...payloadFiles.lengths()]));
 
   function write(...[writes, options]: Parameters<Store['write']>): Promise<void> {
     if (pendingBytes() === 0) return store.write(writes, options);
     // In the same tick as the cut of the write buffer, so that all three describe the same state.
     const cuts = [payloads.cut(), entries.cut()];
-    return flushLock.run(async () => {
-      if (!ownsFiles(store)) await store.write([put(keyOf(ROW.owner))], { durable: true });
+    return rewrites.indexLock.run(async () => {
+      if (!ownsFiles(store))
+        await store.write([put(keyOf(ROW.segmentLength), encodeU64(sealed.segmentLength))], {
+          durable: true,
+        });
       const writing = cuts.map((start) => start());
       await Promise.allSettled(writing);
       const written = await Promise.all(writing);
@@ -54,25 +82,31 @@ export async function openSegments({
   }
 
   async function close(): Promise<void> {
-    await payloads.idle();
-    await flushLock.idle();
+    await rewrites.idle();
     files.close();
   }
 
-  return { writeBuffer, entries, payloads, close };
+  function get(key: Uint8Array): Uint8Array | undefined {
+    const page = leafTileOf(key);
+    return (page === undefined ? undefined : entries.sealedTile(page)) ?? buffer.get(key);
+  }
+
+  const history = { get, entries: (from: number, to: number) => entries.entries(from, to) };
+  return { writeBuffer: buffer, entries, payloads, sealed: sealer, history, close };
 }
 
 function ownsFiles(store: Store): boolean {
-  return store.get(keyOf(ROW.owner)) !== undefined;
+  return store.get(keyOf(ROW.segmentLength)) !== undefined;
 }
 
 /** Cuts the files back to their recorded lengths. Changes nothing if it finds corruption. */
 async function recover(
-  store: Store,
-  files: SegmentFiles,
+  { store, files, sealed }: { store: Store; files: SegmentFiles; sealed: SealedFiles },
   lengths: ReadonlyMap<string, number>,
 ): Promise<void> {
   const sizes = await files.list();
+  // Damage to a sealed file affects only the reads of that file, and can be repaired.
+  for (const { name } of sealed.all().flatMap(filesOf)) sizes.delete(name);
   for (const [name, length] of lengths) {
     const size = sizes.get(name);
     if (size === undefined) throw corrupt(`${name} is missing`);

@@ -1,15 +1,33 @@
 // A block of payloads before compression: (varint(length) ‖ payload)*, then the names of all events
-// as one JSON array of [tenant or "", ...labels]. The Store has the versions.
+// as one JSON array of [tenant or "", ...labels]. An index has the versions and this size.
+// A stored block is frame(flag(compressed) ‖ bytes).
 import { ByteWriter, varintBytes } from '../../base/bytes.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { readerOf } from './layout.ts';
+import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
+import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
+import { decoding } from '../sealed/damage.ts';
+import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
+import { pageOf, type BlockLocation } from './layout.ts';
 import { type NewPayload, type StoredPayload } from './types.ts';
 
-const BLOCK_BYTES = 16 * 1024;
-const PAGE_EVENTS = 512;
+export const BLOCK_BYTES = 16 * 1024;
+/** Above the largest event with its names. Bounds the memory that a forged block can claim. */
+const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 
-export const pageOf = (version: number): number => Math.floor(version / PAGE_EVENTS);
+export interface BlockContent {
+  /** Ascending, within one bundle. */
+  readonly versions: readonly number[];
+  /** The size before compression. */
+  readonly plainBytes: number;
+}
+
+export interface CompressedRows extends BlockContent {
+  /** With the checksum. */
+  readonly bytes: Uint8Array;
+}
+
+export interface PayloadBlock extends Block<RowOf>, BlockContent {}
 
 /** Approximate for names outside ASCII. Never 0. */
 export function sizeOf({ payload, labels, tenant = '' }: StoredPayload): number {
@@ -45,6 +63,66 @@ export function splitIntoBlocks<Row extends StoredPayload>(rows: readonly Row[])
   return blocks;
 }
 
+export function compressBlock(codec: BlockCodec, rows: readonly StoredPayload[]): CompressedRows {
+  const plain = encodePayloads(rows);
+  const compressed = codec.compress(plain);
+  const body = new ByteWriter(1 + compressed.length).flag(compressed !== plain).bytes(compressed);
+  const bytes = frame(codec, body.finish(), rows[0]!.version);
+  return { versions: rows.map(({ version }) => version), plainBytes: plain.length, bytes };
+}
+
+export function compressRows(codec: BlockCodec, rows: readonly StoredPayload[]): CompressedRows[] {
+  const ascending = [...rows].sort((a, b) => a.version - b.version);
+  return splitIntoBlocks(ascending).map((block) => compressBlock(codec, block));
+}
+
+function decompress(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): RowOf {
+  const body = parserOf(unframe(codec, bytes, versions[0]!));
+  if (plainBytes > PLAIN_BYTES_MAX) throw new Error('a block is too large');
+  return decodePayloads(body.flag() ? codec.decompress(body.rest(), plainBytes) : body.rest(), versions);
+}
+
+export function expandRows(codec: BlockCodec, block: CompressedRows): StoredPayload[] {
+  return block.versions.map(decompress(codec, block));
+}
+
+export function payloadBlock(
+  codec: BlockCodec,
+  name: string,
+  { offset, length, plainBytes, versions }: BlockContent & BlockLocation,
+): PayloadBlock {
+  const [first, end] = [versions[0]!, versions.at(-1)! + 1];
+  const block: PayloadBlock = {
+    name,
+    kind: 'payloads',
+    first,
+    end,
+    offset,
+    length,
+    plainBytes,
+    versions,
+    parse,
+  };
+  function parse(bytes: Uint8Array): RowOf {
+    const rowOf = decompress(codec, { bytes, plainBytes, versions });
+    return (version) => decoding(block, () => rowOf(version));
+  }
+  return block;
+}
+
+/** Copies some of a block's versions. If they are all, it only checks the checksum. */
+export function retainRows(
+  codec: BlockCodec,
+  block: PayloadBlock,
+  bytes: Uint8Array | undefined,
+  versions: readonly number[],
+): CompressedRows[] {
+  if (!bytes || versions.length < block.versions.length)
+    return compressRows(codec, versions.map(decodeBlock(block, bytes)));
+  decoding(block, () => unframe(codec, bytes, block.first));
+  return [{ versions, plainBytes: block.plainBytes, bytes }];
+}
+
 export function encodePayloads(rows: readonly StoredPayload[]): Uint8Array {
   const names = encodeUtf8(JSON.stringify(rows.map(({ tenant = '', labels }) => [tenant].concat(labels))));
   const writer = new ByteWriter(
@@ -58,15 +136,15 @@ export function encodePayloads(rows: readonly StoredPayload[]): Uint8Array {
 export type RowOf = (version: number) => StoredPayload;
 
 /** Decodes rows on demand, because a page of a sparse chain needs only one row of each block. */
-export function decodePayloads(bytes: Uint8Array, versions: readonly number[], isSparse = true): RowOf {
-  const reader = readerOf(bytes);
+export function decodePayloads(bytes: Uint8Array, versions: readonly number[]): RowOf {
+  const reader = parserOf(bytes);
   const ends: number[] = [];
   const starts = versions.map(() => {
     const start = reader.skip(reader.varint());
     ends.push(bytes.length - reader.remaining);
     return start;
   });
-  const namesAt = parseNames(decodeUtf8(reader.rest()) ?? 'null', versions.length, isSparse);
+  const namesAt = parseNames(decodeUtf8(reader.rest()) ?? 'null', versions.length);
   return (version) => {
     const i = versions.indexOf(version);
     const names = namesAt(i);
@@ -80,12 +158,17 @@ export function decodePayloads(bytes: Uint8Array, versions: readonly number[], i
   };
 }
 
-function parseNames(json: string, count: number, isSparse: boolean): (index: number) => unknown {
-  // The separator cannot overlap itself, so a name that contains it always adds a part.
-  const parts = isSparse ? json.slice(2, -2).split('],[') : [];
-  if (json.startsWith('[[') && parts.length === count) return (i): unknown => JSON.parse(`[${parts[i]}]`);
-  const all: unknown = JSON.parse(json);
-  return (i): unknown => (Array.isArray(all) ? all[i] : undefined);
+/** The first call parses only its own names. A second call suggests a scan, and parses all. */
+function parseNames(json: string, count: number): (index: number) => unknown {
+  let calls = 0;
+  let all: unknown;
+  return (i): unknown => {
+    // The separator cannot overlap itself, so a name that contains it always adds a part.
+    const parts = calls++ === 0 ? json.slice(2, -2).split('],[') : [];
+    if (parts.length === count && json.startsWith('[[')) return JSON.parse(`[${parts[i]}]`);
+    all ??= JSON.parse(json);
+    return Array.isArray(all) ? all[i] : undefined;
+  };
 }
 
 function isStrings(value: unknown): value is string[] {

@@ -1,48 +1,50 @@
-// Payload files and their index in the Store. Recorded bytes never change: removing payloads copies
-// the others to a new file, switches the index in one durable write, and deletes the old file.
-// After a crash, opening deletes whichever of the two files the index does not name.
+// Unsealed payload files and their index in the Store. A file belongs to one segment and deadline.
+// Recorded bytes never change: removing payloads copies the others to a new file.
 import { ByteWriter } from '../../base/bytes.ts';
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { Lru } from '../../base/lru.ts';
-import { type Mutex } from '../../base/mutex.ts';
 import { concatAll } from '../../crypto/encoding.ts';
+import { isIntact } from '../sealed/codec.ts';
+import { type VersionRange } from '../sealed/object.ts';
+import { OBJECT_BYTES } from '../sealed/payloads-object.ts';
 import { type Store, type Write } from '../store.ts';
 import {
   del,
   EMPTY,
-  frame,
+  fileName,
   groupBy,
   keyOf,
   lastNumberOf,
+  pageOf,
   put,
   rangeOf,
-  readBlock,
   readerOf,
   readVersions,
   ROW,
-  unframe,
   writeVersions,
   type BlockLocation,
   type Written,
 } from './layout.ts';
 import {
+  compressBlock,
   deadlineOf,
-  decodePayloads,
-  encodePayloads,
-  pageOf,
+  payloadBlock,
+  retainRows,
   splitIntoBlocks,
-  type RowOf,
+  type BlockContent,
+  type CompressedRows,
+  type PayloadBlock,
 } from './payload-block.ts';
-import { type NewPayload, type SegmentFiles, type StoredPayload } from './types.ts';
+import { type IndexChange, type Rewrites } from './rewrites.ts';
+import { type SealedFiles } from './sealed-files.ts';
+import { type NewPayload, type SegmentFiles } from './types.ts';
 
-/** A file of this size receives no further flush. It bounds the cost of erasing one payload. */
-const FILE_BYTES = 8 * 1024 * 1024;
-const CACHE_PAGES = 256;
+const CACHE_PAGES = 512;
 const CONCURRENT_FILES = 4;
-/** Each round takes a turn of the event loop, which is slow under load. */
-const CONCURRENT_BLOCKS = 256;
+/** Each pause takes a turn of the event loop, which is slow under load. */
+const PAUSE_BLOCKS = 256;
 
-export interface PayloadFile {
+export interface PayloadFile extends VersionRange {
   readonly id: number;
   readonly length: number;
   /** See `deadlineOf`. */
@@ -51,19 +53,8 @@ export interface PayloadFile {
   readonly expiresAt: number;
 }
 
-interface Content {
-  /** Ascending, within one page. */
-  readonly versions: readonly number[];
-  /** The size before compression. */
-  readonly plainBytes: number;
-}
-
-export interface Block extends Content, BlockLocation {
+interface Block extends BlockContent, BlockLocation {
   readonly file: number;
-}
-
-interface Encoded extends Content {
-  readonly bytes: Uint8Array;
 }
 
 /** New blocks, and their file with its new length. */
@@ -75,35 +66,45 @@ interface Appended {
 export interface Removal {
   readonly drops: (version: number, file: PayloadFile) => boolean;
   /** Receives versions that must go with the others because their shared block is corrupt. */
-  readonly onLost: (versions: readonly number[]) => Promise<void>;
+  readonly onLost: (versions: readonly number[]) => void;
+  /** Rewrites the file even if nothing is dropped. */
+  readonly isDamaged?: boolean;
 }
 
-const nameOf = (id: number): string => `${String(id).padStart(10, '0')}.payloads`;
-const pageOfBlock = ({ versions }: Content): number => pageOf(versions[0]!);
+interface PayloadFilesParts {
+  readonly store: Store;
+  readonly files: SegmentFiles;
+  readonly rewrites: Rewrites;
+  readonly sealed: SealedFiles;
+}
+
+const nameOf = (id: number): string => fileName(id, '.payloads');
 
 export class PayloadFiles {
   readonly #store: Store;
   readonly #files: SegmentFiles;
-  readonly #flushLock: Mutex;
-  readonly #pages = new Lru<number, readonly Block[]>(CACHE_PAGES);
+  readonly #rewrites: Rewrites;
+  readonly #sealed: SealedFiles;
+  readonly #pages = new Lru<number, readonly (Block & PayloadBlock)[]>(CACHE_PAGES);
+  /** Pages that are being replaced. The Store shows a write before its commit switches readers. */
+  readonly #previous = new Map<number, readonly Block[]>();
   readonly #byId = new Map<number, PayloadFile>();
-  /** The file that receives new payloads, by deadline. */
-  readonly #active = new Map<number, PayloadFile>();
-  /** Files outside the index that may still exist. */
-  readonly #obsolete = new Set<number>();
+  /** The file that receives new payloads, by segment and deadline. */
+  readonly #active = new Map<string, PayloadFile>();
   #nextId = 0;
 
-  /** The caller holds `flushLock` from `write` until its commit. */
-  constructor(store: Store, files: SegmentFiles, flushLock: Mutex) {
+  constructor({ store, files, rewrites, sealed }: PayloadFilesParts) {
     this.#store = store;
     this.#files = files;
-    this.#flushLock = flushLock;
+    this.#rewrites = rewrites;
+    this.#sealed = sealed;
   }
 
   async load(): Promise<void> {
     for await (const [key, value] of this.#store.range(rangeOf(ROW.payloadFile))) {
       const [id, row] = [lastNumberOf(key), readerOf(value)];
-      this.#register({ id, length: row.u64(), deadline: row.u64(), expiresAt: row.u64() });
+      const [first, end] = [row.u64(), row.u64()];
+      this.#register({ id, first, end, length: row.u64(), deadline: row.u64(), expiresAt: row.u64() });
       this.#nextId = id + 1;
     }
   }
@@ -116,169 +117,173 @@ export class PayloadFiles {
     return this.all().map(({ id, length }) => [nameOf(id), length]);
   }
 
-  find(version: number): Block | undefined {
+  find(version: number): (Block & PayloadBlock) | undefined {
     return this.#page(pageOf(version)).find(
-      ({ versions }) => versions.at(-1)! >= version && versions.includes(version),
+      ({ end, versions }) => version < end && versions.includes(version),
     );
   }
 
-  /** Call in the same tick as `find`: the file is then read before a removal can delete it. */
-  read(block: Block, isSparse: boolean): RowOf {
-    const body = readBlock(this.#files, nameOf(block.file), block, block.versions[0]!);
-    return decodePayloads(this.#files.decompress(body), block.versions, isSparse);
+  /** In the order of their pages. */
+  *blocksOf(files: readonly PayloadFile[]): Generator<PayloadBlock> {
+    const ids = new Set(files.map(({ id }) => id));
+    for (const page of pagesOf(files)) yield* this.#page(page).filter(({ file }) => ids.has(file));
   }
 
+  /** The caller holds the index lock until the commit. */
   async write(rows: Iterable<NewPayload>): Promise<Written> {
     const appended: Appended[] = [];
     const limiter = createConcurrencyLimiter(CONCURRENT_FILES);
-    for (const [deadline, group] of groupBy(rows, deadlineOf))
-      await limiter.run(async () => appended.push(await this.#writeGroup(deadline, group)));
+    for (const segment of groupBy(rows, ({ version }) => this.#sealed.firstOf(version)).values())
+      for (const [deadline, group] of groupBy(segment, deadlineOf))
+        await limiter.run(async () => appended.push(await this.#writeGroup(deadline, group)));
     await limiter.end();
-    return this.#index(appended);
+    return this.#index(appended, []);
   }
 
-  /** Removes payloads from a file without blocking flushes. Calls must not overlap. */
+  /** Returns the files of a segment, and ensures that no flush extends them. */
+  freeze({ first, end }: VersionRange): Promise<PayloadFile[]> {
+    return this.#rewrites.indexLock.run(() =>
+      this.all()
+        .filter((file) => file.first >= first && file.first < end)
+        .map((file) => this.#deactivate(file)),
+    );
+  }
+
+  planRemoval(files: readonly PayloadFile[]): IndexChange {
+    return this.#index([], files);
+  }
+
+  /** Removes payloads from a file. Only within a rewrite. */
   async remove(
     id: number,
-    { drops, onLost }: Removal,
-  ): Promise<{ count: number; rest: PayloadFile | undefined }> {
-    const file = await this.#flushLock.run(() => this.#deactivate(this.#byId.get(id)!));
-    const pages: number[] = [];
-    const survivors = new Map<Block, readonly number[]>();
-    let count = 0;
-    for await (const [key] of this.#store.range({
-      from: keyOf(ROW.filePage, id),
-      to: keyOf(ROW.filePage, id + 1),
-    })) {
-      pages.push(lastNumberOf(key));
-      for (const block of this.#page(lastNumberOf(key)).filter((one) => one.file === id)) {
-        const versions = block.versions.filter((version) => !drops(version, file));
-        count += block.versions.length - versions.length;
-        if (versions.length > 0) survivors.set(block, versions);
-      }
+    { drops, onLost, isDamaged = false }: Removal,
+  ): Promise<{ dropped: number[]; rest: PayloadFile | undefined }> {
+    const file = await this.#rewrites.indexLock.run(() => this.#deactivate(this.#byId.get(id)!));
+    const survivors = new Map<PayloadBlock, readonly number[]>();
+    const dropped: number[] = [];
+    for (const block of this.blocksOf([file])) {
+      const kept: number[] = [];
+      for (const version of block.versions) (drops(version, file) ? dropped : kept).push(version);
+      if (kept.length > 0) survivors.set(block, kept);
     }
-    if (count === 0) return { count, rest: file };
+    if (dropped.length === 0 && !isDamaged) return { dropped, rest: file };
     const copy = survivors.size > 0 ? await this.#copy(file, survivors, onLost) : undefined;
-    await this.#flushLock.run(async () => {
-      const { rows, commit } = this.#index(copy ? [copy] : [], { id, pages });
-      await this.#store.write(rows, { durable: true });
-      commit();
-    });
-    this.#obsolete.add(id);
-    await this.deleteObsolete();
-    return { count, rest: copy?.file };
-  }
-
-  get hasObsolete(): boolean {
-    return this.#obsolete.size > 0;
-  }
-
-  async deleteObsolete(): Promise<void> {
-    for (const id of this.#obsolete) {
-      await this.#files.remove(nameOf(id));
-      this.#obsolete.delete(id);
-    }
+    await this.#rewrites.commit(() => [this.#index(copy ? [copy] : [], [file])]);
+    return { dropped, rest: copy?.file };
   }
 
   async #writeGroup(deadline: number, rows: NewPayload[]): Promise<Appended> {
-    const file = this.#active.get(deadline) ?? { id: this.#nextId++, length: 0, deadline, expiresAt: 0 };
-    const blocks = splitIntoBlocks(rows.sort((a, b) => a.version - b.version));
-    const encoded: Encoded[] = [];
-    while (blocks.length > 0)
-      encoded.push(
-        ...(await Promise.all(blocks.splice(0, CONCURRENT_BLOCKS).map((one) => this.#encode(one)))),
-      );
+    rows.sort((a, b) => a.version - b.version);
+    const [first, end] = [rows[0]!.version, rows.at(-1)!.version + 1];
+    const active = this.#active.get(this.#groupOf({ first, deadline }));
+    const file = active ?? { id: this.#nextId++, first, end, length: 0, deadline, expiresAt: 0 };
+    const encoded: CompressedRows[] = [];
+    for (const block of splitIntoBlocks(rows)) {
+      if (encoded.length % PAUSE_BLOCKS === 0) await this.#files.pause();
+      encoded.push(compressBlock(this.#files, block));
+    }
+    await this.#files.write(nameOf(file.id), file.length, concatAll(encoded.map(({ bytes }) => bytes)));
     const expiresAt = rows.reduce((latest, row) => Math.max(latest, row.expiresAt), file.expiresAt);
-    return this.#append({ ...file, expiresAt }, encoded);
+    return extend(
+      { ...file, first: Math.min(first, file.first), end: Math.max(end, file.end), expiresAt },
+      encoded,
+    );
   }
 
   async #copy(
     file: PayloadFile,
-    survivors: ReadonlyMap<Block, readonly number[]>,
+    survivors: ReadonlyMap<PayloadBlock, readonly number[]>,
     onLost: Removal['onLost'],
   ): Promise<Appended | undefined> {
-    const content = await this.#files.read(nameOf(file.id));
-    const encoded: Encoded[] = [];
+    const name = nameOf(file.id);
+    const content = await this.#files.read(name, 0, file.length);
+    const encoded: CompressedRows[] = [];
     for (const [block, versions] of survivors) {
-      const bytes = content.subarray(block.offset, block.offset + block.length);
-      const body = unframe(this.#files, bytes, block.versions[0]!);
-      if (!body) await onLost(versions);
-      else if (versions.length === block.versions.length) encoded.push({ ...block, bytes });
-      else {
-        const rowOf = decodePayloads(this.#files.decompress(body), block.versions);
-        encoded.push(await this.#encode(versions.map(rowOf)));
-      }
+      if (encoded.length % PAUSE_BLOCKS === 0) await this.#files.pause();
+      const { offset, length, first } = block;
+      // One unreadable sector fails the whole read, but must cost only its own block.
+      const bytes =
+        content?.subarray(offset, offset + length) ?? (await this.#files.read(name, offset, length));
+      if (bytes && isIntact(this.#files, bytes, first))
+        encoded.push(...retainRows(this.#files, block, bytes, versions));
+      else onLost(versions);
     }
     if (encoded.length === 0) return undefined;
     const id = this.#nextId++;
-    try {
-      return await this.#append({ ...file, id, length: 0 }, encoded);
-    } catch (error) {
-      this.#obsolete.add(id);
-      await this.deleteObsolete();
-      throw error;
-    }
+    await this.#rewrites.create(nameOf(id), concatAll(encoded.map(({ bytes }) => bytes)));
+    return extend({ ...file, id, length: 0 }, encoded);
   }
 
-  async #encode(rows: readonly StoredPayload[]): Promise<Encoded> {
-    const plain = encodePayloads(rows);
-    const bytes = frame(this.#files, await this.#files.compress(plain), rows[0]!.version);
-    return { versions: rows.map(({ version }) => version), plainBytes: plain.length, bytes };
-  }
-
-  async #append(file: PayloadFile, encoded: readonly Encoded[]): Promise<Appended> {
-    await this.#files.append(nameOf(file.id), file.length, concatAll(encoded.map(({ bytes }) => bytes)));
-    let end = file.length;
-    const blocks = encoded.map(({ versions, plainBytes, bytes: { length } }) => {
-      end += length;
-      return { file: file.id, offset: end - length, length, plainBytes, versions };
-    });
-    return { file: { ...file, length: end }, blocks };
-  }
-
-  /** The change of the index that adds blocks and optionally removes a whole file. */
-  #index(appended: readonly Appended[], removed?: { id: number; pages: readonly number[] }): Written {
+  /** The change of the index that adds blocks and removes whole files. */
+  #index(appended: readonly Appended[], removed: readonly PayloadFile[]): IndexChange {
     const added = groupBy(
       appended.flatMap(({ blocks }) => blocks),
-      pageOfBlock,
+      ({ versions }) => pageOf(versions[0]!),
     );
-    const pages = new Set([...added.keys(), ...(removed?.pages ?? [])]);
-    const rows: Write[] = removed ? [del(keyOf(ROW.payloadFile, removed.id))] : [];
+    const ids = new Set(removed.map(({ id }) => id));
+    const pages = new Set([...added.keys(), ...pagesOf(removed)]);
+    const rows: Write[] = removed.map(({ id }) => del(keyOf(ROW.payloadFile, id)));
     for (const page of pages) {
-      const blocks = [
-        ...this.#page(page).filter(({ file }) => file !== removed?.id),
-        ...(added.get(page) ?? []),
-      ];
+      const previous = this.#storedPage(page);
+      this.#previous.set(page, previous);
+      const blocks = [...previous.filter(({ file }) => !ids.has(file)), ...(added.get(page) ?? [])];
       const key = keyOf(ROW.payloadPage, page);
       rows.push(blocks.length > 0 ? put(key, encodePage(blocks)) : del(key));
-      if (removed) rows.push(del(keyOf(ROW.filePage, removed.id, page)));
     }
-    for (const { file, blocks } of appended) {
-      const row = new ByteWriter().u64(file.length).u64(file.deadline).u64(file.expiresAt);
-      rows.push(put(keyOf(ROW.payloadFile, file.id), row.finish()));
-      for (const page of new Set(blocks.map(pageOfBlock))) rows.push(put(keyOf(ROW.filePage, file.id, page)));
+    for (const { file } of appended) {
+      const row = new ByteWriter().u64(file.first).u64(file.end).u64(file.length);
+      rows.push(put(keyOf(ROW.payloadFile, file.id), row.u64(file.deadline).u64(file.expiresAt).finish()));
     }
     const commit = (): void => {
+      this.#previous.clear();
       for (const page of pages) this.#pages.delete(page);
       for (const { file } of appended) this.#register(file);
-      if (removed) this.#byId.delete(removed.id);
+      for (const id of ids) this.#byId.delete(id);
     };
-    return { rows, commit };
+    return { rows, commit, obsolete: [...ids].map(nameOf) };
+  }
+
+  #groupOf({ first, deadline }: Pick<PayloadFile, 'first' | 'deadline'>): string {
+    return `${this.#sealed.firstOf(first)} ${deadline}`;
   }
 
   #register(file: PayloadFile): void {
     this.#byId.set(file.id, this.#deactivate(file));
-    if (file.length < FILE_BYTES && !this.#active.has(file.deadline)) this.#active.set(file.deadline, file);
+    const group = this.#groupOf(file);
+    if (file.length < OBJECT_BYTES && !this.#active.has(group)) this.#active.set(group, file);
   }
 
   #deactivate(file: PayloadFile): PayloadFile {
-    if (this.#active.get(file.deadline)?.id === file.id) this.#active.delete(file.deadline);
+    if (this.#active.get(this.#groupOf(file))?.id === file.id) this.#active.delete(this.#groupOf(file));
     return file;
   }
 
-  #page(page: number): readonly Block[] {
-    return this.#pages.get(page, () => decodePage(this.#store.get(keyOf(ROW.payloadPage, page)) ?? EMPTY));
+  #storedPage(page: number): Block[] {
+    return decodePage(this.#store.get(keyOf(ROW.payloadPage, page)) ?? EMPTY);
   }
+
+  #page(page: number): readonly (Block & PayloadBlock)[] {
+    return this.#pages.get(page, () =>
+      (this.#previous.get(page) ?? this.#storedPage(page)).map((block) =>
+        Object.assign(payloadBlock(this.#files, nameOf(block.file), block), { file: block.file }),
+      ),
+    );
+  }
+}
+
+function* pagesOf(files: readonly PayloadFile[]): Generator<number> {
+  const first = files.reduce((least, file) => Math.min(least, file.first), Infinity);
+  const end = files.reduce((most, file) => Math.max(most, file.end), 0);
+  for (let page = pageOf(first); page <= pageOf(end - 1); page++) yield page;
+}
+
+function extend(file: PayloadFile, encoded: readonly CompressedRows[]): Appended {
+  let end = file.length;
+  const blocks = encoded.map(({ versions, plainBytes, bytes: { length } }) => {
+    end += length;
+    return { file: file.id, offset: end - length, length, plainBytes, versions };
+  });
+  return { file: { ...file, length: end }, blocks };
 }
 
 function encodePage(blocks: readonly Block[]): Uint8Array {

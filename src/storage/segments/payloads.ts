@@ -2,15 +2,18 @@
 // from a file also drops the cache, so no copy of an erased payload outlives its file.
 import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
-import { Mutex } from '../../base/mutex.ts';
 import { encodeU64 } from '../../crypto/encoding.ts';
+import { type Absences, type VersionRange } from '../sealed/object.ts';
+import { isExpired, type Revision } from '../sealed/revise.ts';
 import { type Store } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
+import { type Changes } from './changes.ts';
 import {
   del,
   groupBy,
   keyOf,
   lastNumberOf,
+  pageOf,
   put,
   rangeOf,
   readerOf,
@@ -19,9 +22,19 @@ import {
   writeVersions,
   type Written,
 } from './layout.ts';
-import { pageOf, sizeOf, type RowOf } from './payload-block.ts';
-import { type Block, type PayloadFile, type PayloadFiles, type Removal } from './payload-files.ts';
-import { type Holds, type NewPayload, type PayloadSegments, type StoredPayload } from './types.ts';
+import { sizeOf, type PayloadBlock, type RowOf } from './payload-block.ts';
+import { type PayloadFile, type PayloadFiles, type Removal } from './payload-files.ts';
+import { type Rewrites } from './rewrites.ts';
+import { type SealedFiles } from './sealed-files.ts';
+import { readBlockSync, type SealedReads } from './sealed-reads.ts';
+import {
+  type Holds,
+  type NewPayload,
+  type PayloadSegments,
+  type SealedSegment,
+  type SegmentFiles,
+  type StoredPayload,
+} from './types.ts';
 
 /** The decompressed blocks that one read retains. */
 const READ_BLOCKS = 64;
@@ -47,18 +60,34 @@ function copyOf({ version, payload, labels, tenant }: StoredPayload): StoredPayl
   return { version, payload: new Uint8Array(payload), labels, tenant };
 }
 
+interface PayloadsParts {
+  readonly store: Store;
+  readonly buffer: WriteBuffer;
+  readonly files: SegmentFiles;
+  readonly payloadFiles: PayloadFiles;
+  readonly sealed: SealedFiles;
+  readonly reads: SealedReads;
+  readonly rewrites: Rewrites;
+  readonly changes: Changes;
+  /** Rewrites the files of a segment if it is sealed and local. */
+  readonly revise: (first: number, revision: Omit<Revision, 'absences'>) => Promise<void>;
+}
+
+const countOf = ({ payloads }: SealedSegment): number =>
+  payloads.reduce((sum, { descriptor }) => sum + descriptor.count, 0);
+
 export class Payloads implements PayloadSegments {
   readonly #store: Store;
   readonly #buffer: WriteBuffer;
   readonly #files: PayloadFiles;
-  readonly #maintenance = new Mutex();
+  readonly #parts: PayloadsParts;
   /** Expired files with only held payloads, and the revision of the holds that showed it. */
-  readonly #held = new WeakMap<PayloadFile, number>();
+  readonly #held = new WeakMap<object, number>();
   /** Rows of sparse reads, which decompress a block for each. Scans bypass it. */
   #cache = createCache();
   #pending = new Map<number, NewPayload>();
   #flushing = new Map<number, NewPayload>();
-  /** No later version is stored, so appends need no lookup. */
+  /** No later version is in an unsealed file, so appends need no lookup. */
   #lastStored = -1;
   #lastStoredPage = -1;
   #lastErased = -1;
@@ -67,10 +96,11 @@ export class Payloads implements PayloadSegments {
   /** Added since the last cut. */
   pendingBytes = 0;
 
-  constructor(store: Store, buffer: WriteBuffer, files: PayloadFiles) {
-    this.#store = store;
-    this.#buffer = buffer;
-    this.#files = files;
+  constructor(parts: PayloadsParts) {
+    this.#store = parts.store;
+    this.#buffer = parts.buffer;
+    this.#files = parts.payloadFiles;
+    this.#parts = parts;
   }
 
   async load(): Promise<void> {
@@ -81,8 +111,11 @@ export class Payloads implements PayloadSegments {
   }
 
   add(rows: readonly NewPayload[]): void {
+    let page = -1;
     for (const row of rows) {
-      if (this.#isStored(row.version) || this.#isErased(row.version)) continue;
+      if (!this.#isMissing(row.version)) continue;
+      if (pageOf(row.version) !== page) this.#parts.changes.record(row.version);
+      page = pageOf(row.version);
       this.#pending.set(row.version, row);
       this.#lastStored = Math.max(this.#lastStored, row.version);
       this.pendingBytes += sizeOf(row);
@@ -98,11 +131,12 @@ export class Payloads implements PayloadSegments {
   async read(versions: readonly number[], bytesMax = Infinity): Promise<(StoredPayload | undefined)[]> {
     const isSparse = Math.abs(versions.at(-1)! - versions[0]!) >= 2 * versions.length;
     // Events with different lifetimes alternate between blocks.
-    const blocks = new Lru<Block, RowOf>(READ_BLOCKS);
+    const blocks = new Lru<PayloadBlock, RowOf>(READ_BLOCKS);
     const load = (version: number): StoredPayload | undefined => {
+      this.#parts.reads.checkLocal(version);
       const found = this.#find(version);
-      if (!found || !('file' in found)) return found && copyOf(found);
-      return blocks.peekOrLoad(found, () => this.#files.read(found, isSparse))(version);
+      if (!found || !('parse' in found)) return found && copyOf(found);
+      return blocks.peekOrLoad(found, () => readBlockSync(this.#parts.files, found))(version);
     };
     const results: (StoredPayload | undefined)[] = [];
     let bytes = 0;
@@ -120,6 +154,7 @@ export class Payloads implements PayloadSegments {
     const fresh = [...new Set(versions)].filter((version) => !this.#isErased(version));
     if (fresh.length === 0) return;
     for (const version of fresh) {
+      if (!this.#isEvicted(version)) this.#parts.changes.record(version);
       this.#pending.delete(version);
       // A pending payload has no file whose purge would drop the cache.
       this.#cache.delete(version);
@@ -141,13 +176,22 @@ export class Payloads implements PayloadSegments {
   }
 
   purge(): Promise<void> {
-    return this.#maintain(async () => {
+    return this.#parts.rewrites.run(async () => {
       while ((await this.#purgeSome()) === PURGE_JOBS);
     });
   }
 
+  discardDamaged(version: number): Promise<void> {
+    return this.#parts.rewrites.run(async () => {
+      const block = this.#files.find(version);
+      if (block) await this.#remove(block.file, { drops: () => false, isDamaged: true });
+      else await this.#revise(this.#parts.sealed.firstOf(version), { damaged: version });
+    });
+  }
+
   isExpiryDue(before: number, holds?: Holds): boolean {
-    if (this.#files.hasObsolete || this.#expiredFiles(before, holds).length > 0) return true;
+    if (this.#parts.rewrites.hasLeftovers || this.#expiredFiles(before, holds).length > 0) return true;
+    if (this.#expiredSegments(before, holds).length > 0) return true;
     return [...this.#pending.values(), ...this.#flushing.values()].some((row) => hasExpired(row, before));
   }
 
@@ -156,12 +200,20 @@ export class Payloads implements PayloadSegments {
     const revision = holds?.revision;
     // A flush may have extended the file since it was selected.
     const drops: Removal['drops'] = (version, file) => hasExpired(file, before) && !holds?.isHeld(version);
-    return this.#maintain(async () => {
+    return this.#parts.rewrites.run(async () => {
       let deleted = 0;
       for (const { id } of this.#expiredFiles(before, holds)) {
-        const { count, rest } = await this.#remove(id, drops);
+        const { dropped, rest } = await this.#remove(id, { drops });
         if (rest && revision !== undefined && hasExpired(rest, before)) this.#held.set(rest, revision);
-        deleted += count;
+        deleted += dropped.length;
+        if (signal?.aborted) return deleted;
+      }
+      for (const segment of this.#expiredSegments(before, holds)) {
+        await this.#revise(segment.first, { expiry: { before, isHeld: holds?.isHeld ?? (() => false) } });
+        const rest = this.#parts.sealed.at(segment.first)!;
+        for (const file of rest.payloads)
+          if (revision !== undefined && isExpired(file.descriptor, before)) this.#held.set(file, revision);
+        deleted += countOf(segment) - countOf(rest);
         if (signal?.aborted) break;
       }
       return deleted;
@@ -169,10 +221,19 @@ export class Payloads implements PayloadSegments {
   }
 
   markWithheld(versions: readonly number[]): void {
-    this.#setWithheld(
-      versions.filter((version) => !this.#isStored(version) && !this.#isErased(version)),
-      'add',
-    );
+    this.markLost(versions.filter((version) => this.#isMissing(version)));
+  }
+
+  /** Marks versions as withheld before the rewrite that removes them. */
+  markLost(versions: readonly number[]): void {
+    const owed = versions.filter((version) => !this.#isErased(version));
+    this.#setWithheld(owed, 'add');
+  }
+
+  /** Clears the marks of payloads that were installed. */
+  async clearPresent(range: VersionRange): Promise<void> {
+    const { withheld } = await this.absences(range);
+    this.clearWithheld(withheld.filter((version) => this.#isStored(version)));
   }
 
   clearWithheld(versions: readonly number[]): void {
@@ -182,7 +243,8 @@ export class Payloads implements PayloadSegments {
     );
   }
 
-  async withheld(from: number, limit: number): Promise<number[]> {
+  async withheld(start: number, limit: number): Promise<number[]> {
+    const from = Math.max(start, this.#parts.sealed.evictedEnd);
     if (pageOf(from) > this.#lastWithheldPage) return [];
     await this.#buffer.flush({ durable: false });
     const versions: number[] = [];
@@ -194,6 +256,32 @@ export class Payloads implements PayloadSegments {
       if (versions.length >= limit) break;
     }
     return versions.slice(0, limit);
+  }
+
+  /** Flushes first, so the files have every payload that is no longer withheld. */
+  async absences({ first, end }: VersionRange): Promise<Absences> {
+    await this.#buffer.flush({ durable: false });
+    // An erasure moves a version from the first list to the second, so this order misses none.
+    const marked: number[] = [];
+    const pages = { from: keyOf(ROW.withheld, pageOf(first)), to: keyOf(ROW.withheld, pageOf(end - 1) + 1) };
+    for await (const [, row] of this.#store.range(pages)) marked.push(...readVersions(readerOf(row)));
+    const erased = new Map<number, number>();
+    for await (const [key, row] of this.#store.range({
+      from: keyOf(ROW.erased, first),
+      to: keyOf(ROW.erased, end),
+    }))
+      erased.set(lastNumberOf(key), readerOf(row).u64());
+    return {
+      erased,
+      withheld: marked.filter((version) => version >= first && version < end && !erased.has(version)),
+    };
+  }
+
+  /** The block of a flushed, local payload. Only an unsettled segment has unsealed files. */
+  blockOf(version: number): PayloadBlock | undefined {
+    const { sealed, changes, reads } = this.#parts;
+    const isSettled = version < sealed.end && changes.isSettled(sealed.firstOf(version));
+    return (isSettled ? undefined : this.#files.find(version)) ?? reads.findPayload(version);
   }
 
   /** Fixes the content of the next flush, and returns the function that writes it. */
@@ -211,19 +299,6 @@ export class Payloads implements PayloadSegments {
     };
   }
 
-  idle(): Promise<void> {
-    return this.#maintenance.idle();
-  }
-
-  /** Flushes durably first, so that recovery from the WAL cannot restore what the task removes. */
-  #maintain<Result>(task: () => Promise<Result>): Promise<Result> {
-    return this.#maintenance.run(async () => {
-      await this.#buffer.flush({ durable: true });
-      await this.#files.deleteObsolete();
-      return task();
-    });
-  }
-
   async #purgeSome(): Promise<number> {
     const jobs: Uint8Array[] = [];
     const versions = new Set<number>();
@@ -232,33 +307,58 @@ export class Payloads implements PayloadSegments {
       for (const version of readVersions(readerOf(row))) versions.add(version);
     }
     for (const id of new Set(Array.from(versions, (version) => this.#files.find(version)?.file)))
-      if (id !== undefined) await this.#remove(id, (version) => versions.has(version));
+      if (id !== undefined) await this.#remove(id, { drops: (version) => versions.has(version) });
+    for (const first of new Set(Array.from(versions, (version) => this.#parts.sealed.firstOf(version))))
+      await this.#revise(first, {});
     this.#buffer.add(jobs.map(del));
     await this.#buffer.flush({ durable: false });
     this.#purgeJobs -= jobs.length;
     return jobs.length;
   }
 
-  #remove(id: number, drops: Removal['drops']): ReturnType<PayloadFiles['remove']> {
-    const onLost: Removal['onLost'] = (versions) => {
-      this.#setWithheld(
-        versions.filter((version) => !this.#isErased(version)),
-        'add',
-      );
-      return this.#buffer.flush({ durable: false });
-    };
-    return this.#files.remove(id, { drops, onLost }).finally(() => (this.#cache = createCache()));
+  async #remove(id: number, removal: Omit<Removal, 'onLost'>): ReturnType<PayloadFiles['remove']> {
+    const result = await this.#files
+      .remove(id, { ...removal, onLost: (versions) => this.markLost(versions) })
+      .finally(() => (this.#cache = createCache()));
+    for (const version of result.dropped) this.#parts.changes.record(version);
+    return result;
+  }
+
+  #revise(first: number, revision: Pick<Revision, 'expiry' | 'damaged'>): Promise<void> {
+    return this.#parts
+      .revise(first, { ...revision, onLost: (versions) => this.markLost(versions) })
+      .finally(() => (this.#cache = createCache()));
+  }
+
+  #isKnownHeld(file: object, holds: Holds | undefined): boolean {
+    return holds !== undefined && this.#held.get(file) === holds.revision;
   }
 
   #expiredFiles(before: number, holds: Holds | undefined): PayloadFile[] {
-    return this.#files
-      .all()
-      .filter((file) => hasExpired(file, before) && (!holds || this.#held.get(file) !== holds.revision));
+    return this.#files.all().filter((file) => hasExpired(file, before) && !this.#isKnownHeld(file, holds));
   }
 
-  #find(version: number): Block | StoredPayload | undefined {
-    if (version > this.#lastStored && pageOf(version) > this.#lastStoredPage) return undefined;
-    return this.#pending.get(version) ?? this.#flushing.get(version) ?? this.#files.find(version);
+  #expiredSegments(before: number, holds: Holds | undefined): SealedSegment[] {
+    const { sealed } = this.#parts;
+    return sealed
+      .all(sealed.evictedEnd)
+      .filter(({ payloads }) =>
+        payloads.some((file) => isExpired(file.descriptor, before) && !this.#isKnownHeld(file, holds)),
+      );
+  }
+
+  #find(version: number): PayloadBlock | StoredPayload | undefined {
+    const isNew = version > this.#lastStored && pageOf(version) > this.#lastStoredPage;
+    if (isNew && version >= this.#parts.sealed.end) return undefined;
+    return this.#pending.get(version) ?? this.#flushing.get(version) ?? this.blockOf(version);
+  }
+
+  #isEvicted(version: number): boolean {
+    return this.#parts.sealed.at(version)?.isLocal === false;
+  }
+
+  #isMissing(version: number): boolean {
+    return !this.#isEvicted(version) && !this.#isErased(version) && !this.#isStored(version);
   }
 
   #isStored(version: number): boolean {
@@ -277,6 +377,7 @@ export class Payloads implements PayloadSegments {
       const sizeBefore = withheld.size;
       for (const version of group) withheld[change](version);
       if (withheld.size === sizeBefore) continue;
+      this.#parts.changes.record(group[0]!);
       this.#buffer.add([withheld.size > 0 ? put(key, encodeVersions(withheld)) : del(key)]);
       this.#lastWithheldPage = Math.max(this.#lastWithheldPage, page);
     }

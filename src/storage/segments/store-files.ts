@@ -1,9 +1,10 @@
 // Segment files as rows of a Store. With a store in memory, they work in a browser, and crash and
-// reopen together with it. Integrity is left to the Store, and nothing is compressed.
+// reopen together with it. Nothing is compressed.
 //
 //   'F' 0 name → u64 size
 //   'F' 1 name u64 chunk → bytes
 import { concat, concatAll, decodeUtf8, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
+import { uncompressedCodec } from '../sealed/codec.ts';
 import { type Store } from '../store.ts';
 import { del, EMPTY, put, readerOf } from './layout.ts';
 import { type SegmentFiles } from './types.ts';
@@ -42,6 +43,7 @@ export function storeFiles(store: Store): SegmentFiles {
   }
 
   return {
+    ...uncompressedCodec,
     async list() {
       const sizes = new Map<string, number>();
       for await (const [key, size] of store.range({ from: SIZES, to: CHUNKS }))
@@ -49,16 +51,16 @@ export function storeFiles(store: Store): SegmentFiles {
       return sizes;
     },
     readSync,
-    read: (name) => Promise.resolve(readSync(name, 0, sizeOf(name))),
-    append: replaceTail,
+    read: (...range) => Promise.resolve(readSync(...range)),
+    write(name, position, bytes) {
+      const end = position + bytes.length;
+      return replaceTail(name, position, concat(bytes, readSync(name, end, Math.max(0, sizeOf(name) - end))));
+    },
     truncate: replaceTail,
     async remove(name) {
       await store.erase([[chunkKey(name, 0), concat(CHUNKS, encodeUtf8(name), Uint8Array.of(0xff))]]);
       await replaceTail(name, 0);
     },
     close: () => undefined,
-    checksum: () => 0,
-    compress: (bytes) => Promise.resolve(bytes),
-    decompress: (bytes) => bytes,
   };
 }

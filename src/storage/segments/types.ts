@@ -1,4 +1,14 @@
 // The interfaces of segment storage. See open.ts for how segments and the Store stay consistent.
+import { type HistoryReader } from '../../trees/history/store-layout.ts';
+import { type BlockCodec, type Codec } from '../sealed/codec.ts';
+import {
+  type Absences,
+  type EncodedObject,
+  type EntriesDescriptor,
+  type ObjectSource,
+  type PayloadsDescriptor,
+  type VersionRange,
+} from '../sealed/object.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
 
 export interface Segments {
@@ -9,8 +19,66 @@ export interface Segments {
   readonly writeBuffer: WriteBuffer;
   readonly entries: EntrySegments;
   readonly payloads: PayloadSegments;
+  readonly sealed: SealedSegments;
+  /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
+  readonly history: HistoryReader;
   /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
   close(): Promise<void>;
+}
+
+/** Immutable: every change replaces the value. Reading a file that was replaced finds nothing. */
+export interface SealedSegment extends VersionRange {
+  /** If false, only the descriptor of the entries remains, and `payloads` is empty. */
+  readonly isLocal: boolean;
+  readonly entries: ObjectSource<EntriesDescriptor>;
+  readonly payloads: readonly ObjectSource<PayloadsDescriptor>[];
+}
+
+/** The log as sealed objects. Changes are durable and atomic, and run one at a time. */
+export interface SealedSegments {
+  readonly codec: Codec;
+  readonly segmentLength: number;
+  /** All earlier versions are sealed. */
+  readonly end: number;
+  /** Versions from here on are local. */
+  readonly evictedEnd: number;
+  /** Ascending from version 0, without gaps. */
+  all(): readonly SealedSegment[];
+  at(version: number): SealedSegment | undefined;
+  /** False while the segment's files lag behind an erasure, or a late or withheld payload. */
+  isSettled(first: number): boolean;
+  /** Seals every full segment and settles the others. Needs no I/O if there is nothing to do. */
+  seal(signal?: AbortSignal): Promise<void>;
+
+  /**
+   * Encodes local versions of one segment, sealed or not, from a multiple of 256: an entries
+   * object, then payloads objects without deadlines. Erased payloads are already tombstones.
+   */
+  render(range: VersionRange): AsyncIterable<EncodedObject>;
+  /**
+   * Increases when payloads in or near the range are erased, expire, arrive late or become
+   * withheld. Read it before `render`. It starts at 0 in each process.
+   */
+  revision(range: VersionRange): number;
+  /** According to the database, so also for evicted versions. */
+  absences(range: VersionRange): Promise<Absences>;
+
+  /**
+   * Adds verified objects to a sealed segment and deletes the payloads files named in `removed`.
+   * An entries object replaces the present one, or makes an evicted segment local. Erasures are
+   * applied to the new files. `added` must not wait for another change.
+   */
+  install(
+    first: number,
+    added: Iterable<EncodedObject> | AsyncIterable<EncodedObject>,
+    removed?: readonly string[],
+  ): Promise<void>;
+  /** Deletes the files of the oldest local segment. False if it has changed or is not settled. */
+  evict(segment: SealedSegment): Promise<boolean>;
+  /** Extends a log without unsealed entries by evicted segments. An empty log takes their length. */
+  adopt(descriptors: readonly EntriesDescriptor[]): Promise<void>;
+  /** Overwrites the unsealed blocks that lie within these verified entries. */
+  repairUnsealed(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): Promise<void>;
 }
 
 export interface JoinedHeaders {
@@ -21,7 +89,7 @@ export interface JoinedHeaders {
 }
 
 /**
- * Entries and headers by version. Reads see appends immediately and throw `store-corrupt` for
+ * Entries and headers by version. Reads see appends immediately and throw `DamageError` for
  * corrupt data. Ranges are [from, to), below `size`. Do not modify arguments or results.
  */
 export interface EntrySegments {
@@ -76,14 +144,15 @@ export interface Holds {
 /** Payloads and names of client events. Reads see all changes immediately. */
 export interface PayloadSegments {
   /**
-   * Stores verified payloads, in any order. Ignores versions that are present or erased. The
-   * arrays must not be modified afterwards.
+   * Stores verified payloads, in any order. Ignores versions that are present, erased or
+   * evicted. The arrays must not be modified afterwards.
    */
   add(rows: readonly NewPayload[]): void;
+  /** False for an evicted version. */
   has(version: number): boolean;
   /**
    * One result for each version, undefined if absent or erased. Stops after the result with which
-   * payloads and names reach `bytesMax`. Rejects with `store-corrupt` for a corrupt block.
+   * payloads and names reach `bytesMax`. Rejects with `DamageError` for a corrupt block.
    */
   read(versions: readonly number[], bytesMax?: number): Promise<(StoredPayload | undefined)[]>;
 
@@ -94,6 +163,9 @@ export interface PayloadSegments {
   readonly needsPurge: boolean;
   /** Flushes durably, then rewrites the files that contain erased payloads. Retry on failure. */
   purge(): Promise<void>;
+
+  /** Rewrites the file that has this version. Payloads in its corrupt blocks become withheld. */
+  discardDamaged(version: number): Promise<void>;
 
   /** Whether `expire` may have work to do. Needs no I/O. */
   isExpiryDue(before: number, holds?: Holds): boolean;
@@ -109,28 +181,26 @@ export interface PayloadSegments {
   markWithheld(versions: readonly number[]): void;
   /** For payloads that expired while they were withheld. */
   clearWithheld(versions: readonly number[]): void;
-  /** Up to `limit` withheld versions >= `from`, ascending. */
+  /** Up to `limit` withheld versions >= `from` that are not evicted, ascending. */
   withheld(from: number, limit: number): Promise<number[]>;
 }
 
 /** The platform below segments: disk-files.ts on a node, store-files.ts in memory and browsers. */
-export interface SegmentFiles {
+export interface SegmentFiles extends BlockCodec {
+  /** For a new log. Only tests change the default. */
+  readonly segmentLength?: number | undefined;
   /** The size of each file, by name. Must be the first call. */
   list(): Promise<Map<string, number>>;
-  /** Returns fewer bytes only at the end of the file. */
-  readSync(name: string, position: number, length: number): Uint8Array;
-  read(name: string): Promise<Uint8Array>;
+  /** Returns fewer bytes only at the end of the file, and undefined if it is missing or unreadable. */
+  readSync(name: string, position: number, length: number): Uint8Array | undefined;
+  read(name: string, position: number, length: number): Promise<Uint8Array | undefined>;
   /**
-   * `position` is the size of the file; 0 creates it. Like `truncate` and `remove`, it survives
-   * any crash that a later write to the Store survives.
+   * `position` is at most the size of the file; 0 creates it. Like `truncate` and `remove`, it
+   * survives any crash that a later write to the Store survives.
    */
-  append(name: string, position: number, bytes: Uint8Array): Promise<void>;
+  write(name: string, position: number, bytes: Uint8Array): Promise<void>;
   truncate(name: string, size: number): Promise<void>;
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
   close(): void;
-  checksum(bytes: Uint8Array, seed: number): number;
-  compress(bytes: Uint8Array): Promise<Uint8Array>;
-  /** Synchronous, because a trip to the thread pool costs more than decompressing a block. */
-  decompress(bytes: Uint8Array): Uint8Array;
 }

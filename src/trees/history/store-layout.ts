@@ -50,6 +50,11 @@ export function tileKey(level: number, tile: number): Uint8Array {
   return key(level, tile);
 }
 
+/** The number of the level-0 tile that a key names, if any. */
+export function leafTileOf(bytes: Uint8Array): number | undefined {
+  return bytes[0] === HISTORY_PREFIX && bytes[1] === 0 ? readU64(bytes, 2) : undefined;
+}
+
 function key(kind: number, number: number): Uint8Array {
   const bytes = new Uint8Array(KEY_BYTES);
   bytes[0] = HISTORY_PREFIX;

@@ -1,0 +1,35 @@
+// The error for a missing or corrupt block. It makes a request unavailable: it never stops a node,
+// and never means that an event is erased or absent.
+import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+
+export interface Damage {
+  /** The name of the local file or of the object in the archive. */
+  readonly name: string;
+  readonly kind: 'entries' | 'payloads';
+  /** The affected versions are within [first, end). */
+  readonly first: number;
+  readonly end: number;
+}
+
+export class DamageError extends QedError {
+  readonly damage: Damage;
+
+  constructor({ name, kind, first, end }: Damage, reason: string, cause?: unknown) {
+    super('block-damaged', `cannot read versions ${first} to ${end - 1} from ${name}: ${reason}`, {
+      hint: 'Retry, or use another node or copy. Nodes repair their files from a peer or the archive.',
+      cause,
+    });
+    this.damage = { name, kind, first, end };
+  }
+}
+
+/** Reports any failure of `decode` as damage. */
+export function decoding<Value>(damage: Damage, decode: () => Value): Value {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof DamageError) throw error;
+    throw new DamageError(damage, String(fieldOf(error, 'message')));
+  }
+}

@@ -1,0 +1,208 @@
+// Payloads objects. Their bytes depend on flush timing, so they differ between nodes.
+//
+//   index = erased versions ‖ varint(erasure) of each ‖ withheld versions ‖ bundle*
+//   bundle = varint(number) ‖ varint(bytes of its blocks) ‖ u32 length ‖ block*
+//   block = varint(bytes) ‖ varint(bytes before compression) ‖ versions
+import { ByteWriter, type ByteReader } from '../../base/bytes.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { groupBy, pageOf, readVersions, writeVersions } from '../segments/layout.ts';
+import {
+  BLOCK_BYTES,
+  compressRows,
+  expandRows,
+  payloadBlock,
+  type CompressedRows,
+  type PayloadBlock,
+} from '../segments/payload-block.ts';
+import { type StoredPayload } from '../segments/types.ts';
+import { type Codec } from './codec.ts';
+import { decoding } from './damage.ts';
+import {
+  assembleObject,
+  footerBlock,
+  parserOf,
+  readBlocks,
+  type Absences,
+  type Block,
+  type EncodedObject,
+  type ObjectSource,
+  type PayloadsDescriptor,
+} from './object.ts';
+
+/** Bounds the cost of erasing one payload. */
+export const OBJECT_BYTES = 8 * 1024 * 1024;
+export const NO_ABSENCES: Absences = { erased: new Map(), withheld: [] };
+/** The uncompressed bytes after which encoding yields to the event loop. */
+const PAUSE_BYTES = 2 * 1024 * 1024;
+
+export interface PayloadsIndex extends Absences {
+  /** Undefined if the object has no payload of this version. */
+  readonly block: (version: number) => PayloadBlock | undefined;
+  /** The blocks that overlap [from, to), by offset. By default, all. */
+  readonly blocks: (from?: number, to?: number) => PayloadBlock[];
+}
+
+/** Blocks must be in the order of their bundles. Undefined if there is nothing to store. */
+export function encodePayloadsObject(
+  codec: Codec,
+  blocks: readonly CompressedRows[],
+  deadline: number,
+  { erased, withheld } = NO_ABSENCES,
+): EncodedObject<PayloadsDescriptor> | undefined {
+  const tombstones = [...erased.keys()].sort((a, b) => a - b);
+  const lists = [tombstones, withheld, ...blocks.map(({ versions }) => versions)].filter(
+    ({ length }) => length > 0,
+  );
+  if (lists.length === 0) return undefined;
+  const index = writeVersions(new ByteWriter(), tombstones);
+  for (const version of tombstones) index.varint(erased.get(version)!);
+  writeVersions(index, withheld);
+  for (const [bundle, group] of groupBy(blocks, ({ versions }) => pageOf(versions[0]!))) {
+    const row = new ByteWriter();
+    for (const { bytes, plainBytes, versions } of group)
+      writeVersions(row.varint(bytes.length).varint(plainBytes), versions);
+    const length = group.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    index.varint(bundle).varint(length).sized(row.finish());
+  }
+  const summary = {
+    kind: 'payloads',
+    first: lists.reduce((first, list) => Math.min(first, list[0]!), Infinity),
+    end: lists.reduce((end, list) => Math.max(end, list.at(-1)! + 1), 0),
+    deadline,
+    count: blocks.reduce((sum, { versions }) => sum + versions.length, 0),
+    erased: erased.size,
+    withheld: withheld.length,
+    lastErasure: [...erased.values()].reduce((last, erasure) => Math.max(last, erasure), 0),
+  } as const;
+  const frames = blocks.map(({ bytes }) => bytes);
+  return assembleObject(codec, summary, frames, index.finish());
+}
+
+/**
+ * Encodes any number of blocks as objects of about 8 MiB. The last one has the absences.
+ * `compressRows` makes blocks from payloads.
+ */
+export async function* encodePayloadsObjects(
+  codec: Codec,
+  blocks: Iterable<CompressedRows>,
+  deadline: number,
+  absences = NO_ABSENCES,
+): AsyncGenerator<EncodedObject<PayloadsDescriptor>> {
+  let content: CompressedRows[] = [];
+  let [length, work] = [0, 0];
+  for (const group of smallBlocksOf(blocks)) {
+    if (length >= OBJECT_BYTES) {
+      yield encodePayloadsObject(codec, content, deadline)!;
+      [content, length] = [[], 0];
+    }
+    const merged =
+      group.length > 1
+        ? compressRows(
+            codec,
+            group.flatMap((one) => expandRows(codec, one)),
+          )
+        : group;
+    for (const block of merged) {
+      content.push(block);
+      length += block.bytes.length;
+      work += Math.max(block.plainBytes, group.length * BLOCK_BYTES);
+    }
+    if (work < PAUSE_BYTES) continue;
+    await codec.pause();
+    work = 0;
+  }
+  const last = encodePayloadsObject(codec, content, deadline, absences);
+  if (last) yield last;
+}
+
+/** Groups neighbours that fit into one block. Frequent flushes leave such blocks. */
+function* smallBlocksOf(blocks: Iterable<CompressedRows>): Generator<CompressedRows[]> {
+  let group: CompressedRows[] = [];
+  let bytes = 0;
+  for (const block of blocks) {
+    bytes += block.plainBytes;
+    if (group[0] && (bytes > BLOCK_BYTES || pageOf(block.versions[0]!) !== pageOf(group[0].versions[0]!))) {
+      yield group;
+      [group, bytes] = [[], block.plainBytes];
+    }
+    group.push(block);
+  }
+  if (group.length > 0) yield group;
+}
+
+type Named = Omit<ObjectSource<PayloadsDescriptor>, 'read'>;
+
+export function payloadsFooter(codec: Codec, object: Named): Block<PayloadsIndex> {
+  return footerBlock(codec, object, (reader) => readIndex(codec, object, reader));
+}
+
+/** Decodes the blocks of a bundle on demand, because most reads need only one. */
+function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader): PayloadsIndex {
+  const erased = new Map(readVersions(reader, descriptor).map((version) => [version, reader.varint()]));
+  const withheld = readVersions(reader, descriptor);
+  const bundles = new Map<number, { start: number; stop: number; row: Uint8Array }>();
+  let total = 0;
+  for (let previous = pageOf(descriptor.first) - 1; reader.remaining > 0;) {
+    const [bundle, length] = [reader.varint(), reader.varint()];
+    if (bundle <= previous || bundle > pageOf(descriptor.end - 1)) reader.fail('invalid bundle number');
+    bundles.set(bundle, { start: total, stop: total + length, row: reader.sized() });
+    total += length;
+    previous = bundle;
+  }
+  if (
+    total !== descriptor.footerOffset ||
+    erased.size !== descriptor.erased ||
+    withheld.length !== descriptor.withheld
+  )
+    reader.fail('the index contradicts its summary');
+  let last: { bundle: number; blocks: PayloadBlock[] } | undefined;
+
+  function decodeRow(bundle: number): PayloadBlock[] {
+    const found = bundles.get(bundle);
+    if (!found) return [];
+    const first = Math.max(bundle * TILE_WIDTH, descriptor.first);
+    const end = Math.min((bundle + 1) * TILE_WIDTH, descriptor.end);
+    return decoding({ name, kind: 'payloads', first, end }, () => {
+      const row = parserOf(found.row);
+      let offset = found.start;
+      const blocks = row.repeat(() => {
+        const [length, plainBytes, versions] = [
+          row.varint(),
+          row.varint(),
+          readVersions(row, { first, end }),
+        ];
+        if (versions.length === 0) row.fail('a block is empty');
+        offset += length;
+        return payloadBlock(codec, name, { offset: offset - length, length, plainBytes, versions });
+      }, TILE_WIDTH);
+      row.end();
+      return offset === found.stop ? blocks : row.fail('the blocks do not fill their bundle');
+    });
+  }
+
+  function blocksOf(bundle: number): PayloadBlock[] {
+    if (last?.bundle !== bundle) last = { bundle, blocks: decodeRow(bundle) };
+    return last.blocks;
+  }
+
+  return {
+    erased,
+    withheld,
+    block: (version) =>
+      blocksOf(pageOf(version)).find(({ end, versions }) => version < end && versions.includes(version)),
+    blocks: (from = descriptor.first, to = descriptor.end) =>
+      [...bundles.keys()]
+        .filter((bundle) => bundle >= pageOf(from) && bundle <= pageOf(to - 1))
+        .flatMap(blocksOf)
+        .filter(({ first, end }) => first < to && end > from),
+  };
+}
+
+/** Reads all payloads of the blocks with one request. The caller verifies them. */
+export async function readPayloads(
+  source: ObjectSource,
+  blocks: readonly PayloadBlock[],
+): Promise<StoredPayload[]> {
+  const decoded = await readBlocks(source, blocks);
+  return blocks.flatMap(({ versions }, i) => versions.map(decoded[i]!));
+}

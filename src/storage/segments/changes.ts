@@ -1,0 +1,68 @@
+// Tracks where payloads have changed: durably for full segments, whose sealed files must follow,
+// and in memory for the tail, which an archive must upload again.
+import { type VersionRange } from '../sealed/object.ts';
+import { type Store } from '../store.ts';
+import { type WriteBuffer } from '../write-buffer.ts';
+import { del, keyOf, lastNumberOf, pageOf, put, rangeOf, ROW } from './layout.ts';
+import { type SealedFiles } from './sealed-files.ts';
+
+export class Changes {
+  readonly #buffer: WriteBuffer;
+  readonly #sealed: SealedFiles;
+  readonly #size: () => number;
+  /** The latest revision, by the first version of a segment. */
+  readonly #unsettled = new Map<number, number>();
+  /** The latest revision, by unsealed page. All sealed versions share one. */
+  readonly #pages = new Map<number, number>();
+  #sealedRevision = 0;
+  #latest = 0;
+
+  constructor(buffer: WriteBuffer, sealed: SealedFiles, size: () => number) {
+    this.#buffer = buffer;
+    this.#sealed = sealed;
+    this.#size = size;
+  }
+
+  async load(store: Store): Promise<void> {
+    for await (const [key] of store.range(rangeOf(ROW.unsettled))) this.#unsettled.set(lastNumberOf(key), 0);
+  }
+
+  get latest(): number {
+    return this.#latest;
+  }
+
+  record(version: number): void {
+    this.#latest += 1;
+    if (version < this.#sealed.end) this.#sealedRevision = this.#latest;
+    else this.#pages.set(pageOf(version), this.#latest);
+    const first = this.#sealed.firstOf(version);
+    // A full segment may be in the middle of being sealed.
+    if (first + this.#sealed.segmentLength > this.#size()) return;
+    if (!this.#unsettled.has(first)) this.#buffer.add([put(keyOf(ROW.unsettled, first))]);
+    this.#unsettled.set(first, this.#latest);
+  }
+
+  revision({ first, end }: VersionRange): number {
+    let revision = first < this.#sealed.end ? this.#sealedRevision : 0;
+    for (let page = pageOf(first); page <= pageOf(end - 1); page++)
+      revision = Math.max(revision, this.#pages.get(page) ?? 0);
+    return revision;
+  }
+
+  unsettled(): number[] {
+    return [...this.#unsettled.keys()].filter((first) => first < this.#sealed.end);
+  }
+
+  isSettled(first: number): boolean {
+    return !this.#unsettled.has(first);
+  }
+
+  /** The files of the segment now contain all changes up to `revision`. */
+  settle(segment: VersionRange, revision: number): void {
+    this.#sealedRevision = this.revision(segment);
+    for (let page = pageOf(segment.first); page < pageOf(segment.end); page++) this.#pages.delete(page);
+    if ((this.#unsettled.get(segment.first) ?? Infinity) > revision) return;
+    this.#unsettled.delete(segment.first);
+    this.#buffer.add([del(keyOf(ROW.unsettled, segment.first))]);
+  }
+}

@@ -1,0 +1,110 @@
+// Encodes what a node has stored as objects, for sealing and for the tail of an archive. Reading
+// happens in short synchronous steps, so appends and rewrites continue meanwhile.
+import { Lru } from '../../base/lru.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { tileKey } from '../../trees/history/store-layout.ts';
+import { hashAt } from '../../trees/history/tile.ts';
+import { type Codec } from '../sealed/codec.ts';
+import { DamageError } from '../sealed/damage.ts';
+import {
+  encodeBundle,
+  encodeEntriesObject,
+  systemVersions,
+  type EncodedBundle,
+} from '../sealed/entries-object.ts';
+import { type Absences, type EncodedObject, type VersionRange } from '../sealed/object.ts';
+import { encodePayloadsObjects } from '../sealed/payloads-object.ts';
+import { type WriteBuffer } from '../write-buffer.ts';
+import { type Entries } from './entries.ts';
+import { corrupt, pageOf, split } from './layout.ts';
+import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
+import { type Payloads } from './payloads.ts';
+import { type SealedReads } from './sealed-reads.ts';
+import { type SegmentFiles } from './types.ts';
+
+export interface RendererParts {
+  readonly codec: Codec;
+  readonly files: SegmentFiles;
+  readonly buffer: WriteBuffer;
+  readonly reads: SealedReads;
+  readonly entries: Entries;
+  readonly payloads: Payloads;
+  readonly systemPayload: (version: number) => Uint8Array | undefined;
+}
+
+/** About 20 ms of work. Shorter steps would fall behind bulk appends, which share the thread. */
+const PAUSE_EVENTS = 4096;
+/** Holds a typical segment, so that the growing tail and the seal encode each bundle only once. */
+const CACHE_BYTES = 24 * 1024 * 1024;
+
+export function createRenderer(parts: RendererParts) {
+  const { codec, files, reads, payloads } = parts;
+  const bundles = new Lru<number, EncodedBundle>(CACHE_BYTES, {
+    weigh: ({ frames }) => frames.reduce((sum, { length }) => sum + length, 0),
+  });
+
+  async function entriesObject({ first, end }: VersionRange) {
+    const encoded: EncodedBundle[] = [];
+    for (const [from, to] of split(first, end, TILE_WIDTH)) {
+      const encode = () => verifiedBundle(parts, from, to);
+      encoded.push(to - from === TILE_WIDTH ? bundles.get(from, encode) : encode());
+      if (to % PAUSE_EVENTS === 0) await codec.pause();
+    }
+    return encodeEntriesObject(codec, encoded);
+  }
+
+  function* withoutErased(blocks: Iterable<PayloadBlock>, { erased }: Absences): Generator<CompressedRows> {
+    for (const block of blocks) {
+      const versions = block.versions.filter((version) => !erased.has(version));
+      if (versions.length > 0)
+        yield* retainRows(codec, block, files.readSync(block.name, block.offset, block.length), versions);
+    }
+  }
+
+  /** Locates each block just before it is read, because rewrites move payloads between blocks. */
+  function* currentBlocks({ first, end }: VersionRange, { erased }: Absences): Generator<CompressedRows> {
+    const isCopied = new Uint8Array(end - first);
+    const isWanted = (version: number): boolean => isCopied[version - first] === 0 && !erased.has(version);
+    for (let version = first; version < end; version++) {
+      reads.checkLocal(version);
+      const block = isWanted(version) ? payloads.blockOf(version) : undefined;
+      if (!block) continue;
+      const versions = block.versions.filter(isWanted);
+      for (const copied of versions) isCopied[copied - first] = 1;
+      yield* retainRows(codec, block, files.readSync(block.name, block.offset, block.length), versions);
+    }
+  }
+
+  async function* render(range: VersionRange): AsyncGenerator<EncodedObject> {
+    yield await entriesObject(range);
+    const absences = await payloads.absences(range);
+    yield* encodePayloadsObjects(codec, currentBlocks(range, absences), 0, absences);
+  }
+
+  return { entriesObject, withoutErased, render, clear: () => bundles.clear() };
+}
+
+/** Only a full bundle has a stored hash. The blocks of a partial one have just their checksums. */
+function verifiedBundle(parts: RendererParts, first: number, end: number): EncodedBundle {
+  const { entries, headers } = parts.entries.withHeaders(first, end);
+  const systemPayloads = new Map<number, Uint8Array>();
+  for (const version of systemVersions({ first, entries })) {
+    const payload = parts.systemPayload(version);
+    if (
+      !payload ||
+      !equalBytes(parts.codec.hash.digest(payload), parts.entries.eventDigests(version, version + 1))
+    )
+      throw corrupt(`the system event at version ${version} is missing or modified`);
+    systemPayloads.set(version, payload);
+  }
+  const bundle = encodeBundle(parts.codec, { first, entries, headers, systemPayloads });
+  if (end - first < TILE_WIDTH) return bundle;
+  const hashes = parts.buffer.get(tileKey(1, pageOf(pageOf(first))));
+  if (!hashes) throw corrupt(`the level-1 tile of version ${first} is missing`);
+  if (equalBytes(bundle.root, hashAt(hashes, pageOf(first) % TILE_WIDTH))) return bundle;
+  throw new DamageError(
+    { name: parts.entries.fileOf(first), kind: 'entries', first, end },
+    'the entries do not match the history tree',
+  );
+}

@@ -1,0 +1,86 @@
+// Replaces files without blocking flushes: create the new ones, switch the Store's index in one
+// durable write, then delete the old ones. After a crash, opening deletes whichever files the index
+// does not name.
+import { Mutex } from '../../base/mutex.ts';
+import { type Store } from '../store.ts';
+import { type WriteBuffer } from '../write-buffer.ts';
+import { type Written } from './layout.ts';
+import { type SegmentFiles } from './types.ts';
+
+export interface IndexChange extends Written {
+  /** The files that the index no longer names. */
+  readonly obsolete: readonly string[];
+}
+
+export class Rewrites {
+  /** Held from the computation of index rows until their commit, also by flushes. */
+  readonly indexLock = new Mutex();
+  readonly #tasks = new Mutex();
+  readonly #store: Store;
+  readonly #buffer: WriteBuffer;
+  readonly #files: SegmentFiles;
+  /** Files outside the index that may exist. */
+  readonly #unreferenced = new Set<string>();
+  /** True if a deletion has failed. The next task repeats it. */
+  hasLeftovers = false;
+
+  constructor(store: Store, buffer: WriteBuffer, files: SegmentFiles) {
+    this.#store = store;
+    this.#buffer = buffer;
+    this.#files = files;
+  }
+
+  /** Flushes durably first, so that recovery from the WAL cannot restore what the task removes. */
+  run<Result>(task: () => Promise<Result>): Promise<Result> {
+    return this.#tasks.run(async () => {
+      await this.#buffer.flush({ durable: true });
+      await this.#deleteUnreferenced();
+      try {
+        return await task();
+      } catch (error) {
+        // Frees the space of unfinished files. If that fails too, the next task repeats it.
+        await this.#deleteUnreferenced().catch(() => undefined);
+        throw error;
+      }
+    });
+  }
+
+  /** Only within `run`. The next `commit` must add the file to the index. */
+  create(name: string, bytes: Uint8Array): Promise<void> {
+    this.#unreferenced.add(name);
+    return this.#files.write(name, 0, bytes);
+  }
+
+  /** Only within `run`. Buffered rows become durable before the changes. */
+  async commit(plan: () => readonly IndexChange[]): Promise<void> {
+    await this.#buffer.flush({ durable: false });
+    await this.indexLock.run(async () => {
+      const changes = plan();
+      // If the write fails, its outcome is unknown, so both the old and the new files must stay.
+      this.#unreferenced.clear();
+      const rows = changes.flatMap((change) => change.rows);
+      await this.#store.write(rows, { durable: true });
+      for (const { commit, obsolete } of changes) {
+        commit();
+        for (const name of obsolete) this.#unreferenced.add(name);
+      }
+    });
+    await this.#deleteUnreferenced();
+  }
+
+  async idle(): Promise<void> {
+    await this.#tasks.idle();
+    await this.indexLock.idle();
+  }
+
+  async #deleteUnreferenced(): Promise<void> {
+    try {
+      for (const name of this.#unreferenced) {
+        await this.#files.remove(name);
+        this.#unreferenced.delete(name);
+      }
+    } finally {
+      this.hasLeftovers = this.#unreferenced.size > 0;
+    }
+  }
+}

@@ -1,0 +1,129 @@
+// The index of sealed files. The row of a segment is flag(local) ‖ (name ‖ descriptor)*, starting
+// with its entries. Everything else about a file is in its footer.
+import { ByteWriter } from '../../base/bytes.ts';
+import { assert } from '../../base/errors.ts';
+import { decodeUtf8, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import {
+  readDescriptor,
+  SEGMENT_LENGTH,
+  writeDescriptor,
+  type Descriptor,
+  type ObjectSource,
+} from '../sealed/object.ts';
+import { type Store } from '../store.ts';
+import { fileName, keyOf, put, rangeOf, readerOf, ROW } from './layout.ts';
+import { type IndexChange } from './rewrites.ts';
+import { type SealedSegment, type SegmentFiles } from './types.ts';
+
+export function filesOf({ isLocal, entries, payloads }: SealedSegment): ObjectSource[] {
+  return isLocal ? [entries, ...payloads] : [];
+}
+
+export function checkSegmentLength(length: number): number {
+  const isValid = length >= TILE_WIDTH && Number.isInteger(length) && SEGMENT_LENGTH % length === 0;
+  assert(isValid, `a segment length of ${length}`);
+  return length;
+}
+
+export class SealedFiles {
+  readonly #files: SegmentFiles;
+  readonly #segments: SealedSegment[] = [];
+  #nextId = 0;
+  #segmentLength = SEGMENT_LENGTH;
+  #evictedEnd = 0;
+
+  constructor(files: SegmentFiles) {
+    this.#files = files;
+  }
+
+  /** `segmentLength` applies only to a new log. */
+  async load(store: Store, segmentLength = SEGMENT_LENGTH): Promise<void> {
+    const stored = store.get(keyOf(ROW.segmentLength));
+    this.#segmentLength = checkSegmentLength(stored ? readerOf(stored).u64() : segmentLength);
+    this.#nextId = readerOf(store.get(keyOf(ROW.nextSealedFile)) ?? encodeU64(0)).u64();
+    for await (const [, row] of store.range(rangeOf(ROW.sealed))) this.#segments.push(this.#decode(row));
+    this.#findEvictedEnd();
+  }
+
+  get segmentLength(): number {
+    return this.#segmentLength;
+  }
+
+  get end(): number {
+    return this.#segments.length * this.#segmentLength;
+  }
+
+  get evictedEnd(): number {
+    return this.#evictedEnd;
+  }
+
+  /** The first version of the segment. */
+  firstOf(version: number): number {
+    return version - (version % this.#segmentLength);
+  }
+
+  all(from = 0): SealedSegment[] {
+    return this.#segments.slice(from / this.#segmentLength);
+  }
+
+  at(version: number): SealedSegment | undefined {
+    return this.#segments[Math.floor(version / this.#segmentLength)];
+  }
+
+  /** Names are never reused, so caches need no invalidation. */
+  newFile<Described extends Descriptor>(descriptor: Described): ObjectSource<Described> {
+    return this.#source(fileName(descriptor.first, `-${this.#nextId++}.${descriptor.kind}`), descriptor);
+  }
+
+  /** Replaces or appends segments. */
+  plan(segments: readonly SealedSegment[]): IndexChange {
+    const length = segments[0]!.end - segments[0]!.first;
+    const kept = new Set(segments.flatMap(filesOf));
+    const before = segments.flatMap(({ first }) => this.at(first) ?? []).flatMap(filesOf);
+    return {
+      rows: [
+        put(keyOf(ROW.segmentLength), encodeU64(length)),
+        put(keyOf(ROW.nextSealedFile), encodeU64(this.#nextId)),
+        ...segments.map((segment) => put(keyOf(ROW.sealed, segment.first), encode(segment))),
+      ],
+      obsolete: before.filter((file) => !kept.has(file)).map(({ name }) => name),
+      commit: () => {
+        this.#segmentLength = length;
+        for (const segment of segments) this.#segments[segment.first / length] = segment;
+        this.#findEvictedEnd();
+      },
+    };
+  }
+
+  #findEvictedEnd(): void {
+    this.#evictedEnd = this.#segments.findLast(({ isLocal }) => !isLocal)?.end ?? 0;
+  }
+
+  #source<Described extends Descriptor>(name: string, descriptor: Described): ObjectSource<Described> {
+    return { name, descriptor, read: (offset, length) => this.#files.read(name, offset, length) };
+  }
+
+  #decode(bytes: Uint8Array): SealedSegment {
+    const row = readerOf(bytes);
+    const isLocal = row.flag();
+    const [head, ...rest] = row.repeat(() => ({
+      name: decodeUtf8(row.sized()) ?? '',
+      descriptor: readDescriptor(row),
+    }));
+    if (head?.descriptor.kind !== 'entries' || head.descriptor.first !== this.end)
+      return row.fail(`the segment at version ${this.end} is missing`);
+    const payloads = rest.map(({ name, descriptor }) =>
+      descriptor.kind === 'payloads' ? this.#source(name, descriptor) : row.fail(`unexpected file ${name}`),
+    );
+    const { first, end } = head.descriptor;
+    return { first, end, isLocal, entries: this.#source(head.name, head.descriptor), payloads };
+  }
+}
+
+function encode({ isLocal, entries, payloads }: SealedSegment): Uint8Array {
+  const row = new ByteWriter().flag(isLocal);
+  for (const { name, descriptor } of [entries, ...payloads])
+    writeDescriptor(row.sized(encodeUtf8(name)), descriptor);
+  return row.finish();
+}

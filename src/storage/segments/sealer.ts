@@ -1,0 +1,218 @@
+// Turns full segments into sealed files, and keeps those in step with the database. A payload that
+// arrives late is flushed like any other, and moves into a sealed file when its segment is settled.
+import { assert } from '../../base/errors.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { type Codec } from '../sealed/codec.ts';
+import {
+  readBlock,
+  type Absences,
+  type Descriptor,
+  type EncodedObject,
+  type EntriesDescriptor,
+  type ObjectSource,
+  type VersionRange,
+} from '../sealed/object.ts';
+import { encodePayloadsObjects, payloadsFooter } from '../sealed/payloads-object.ts';
+import { revisePayloads, type Revision } from '../sealed/revise.ts';
+import { type Changes } from './changes.ts';
+import { groupBy } from './layout.ts';
+import { type PayloadFile, type PayloadFiles } from './payload-files.ts';
+import { createRenderer, type RendererParts } from './render.ts';
+import { type Rewrites } from './rewrites.ts';
+import { checkSegmentLength, type SealedFiles } from './sealed-files.ts';
+import { type SealedSegment, type SealedSegments } from './types.ts';
+
+interface SealerParts extends RendererParts {
+  readonly sealed: SealedFiles;
+  readonly payloadFiles: PayloadFiles;
+  readonly rewrites: Rewrites;
+  readonly changes: Changes;
+}
+
+type SealedPayloads = SealedSegment['payloads'];
+
+export class Sealer implements SealedSegments {
+  readonly codec: Codec;
+  readonly #parts: SealerParts;
+  readonly #renderer: ReturnType<typeof createRenderer>;
+
+  constructor(parts: SealerParts) {
+    this.codec = parts.codec;
+    this.#parts = parts;
+    this.#renderer = createRenderer(parts);
+  }
+
+  get segmentLength(): number {
+    return this.#parts.sealed.segmentLength;
+  }
+
+  get end(): number {
+    return this.#parts.sealed.end;
+  }
+
+  get evictedEnd(): number {
+    return this.#parts.sealed.evictedEnd;
+  }
+
+  readonly all = () => this.#parts.sealed.all();
+  readonly at = (version: number) => this.#parts.sealed.at(version);
+  readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);
+  readonly render = (range: VersionRange) => this.#renderer.render(range);
+  readonly revision = (range: VersionRange) => this.#parts.changes.revision(range);
+  readonly absences = (range: VersionRange) => this.#parts.payloads.absences(range);
+
+  async seal(signal?: AbortSignal): Promise<void> {
+    const { entries, changes } = this.#parts;
+    const { size } = entries;
+    while (this.end + this.segmentLength <= size && !signal?.aborted) await this.#settle(this.end);
+    for (const first of changes.unsettled()) if (!signal?.aborted) await this.#settle(first);
+  }
+
+  /** Only within a rewrite. */
+  async revise(first: number, revision: Omit<Revision, 'absences'>): Promise<void> {
+    const { sealed, rewrites, changes } = this.#parts;
+    const segment = sealed.at(first);
+    if (!segment?.isLocal) return;
+    const payloads = await this.#revised(segment.payloads, {
+      ...revision,
+      absences: await this.absences(segment),
+    });
+    if (payloads === segment.payloads) return;
+    await rewrites.commit(() => [sealed.plan([{ ...segment, payloads }])]);
+    changes.record(first);
+  }
+
+  async install(...[first, added, removed = []]: Parameters<SealedSegments['install']>): Promise<void> {
+    const { sealed, rewrites, changes } = this.#parts;
+    await rewrites.run(async () => {
+      const before = sealed.at(first);
+      assert(before?.first === first, `no sealed segment starts at version ${first}`);
+      const kept = before.payloads.filter(({ name }) => !removed.includes(name));
+      const segment = await this.#extended({ ...before, payloads: kept }, added);
+      for (const file of segment.payloads.slice(kept.length)) {
+        const { erased, withheld } = await readBlock(file, payloadsFooter(this.codec, file));
+        // Only an erasure that this node applies counts. It then clears the mark.
+        this.#parts.payloads.markLost([...withheld, ...erased.keys()]);
+      }
+      // Durable before the new files, so that a crash cannot leave erased payloads in them.
+      changes.record(first);
+      await rewrites.commit(() => [sealed.plan([segment])]);
+      this.#parts.entries.forget();
+    });
+    await this.#settle(first);
+  }
+
+  evict(segment: SealedSegment): Promise<boolean> {
+    const { sealed, rewrites } = this.#parts;
+    return rewrites.run(async () => {
+      if (sealed.at(this.evictedEnd) !== segment || !this.isSettled(segment.first)) return false;
+      await rewrites.commit(() => [sealed.plan([{ ...segment, isLocal: false, payloads: [] }])]);
+      this.#parts.entries.forget();
+      return true;
+    });
+  }
+
+  adopt(descriptors: readonly EntriesDescriptor[]): Promise<void> {
+    const { sealed, rewrites, entries } = this.#parts;
+    return rewrites.run(async () => {
+      if (descriptors.length === 0) return;
+      assert(entries.size === this.end, 'cannot adopt segments after unsealed entries');
+      const length = this.end > 0 ? this.segmentLength : checkSegmentLength(descriptors[0]!.end);
+      const segments = descriptors.map((descriptor, i) => {
+        const { first, end } = descriptor;
+        assert(
+          first === this.end + i * length && end === first + length,
+          'adopted segments must be consecutive',
+        );
+        return { first, end, isLocal: false, entries: sealed.newFile(descriptor), payloads: [] };
+      });
+      await rewrites.commit(() => [sealed.plan(segments), entries.planAdoption(segments.at(-1)!.end)]);
+    });
+  }
+
+  repairUnsealed(...run: Parameters<SealedSegments['repairUnsealed']>): Promise<void> {
+    return this.#parts.rewrites.run(() => this.#parts.entries.repair(...run));
+  }
+
+  /** Seals the segment if necessary, and moves all its flushed payloads into sealed files. */
+  #settle(first: number): Promise<void> {
+    const { sealed, rewrites, changes, entries, payloadFiles } = this.#parts;
+    const range = { first, end: first + this.segmentLength };
+    return rewrites.run(async () => {
+      await this.#parts.payloads.clearPresent(range);
+      const revision = changes.latest;
+      await this.#parts.buffer.flush({ durable: false });
+      const before = sealed.at(first);
+      const unsealed = await payloadFiles.freeze(range);
+      const segment = before ?? (await this.#sealEntries(range));
+      const absences = await this.absences(range);
+      const payloads = segment.isLocal
+        ? [
+            ...(await this.#revised(segment.payloads, { absences })),
+            ...(await this.#sealPayloads(unsealed, absences)),
+          ]
+        : [];
+      await rewrites.commit(() => [
+        sealed.plan([{ ...segment, payloads }]),
+        payloadFiles.planRemoval(unsealed),
+        ...(before ? [] : [entries.planRemoval(range)]),
+      ]);
+      changes.settle(range, revision);
+    });
+  }
+
+  async #sealEntries(range: VersionRange): Promise<SealedSegment> {
+    const entries = await this.#create(await this.#renderer.entriesObject(range));
+    this.#renderer.clear();
+    return { ...range, isLocal: true, entries, payloads: [] };
+  }
+
+  async #sealPayloads(unsealed: readonly PayloadFile[], absences: Absences): Promise<SealedPayloads> {
+    const created = [];
+    for (const group of groupBy(unsealed, ({ deadline }) => deadline).values()) {
+      const blocks = this.#renderer.withoutErased(this.#parts.payloadFiles.blocksOf(group), absences);
+      const deadline = group.reduce((latest, { expiresAt }) => Math.max(latest, expiresAt), 0);
+      for await (const object of encodePayloadsObjects(this.codec, blocks, deadline))
+        created.push(await this.#create(object));
+    }
+    return created;
+  }
+
+  /** Returns `before` itself if nothing changes. */
+  async #revised(before: SealedPayloads, revision: Revision): Promise<SealedPayloads> {
+    let payloads = before;
+    for await (const { removed, added } of revisePayloads(this.codec, before, revision))
+      payloads = payloads.filter((file) => file !== removed).concat(added ? [await this.#create(added)] : []);
+    return payloads;
+  }
+
+  async #extended(
+    before: SealedSegment,
+    added: Parameters<SealedSegments['install']>[1],
+  ): Promise<SealedSegment> {
+    let { entries, isLocal } = before;
+    const payloads = [...before.payloads];
+    for await (const { descriptor, bytes } of added) {
+      if (descriptor.kind === 'payloads') {
+        assert(
+          descriptor.first >= before.first && descriptor.end <= before.end,
+          'payloads of another segment',
+        );
+        payloads.push(await this.#create({ descriptor, bytes }));
+      } else {
+        assert(equalBytes(descriptor.root, entries.descriptor.root), 'entries of another segment');
+        [entries, isLocal] = [await this.#create({ descriptor, bytes }), true];
+      }
+    }
+    assert(isLocal, 'an evicted segment needs its entries');
+    return { ...before, isLocal, entries, payloads };
+  }
+
+  async #create<Described extends Descriptor>(
+    object: EncodedObject<Described>,
+  ): Promise<ObjectSource<Described>> {
+    const file = this.#parts.sealed.newFile(object.descriptor);
+    await this.#parts.rewrites.create(file.name, object.bytes);
+    return file;
+  }
+}
