@@ -44,11 +44,11 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
         response: { 200: membersResponse, ...errorResponses },
       },
     },
-    async (_request, reply) => sendJson(reply, JSON.stringify(await describeMembers(node, options))),
+    (_request, reply) => sendJson(reply, JSON.stringify(describeMembers(node, options))),
   );
 }
 
-async function describeMembers(node: Node, options: StatusOptions): Promise<unknown> {
+function describeMembers(node: Node, options: StatusOptions): unknown {
   const describe = (member: MemberStatus) => ({
     nodeId: member.nodeId,
     nodeKey: encodeHex(member.nodeKey),
