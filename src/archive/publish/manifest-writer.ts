@@ -9,9 +9,10 @@
 //
 // `upload` and `discard` may run at any time. The other operations must not overlap.
 import { assert, QedError } from '../../base/errors.ts';
-import { openCheckpoint } from '../../crypto/checkpoint.ts';
+import { openCheckpoint, parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
+import { parseNote } from '../../crypto/note.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
 import { emptyRoot } from '../../trees/history/merkle.ts';
 import {
@@ -262,7 +263,7 @@ export class ManifestWriter {
   }
 
   *#checkPrefix(note: string | Uint8Array): Steps<void> {
-    const checkpoint = openCheckpoint(note, this.#options.signer.verifier, nativeVerify);
+    const checkpoint = parseCheckpoint(parseNote(note).text);
     if (checkpoint.size > 0 && !(yield* perform('isPrefix', checkpoint)))
       throw notPrefixError(this.#options.location, checkpoint.size);
   }

@@ -1,153 +1,127 @@
 // A node's archive. Before the node signs, the archive is checked for a checkpoint ahead of the
-// local log. After that the leader keeps it in sync.
+// local log. After that the leader publishes to it.
 import { type FastifyBaseLogger } from 'fastify';
-import { Counter, Gauge, type Registry } from 'prom-client';
-import { openCheckpoint } from '../../crypto/checkpoint.ts';
-import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import { nativeHash as hash } from '../../crypto/hash-node.ts';
+import { Gauge } from 'prom-client';
+import { openManifest, type Contents } from '../../archive/manifest.ts';
+import { MANIFEST } from '../../archive/object-names.ts';
+import { Publisher } from '../../archive/publish/publisher.ts';
+import { createSchedule } from '../../archive/publish/schedule.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { type Node } from '../node.ts';
-import { createArchiver, type Archiver } from '../../archive/archiver.ts';
-import { type WritableFiles } from '../../storage/archive-files.ts';
-import { startSyncLoop, type SyncLoop } from '../../archive/sync-loop.ts';
-import { openTileSource } from './tile-source.ts';
-import { readLargest } from '../../archive/largest-checkpoint.ts';
-import { rejectForeignArchive } from '../../archive/owner-file.ts';
-import { CHECKPOINT, readNote } from '../../archive/signed-notes.ts';
+import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
+import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
+import { publishedLog } from './published-log.ts';
+import { archivedCheckpoint, checkLocation } from './startup-checks.ts';
 
 export interface ArchiveConfig {
-  readonly files: WritableFiles;
-  /** Interval between archive syncs. */
+  readonly store: ObjectStore;
+  /** The interval between publications while events arrive. */
   readonly everyMs: number;
 }
 
 export interface NodeArchiveOptions extends ArchiveConfig {
   readonly node: Node;
+  readonly context: NodeContext;
   readonly logger: FastifyBaseLogger;
-  readonly registry: Registry;
-  readonly now: () => number;
 }
 
 export interface NodeArchive {
-  /** Rejects if the archive belongs to another log. An outage does not prevent a start. */
-  readonly checkOwner: () => Promise<void>;
+  readonly store: ObjectStore;
+  readonly publisher: Publisher;
+  /** Rejects if this log must not or cannot use the location. An outage does not prevent a start. */
+  readonly checkLocation: () => Promise<void>;
   /** Queried before the node signs. */
   readonly mirror: {
     readonly name: string;
     readonly checkpoint: () => Promise<string | undefined>;
   };
-  /** Starts syncing. `published` returns the last published checkpoint. */
+  /** Starts publishing. `published` returns the last cosigned checkpoint. */
   readonly start: (published: () => string | undefined) => void;
   /** A lower bound on the number of archived entries. Never waits for the archive. */
   readonly size: () => number;
-  /** Why the last sync failed. Undefined on followers, which do not write the archive. */
+  /** Likewise, the version below which all erasures are applied to the archive. */
+  readonly purged: () => number;
+  /** Why publishing fails. Undefined on followers, which do not write the archive. */
   readonly failure: () => string | undefined;
   readonly close: () => Promise<void>;
 }
 
-const OWNER_CHECK_MS = 5_000;
+type Progress = Pick<Contents, 'size' | 'purged'>;
+
+const NO_PROGRESS: Progress = { size: 0, purged: 0 };
+const STARTUP_CHECK_MS = 5_000;
 
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
-  const { files, everyMs, node, logger, registry } = options;
-  const log = node.identity.signer.verifier;
-  const failures = new Counter({
-    name: 'qed_archive_failures_total',
-    help: 'Failed archive syncs. They are retried.',
-    registers: [registry],
-  });
+  const { store, everyMs, node, context } = options;
+  const key = node.identity.signer.verifier;
+  let newest = (): string | undefined => undefined;
+  const log = publishedLog(node, context, store, () => unlessBusy(newest));
+  const publisher = new Publisher(store, log);
+  const polled = pollManifest(options);
+  const progress = (): Progress => publisher.contents ?? polled();
+  const tasks: BackgroundTask[] = [];
+  let loop: PublishLoop | undefined;
   const archived: Gauge = new Gauge({
     name: 'qed_archived_events',
     help: 'Events in the archive as last seen by the leader. 0 on followers.',
-    registers: [registry],
+    registers: [context.metrics.registry],
     // The stale size of a former leader would hide a rollback.
-    collect: () => archived.set(node.cluster.status().isLeader ? (archiver?.size ?? 0) : 0),
+    collect: () => archived.set(node.cluster.status().isLeader ? progress().size : 0),
   });
-  let lastError = '';
-  let archiver: Archiver | undefined;
-  let syncLoop: SyncLoop | undefined;
-  let isStopping = false;
-  let polledSize = 0;
-  let nextPollAt = 0;
-
-  /** Followers do not write the archive, so they have to read its size. */
-  async function pollSize(): Promise<void> {
-    nextPollAt = Infinity;
-    try {
-      const note = await readNote(files, CHECKPOINT);
-      if (note !== undefined) polledSize = openCheckpoint(note, log, nativeVerify).size;
-    } catch (error) {
-      logger.debug({ err: error }, `cannot read the checkpoint of the archive ${files.name}`);
-    }
-    nextPollAt = performance.now() + everyMs;
-  }
-
-  function makeArchiver(published: () => string | undefined): Archiver {
-    return createArchiver({
-      source: openTileSource(node, published),
-      files,
-      log,
-      hash,
-      now: options.now,
-      isContinuous: true,
-      isLeader: true,
-      checkpointAt: async (version) => (await node.reader.covering(version)).signedSnapshot.checkpoint,
-      appliedSize: () => (node.reader.version ?? -1) + 1,
-    });
-  }
 
   return {
-    checkOwner: () => waitAtMost(OWNER_CHECK_MS, rejectForeignArchive(files, log)),
-    mirror: {
-      name: `the archive ${files.name}`,
-      checkpoint: async () => (await readLargest(files, log)).note || undefined,
-    },
+    store,
+    publisher,
+    checkLocation: () => waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly)),
+    mirror: { name: `the archive ${store.name}`, checkpoint: () => archivedCheckpoint(store, key) },
     start(published) {
-      // At shutdown, the last acknowledged events may not be published yet.
-      const newestNow = (): string | undefined =>
-        isStopping && node.reader.version !== undefined
-          ? node.reader.latest().signedSnapshot.checkpoint
-          : published();
-      archiver = makeArchiver(newestNow);
-      syncLoop = startSyncLoop({
-        archiver,
-        everyMs,
-        isWanted: () =>
-          node.cluster.status().isLeader && node.health.status().isStateUsable && !isUnpublished(newestNow),
-        onArchived() {
-          if (lastError !== '') logger.info(`archiving to ${files.name} recovered`);
-          lastError = '';
-        },
-        onFailure(error) {
-          failures.inc();
-          polledSize = 0;
-          if (lastError === String(error)) return;
-          lastError = String(error);
-          logger.error({ err: error }, `cannot archive to ${files.name}; retrying`);
-        },
-      });
+      if (node.isReadOnly) return;
+      newest = published;
+      const { monotonic = () => performance.now() } = context;
+      const round = createSchedule({ publisher, log, everyMs, monotonic });
+      loop = startPublishLoop({ ...options, publisher, round });
     },
-    size() {
-      if (!node.cluster.status().isLeader && performance.now() >= nextPollAt) void pollSize();
-      return Math.max(archiver?.size ?? 0, polledSize);
-    },
-    failure: () =>
-      lastError !== '' && node.cluster.status().isLeader
-        ? `cannot archive to ${files.name}: ${lastError}`
-        : undefined,
+    size: () => progress().size,
+    purged: () => progress().purged,
+    failure: () => loop?.failure(),
     async close() {
-      isStopping = true;
-      await syncLoop?.close();
+      // The last acknowledged events may not be cosigned yet.
+      newest = () => (node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint);
+      await Promise.all([...tasks, loop].map(async (task) => task?.close()));
     },
   };
 }
 
-/** The first publication may be waiting for witnesses, which is not a failure of the archive. */
-function isUnpublished(published: () => string | undefined): boolean {
+/** A node that is not the writer reads the manifest, but only while something asks for it. */
+function pollManifest({ store, everyMs, node, logger }: NodeArchiveOptions): () => Progress {
+  let progress = NO_PROGRESS;
+  let nextPollAt = 0;
+
+  async function poll(): Promise<void> {
+    nextPollAt = Infinity;
+    try {
+      const stored = await store.get(MANIFEST);
+      progress = stored ? openManifest(stored.bytes, [node.identity.signer.verifier]) : NO_PROGRESS;
+    } catch (error) {
+      progress = NO_PROGRESS;
+      logger.debug({ err: error }, `cannot read the manifest of ${store.name}`);
+    }
+    nextPollAt = performance.now() + everyMs;
+  }
+
+  return () => {
+    if (performance.now() >= nextPollAt) void poll();
+    return progress;
+  };
+}
+
+/** The first checkpoint may be waiting for witnesses, which is not a failure of the archive. */
+function unlessBusy(checkpoint: () => string | undefined): string | undefined {
   try {
-    published();
-    return false;
+    return checkpoint();
   } catch (error) {
-    return error instanceof QedError && error.code === 'busy';
+    if (error instanceof QedError && error.code === 'busy') return undefined;
+    throw error;
   }
 }

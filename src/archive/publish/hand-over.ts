@@ -1,0 +1,37 @@
+// Transfers an archive to the new key of a recovered log. Nodes with the old key can no longer
+// write to it. Its checkpoint stays as it is until the new cluster publishes one.
+import { QedError } from '../../base/errors.ts';
+import { parseCheckpoint } from '../../crypto/checkpoint.ts';
+import { parseNote } from '../../crypto/note.ts';
+import { type LogSigner } from '../../crypto/signer.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
+import { encodeManifest } from '../manifest.ts';
+import { COPY_MARK, MANIFEST } from '../object-names.ts';
+import { type ObjectStore } from '../store/object-store.ts';
+import { type LogEffects } from './effects.ts';
+import { notPrefixError, openOwnManifest } from './ownership.ts';
+
+export interface HandOver extends Pick<LogEffects, 'isPrefix'> {
+  readonly signer: LogSigner;
+  readonly oldKeys: readonly Verifier[];
+  readonly floor: number;
+}
+
+/** Idempotent. Throws `archive-foreign` or `archive-damaged` without changing anything. */
+export async function handOverArchive(store: ObjectStore, { signer, oldKeys, floor, isPrefix }: HandOver): Promise<void> {
+  const stored = await store.get(MANIFEST);
+  if (!stored) return;
+  const old = openOwnManifest(stored.bytes, [signer.verifier, ...oldKeys], store.name);
+  if (old.size > 0 && !(await isPrefix(parseCheckpoint(parseNote(old.checkpoint).text))))
+    throw notPrefixError(store.name, old.size);
+  // A manifest that was rolled back must stay below the floor.
+  const sequence = old.sequence < floor ? old.sequence : old.sequence + 1;
+  // Only the old key, which may be stolen, vouches for the snapshots and for `purged`.
+  const manifest = { ...old, sequence, floor: sequence, epoch: old.epoch + 1, purged: 0, snapshots: [] };
+  await store.checkWritable();
+  if ((await store.swap(MANIFEST, encodeManifest(manifest, signer), stored.tag)) === undefined)
+    throw new QedError('busy', `cannot take over ${store.name}: another process is writing to it`, {
+      hint: 'Stop all old nodes and copy jobs, and repeat the command.',
+    });
+  await store.remove(COPY_MARK);
+}

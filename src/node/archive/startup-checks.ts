@@ -1,0 +1,36 @@
+// What a starting node reads from its archive. Nothing here changes the archive.
+import { CHECKPOINTS, COPY_MARK, MANIFEST, parseCheckpointName } from '../../archive/object-names.ts';
+import { copyError, openOwnManifest } from '../../archive/publish/ownership.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { QedError } from '../../base/errors.ts';
+import { decodeUtf8 } from '../../crypto/encoding.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
+
+/** Rejects only for a wrong configuration. The publisher reports outages and damage. */
+export async function checkLocation(store: ObjectStore, key: Verifier, isWriter: boolean): Promise<void> {
+  try {
+    if (isWriter && (await store.get(COPY_MARK))) throw copyError(store.name);
+    const stored = await store.get(MANIFEST);
+    if (stored) openOwnManifest(stored.bytes, [key], store.name);
+    if (isWriter) await store.checkWritable();
+  } catch (error) {
+    if (error instanceof QedError && (error.code === 'archive-foreign' || error.code === 'store-failed')) throw error;
+  }
+}
+
+/** The archive's largest checkpoint of this key. The caller verifies it. */
+export async function archivedCheckpoint(store: ObjectStore, key: Verifier): Promise<string | undefined> {
+  const stored = await store.get(MANIFEST);
+  try {
+    const manifest = stored && openOwnManifest(stored.bytes, [key], store.name);
+    // After a recovery, it is the old key's until the first publication.
+    if (manifest) return manifest.size > 0 && manifest.checkpoint.startsWith(`${key.name}\n`) ? manifest.checkpoint : undefined;
+  } catch {
+    // A corrupt manifest must not disable the rollback check.
+  }
+  let largest = '';
+  for await (const name of store.list(CHECKPOINTS))
+    if (parseCheckpointName(name)?.keyId === key.id && name > largest) largest = name;
+  const note = largest === '' ? undefined : await store.get(largest);
+  return note && decodeUtf8(note.bytes);
+}

@@ -1,0 +1,36 @@
+import { objectName, type ObjectClass } from '../../src/archive/object-names.ts';
+import { type Steps } from '../../src/archive/publish/effects.ts';
+import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
+import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { simulate, type Mutation } from './simulate.ts';
+
+class ContentAddressed extends ManifestWriter {
+  override newName(of: ObjectClass, _epoch: number, content: Uint8Array): string {
+    return objectName(of, { epoch: 0, counter: 0, random: nativeDigest(content).subarray(0, 8) });
+  }
+}
+
+class KeepsClaim extends ManifestWriter {
+  override release(): void {}
+}
+
+class SweepsWithoutFence extends ManifestWriter {
+  override *fence(): Steps<void> {}
+}
+
+it('loses and resurrects nothing under crashes, delays and rollbacks', () => {
+  for (let seed = 0; seed < 20; seed++) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
+});
+
+// If a change makes a seed stale, the search only takes longer.
+it.each<[string, number, Mutation]>([
+  ['content-addressed names', 0, { Writer: ContentAddressed }],
+  ['an epoch that is kept after a timeout', 0, { Writer: KeepsClaim }],
+  ['sweeping the objects of later epochs', 0, { Writer: SweepsWithoutFence }],
+  ['a lagging writer', 0, { results: { isPrefix: true } }],
+  ['a missing floor', 0, { results: { readFloor: 0 } }],
+])('detects %s', (_bug, first, mutation) => {
+  let violation: string | undefined;
+  for (let seed = first; !violation && seed < first + 500; seed++) violation = simulate(seed, mutation);
+  expect(violation).toMatch(/missing|lost|erased|evicted/);
+});
