@@ -40,7 +40,7 @@ const recoverCommand: Command<typeof options> = {
     command.epilogue(
       'Use it to change the key or engine, or after losing quorum, etcd or all disks. Stop all nodes, and run it on one. ' +
         'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
-        'the data with --etcd-endpoints, --archive and --mirror-url. See docs/guides/recovery.md.',
+        'the data with --etcd-endpoints, --archive and --mirror-url. The new key takes over --archive. See docs/guides/recovery.md.',
     ),
   examples: [
     ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the key of a single node'],
@@ -57,7 +57,7 @@ const recoverCommand: Command<typeof options> = {
     const { recover } = await import('../../src/recovery/recover.ts');
     const { readLogKey } = await import('../../src/node/startup/identity.ts');
     const node = await readNodeOptions(flags);
-    const key = readLogKey(keyPath, node, readTrust(flags.trust).next);
+    const signer = readLogKey(keyPath, node, readTrust(flags.trust).next);
     const head =
       flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
     const from =
@@ -65,9 +65,9 @@ const recoverCommand: Command<typeof options> = {
     const bar = await openProgressBar(context, 'events');
     const report = await recover({
       ...node,
-      archive: node.archive?.files,
+      archive: node.archive?.store,
       trust: readTrustText(flags.trust),
-      key,
+      signer,
       from,
       head,
       isRevoked: flags.revoke,
@@ -77,7 +77,7 @@ const recoverCommand: Command<typeof options> = {
       onProgress: ({ events, of }) => bar.update(events, of),
     }).finally(async () => {
       bar.stop();
-      await Promise.all([from?.close(), node.archive?.files.close()]);
+      await Promise.all([from?.close(), node.archive?.store.close()]);
     });
     context.err(formatFindings(report));
     if (flags['dry-run']) {
@@ -86,7 +86,7 @@ const recoverCommand: Command<typeof options> = {
       return;
     }
     context.out(report.trust.trimEnd());
-    context.err(`The log continues as ${key.name}. Remaining steps:`);
+    context.err(`The log continues as ${signer.verifier.name}. Remaining steps:`);
     for (const [at, step] of remainingSteps(report, flags.path, keyPath).entries())
       context.err(`  ${at + 1}. ${step}`);
   },
@@ -101,15 +101,15 @@ function formatFindings({ cut, time, term, warnings }: RecoveryReport): string {
 
 function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: string, key: string): string[] {
   return [
-    `Keep the old cluster stopped, and start this node with a new --archive location: qed start -p ${path} -y ${key}`,
-    'Run qed rebuild on the other nodes, and start them with the new key and archive location.',
+    `Keep the old cluster stopped, and start this node: qed start -p ${path} -y ${key}`,
+    'Run qed rebuild on the other nodes, and start them with the new key.',
     `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
     'Configure witnesses, stores and mirrors for the new origin only.',
     acceptsDataLoss && 'Repeat any erasures, holds and API key revocations that were made after the cut.',
     acceptsDataLoss && 'Logged API keys are suspended. Review qed key list, then run qed key confirm.',
     isRevoked && 'Replace the node keys and API keys that were exposed.',
-    'Run qed audit on the new archive.',
-    'Delete the old key. Delete the old archive and etcd records: later erasures do not reach them.',
+    'Run qed audit on the archive.',
+    'Delete the old key. Delete old etcd records and any archive that is no longer used: later erasures do not reach them.',
   ].filter((step) => step !== false);
 }
 

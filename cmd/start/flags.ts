@@ -20,7 +20,7 @@ import {
 import type { Tls } from '../../src/http/create-server.ts';
 import { formatAddress, parseAddress, urlOf } from '../../src/http/listen.ts';
 import type { ServerOptions } from '../../src/server/server.ts';
-import { openFiles, openWritable, writingOptions } from '../archive/locations.ts';
+import { openFiles, openStoreAt } from '../archive/locations.ts';
 import { logOption, readListenAddress } from '../cli/daemon.ts';
 import {
   listOption,
@@ -168,9 +168,8 @@ export const startOptions = {
   'archive-every': {
     type: 'number',
     default: 5,
-    describe: 'Seconds between archive runs while events arrive',
+    describe: 'Seconds between publications to the archive while events arrive',
   },
-  ...writingOptions,
   'bootstrap-from': {
     type: 'string',
     describe: 'Archive from which a new node fetches entries instead of from its peers',
@@ -280,9 +279,7 @@ async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']>
 async function readArchive(flags: StartFlags): Promise<ServerOptions['archive']> {
   const { archive: target } = flags;
   const everyMs = readSeconds(flags['archive-every'], '--archive-every', 0.1);
-  return target === undefined
-    ? undefined
-    : { files: await openWritable(target, '--archive', flags), everyMs };
+  return target === undefined ? undefined : { store: await openStoreAt(target, '--archive'), everyMs };
 }
 
 export async function readBootstrap(flags: StartFlags): Promise<ServerOptions['bootstrapFrom']> {

@@ -24,4 +24,6 @@ export interface RouteOptions {
   readonly access: () => Access;
   /** The number of entries known to be archived. Undefined without an archive. */
   readonly archivedSize?: (() => number) | undefined;
+  /** The version below which all erasures are known to be applied to the archive. */
+  readonly archivePurged?: (() => number) | undefined;
 }

@@ -5,6 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { archiveFiles } from '../archive/open-archive.ts';
+import { handOverArchive } from '../archive/publish/hand-over.ts';
+import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { readStoppedWal, type StoppedWal } from '../consensus/embedded/recovery.ts';
@@ -12,6 +15,7 @@ import { type EtcdConfig } from '../consensus/etcd/etcd-engine.ts';
 import { openWal } from '../consensus/wal/wal.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { type LogSigner } from '../crypto/signer.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { TABLES } from '../features/tables.ts';
 import { type LocalTree } from '../node/safety/fork-guard.ts';
@@ -58,12 +62,14 @@ import {
 import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
 import { withScratchCopy } from './scratch-copy.ts';
 
-export interface RecoverOptions extends HeadSources, Pick<RestoreOptions, 'onProgress'> {
+export interface RecoverOptions extends Omit<HeadSources, 'archive'>, Pick<RestoreOptions, 'onProgress'> {
   readonly raftPath?: string | undefined;
   /** The text of the current trust file. */
   readonly trust: string;
   /** The new key, named after the new origin. */
-  readonly key: Verifier;
+  readonly signer: LogSigner;
+  /** The archive of the recovered log. If the old key owns it, the new key takes it over. */
+  readonly archive?: ObjectStore | undefined;
   /** An archive to restore into `path` first. */
   readonly from?: Files | undefined;
   /** The etcd that the node was on. */
@@ -83,6 +89,7 @@ export interface RecoveryReport extends RecoveryPlan {
 }
 
 interface Context extends RecoverOptions {
+  readonly key: Verifier;
   readonly raftPath: string;
   readonly disk: Disk;
   readonly trustRoot: TrustRoot;
@@ -93,7 +100,13 @@ const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log'
 export async function recover(options: RecoverOptions): Promise<RecoveryReport> {
   const { path, raftPath = join(path, 'raft') } = options;
   checkOwner(path);
-  const context = { ...options, raftPath, disk: nodeDisk, trustRoot: parseTrust(options.trust) };
+  const context = {
+    ...options,
+    key: options.signer.verifier,
+    raftPath,
+    disk: nodeDisk,
+    trustRoot: parseTrust(options.trust),
+  };
   return options.isDryRun ? withScratchCopy(context, (copy) => run({ ...context, ...copy })) : run(context);
 }
 
@@ -116,8 +129,12 @@ async function run(context: Context): Promise<RecoveryReport> {
     const { plan, term } = saved
       ? { plan: saved, term: undefined }
       : await planRecovery(state, vkey, context);
-    if (!context.isDryRun) await carryOut(plan, state, context);
-    return { ...plan, term, time: plan.cut > 0 ? state.entries.time(plan.cut - 1) : undefined };
+    const warnings = [...plan.warnings];
+    if (!context.isDryRun) {
+      await carryOut(plan, state, context);
+      warnings.push(...(await takeOverArchive(state, context)));
+    }
+    return { ...plan, warnings, term, time: plan.cut > 0 ? state.entries.time(plan.cut - 1) : undefined };
   } finally {
     await (state ?? store).close();
   }
@@ -188,7 +205,8 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
     throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
       hint: 'Recover another node, or use --from with an archive.',
     });
-  const heads = await fetchHeads(trustRoot, { ...context, archive: context.from ?? context.archive });
+  const archive = context.from ?? (context.archive && archiveFiles(context.archive));
+  const heads = await fetchHeads(trustRoot, { ...context, archive });
   const checkTree = async (): Promise<string[]> => [
     ...(await checkLineage(trustRoot, vkey, treeOf(state))),
     ...(await checkHeads(heads, treeOf(state))),
@@ -277,6 +295,29 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
   await rm(etcdFolder(path), { recursive: true, force: true });
   await changeLogKey(path, key);
   await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
+}
+
+/** Returns a warning on failure, because the log is recovered either way. */
+async function takeOverArchive(
+  state: StateMachine,
+  { archive, signer, trustRoot }: Context,
+): Promise<string[]> {
+  if (!archive) return [];
+  const tree = treeOf(state);
+  try {
+    await handOverArchive(archive, {
+      signer,
+      oldKeys: [trustRoot.log, ...trustRoot.past.map(({ verifier }) => verifier)],
+      floor: state.archiveFloor,
+      isPrefix: async ({ size, root }) => size <= tree.size && equalBytes(await tree.rootAt(size), root),
+    });
+    return [];
+  } catch (error) {
+    if (!(error instanceof QedError)) throw error;
+    return [
+      `the new key has not taken over the archive: ${error.message}. Repeat this command, or use a new location`,
+    ];
+  }
 }
 
 async function append(state: StateMachine, request: AppendRequest, time: number): Promise<void> {

@@ -4,6 +4,7 @@
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { createBootstrap } from '../archive/bootstrap.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
 import { type Access } from '../http/auth.ts';
@@ -23,7 +24,7 @@ import { registerHostMetrics } from './host-metrics.ts';
 import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
-import { type Node, type NodeEvent } from '../node/node.ts';
+import { type Node, type NodeEvent, type NodeFeature } from '../node/node.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
 import {
   openPublishing,
@@ -99,7 +100,7 @@ const anyPort: ListenConfig = {
 export async function startServer(options: ServerOptions): Promise<Server> {
   let { tls } = options;
   let running: Reopenable<Server> | undefined = undefined;
-  const closeFiles = () => Promise.all([options.archive?.files.close(), options.bootstrapFrom?.close()]);
+  const closeFiles = () => Promise.all([options.archive?.store.close(), options.bootstrapFrom?.close()]);
   function onEvent(event: NodeEvent): void {
     options.onEvent?.(event);
     if (event.kind === 'reopen-due') running?.reopen();
@@ -150,11 +151,17 @@ async function openServer(options: ServerOptions): Promise<Server> {
   let publishing: Publishing | undefined;
   let archive: NodeArchive | undefined;
   const ports = await reservePorts(options);
-  const bootstrap = options.bootstrapFrom ?? options.archive?.files;
+  const bootstrap = options.bootstrapFrom ?? (options.archive && archiveFiles(options.archive.store));
+  const archiving: NodeFeature = {
+    service(opened, context) {
+      archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context, logger });
+      return {};
+    },
+  };
   const node = await openNode({
     tables: TABLES,
     ...options,
-    features: FEATURES,
+    features: [...FEATURES, archiving],
     metrics,
     listeners: {
       raft: ports.raft,
@@ -220,13 +227,10 @@ async function openServer(options: ServerOptions): Promise<Server> {
   try {
     registerProcessMetrics(metrics.registry);
     registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
-    const { now } = node.clock;
-    if (options.archive)
-      archive = createNodeArchive({ ...options.archive, node, logger, now, registry: metrics.registry });
     const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
     publishing = await openPublishing({ ...options, mirrors, node, metrics });
     // After the rollback check has begun, so that the node does not sign while it waits.
-    await archive?.checkOwner();
+    await archive?.checkLocation();
     const { outbox } = publishing;
     archive?.start(() => outbox.newest()?.checkpoint);
     const { corsOrigins, embedOrigins, console: pages } = options;
@@ -234,6 +238,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
       ...shared,
       archive,
       archivedSize: archive?.size,
+      archivePurged: archive?.purged,
       tls,
       isTls,
       outbox,
@@ -253,6 +258,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
         hasDrills: options.hasDrills,
         archive,
         archivedSize: archive?.size,
+        archivePurged: archive?.purged,
       }),
       ports.management,
     );

@@ -46,7 +46,13 @@ class Leader {
       if (this.#random.chance(0.6)) this.applied = this.#world.size;
       try {
         if (!writer.contents) yield* writer.claim();
-        yield* this.#random.pick([this.publish(), this.publish(), this.#saveSnapshot(), writer.sweep(), writer.confirm()]);
+        yield* this.#random.pick([
+          this.publish(),
+          this.publish(),
+          this.#saveSnapshot(),
+          writer.sweep(),
+          writer.confirm(),
+        ]);
       } catch (error) {
         if (!(error instanceof QedError)) throw error;
       }
@@ -64,19 +70,29 @@ class Leader {
       for (let first = 0; first < size; first += SEGMENT) {
         const end = Math.min(size, first + SEGMENT);
         const old = base.segments[first / SEGMENT];
-        const isAffected = (version: number) => this.#world.isErased(version, applied) && !this.#world.isErased(version, base.purged);
+        const isAffected = (version: number) =>
+          this.#world.isErased(version, applied) && !this.#world.isErased(version, base.purged);
         if (old && !versionsFrom(first, SEGMENT).some(isAffected)) {
           parts.push(old);
           continue;
         }
-        const payloads = (yield* this.#read(first, end, old)).filter((version) => !this.#world.isErased(version, applied));
+        const payloads = (yield* this.#read(first, end, old)).filter(
+          (version) => !this.#world.isErased(version, applied),
+        );
         const bytes = encodeUtf8(JSON.stringify(payloads).padEnd(end - first === SEGMENT ? SEALED_BYTES : 0));
         names.push(yield* this.writer.upload({ kind: 'entries', first }, bytes));
         parts.push(partOf(first, end, refOf(names.at(-1)!, bytes)));
       }
       const tail = parts.splice(Math.floor(size / SEGMENT));
       const checkpoint = signer.signCheckpoint({ size, root: DIGEST });
-      yield* this.writer.commit((latest) => ({ ...latest, checkpoint, size, purged: size, segments: parts, tail }));
+      yield* this.writer.commit((latest) => ({
+        ...latest,
+        checkpoint,
+        size,
+        purged: size,
+        segments: parts,
+        tail,
+      }));
     } finally {
       yield* this.writer.discard(names);
     }
@@ -95,7 +111,8 @@ class Leader {
   }
 
   *#read(first: number, end: number, published: Part | undefined): Steps<number[]> {
-    if (!published && first >= this.#world.evicted) return versionsFrom(first, end - first).filter((version) => version < this.applied);
+    if (!published && first >= this.#world.evicted)
+      return versionsFrom(first, end - first).filter((version) => version < this.applied);
     const stored = published && (yield* perform('get', published.objects[0]!.name));
     if (!stored) throw new QedError('archive-damaged', 'the segment is missing');
     return decodeJson(stored.bytes) as number[];
@@ -146,7 +163,8 @@ function runFaults(world: World, random: Random, hasRollbacks: boolean, { Writer
     if (random.chance(0.2)) floorRead = world.floor;
     if (random.chance(0.1)) world.evict(floorRead);
     if (hasRollbacks && random.chance(0.01)) world.rollBack(random.pick([1, 1, 2, 3, 5]));
-    if (delayed.length > 0 && random.chance(0.1)) world.execute(delayed.splice(random.below(delayed.length), 1)[0]!, 0);
+    if (delayed.length > 0 && random.chance(0.1))
+      world.execute(delayed.splice(random.below(delayed.length), 1)[0]!, 0);
     if (random.chance(0.05)) turn = 1 - turn;
 
     const running = processes[turn]!;
@@ -168,7 +186,7 @@ function settle(world: World, random: Random): void {
   const leader = new Leader(world, random);
   leader.applied = world.size;
   function complete(steps: Steps<void>): void {
-    for (let step = steps.next(); !step.done; ) step = steps.next(world.execute(step.value, world.size));
+    for (let step = steps.next(); !step.done;) step = steps.next(world.execute(step.value, world.size));
   }
   if (world.manifest && world.manifest.sequence < world.floor) {
     check(world.hasRolledBack, 'the manifest is below the floor without a rollback');

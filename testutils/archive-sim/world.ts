@@ -102,7 +102,8 @@ export class World {
     for (const { name } of [...manifest.catalog, ...manifest.snapshots.flatMap(({ parts }) => parts)])
       check(this.objects.has(name), 'a referenced object is missing');
     for (const page of manifest.catalog) {
-      if (!this.#pages.has(page.name)) this.#pages.set(page.name, decodeCatalogPage(this.objects.get(page.name)!, page));
+      if (!this.#pages.has(page.name))
+        this.#pages.set(page.name, decodeCatalogPage(this.objects.get(page.name)!, page));
       for (const part of this.#pages.get(page.name)!) this.#checkPart(part, manifest.purged);
     }
     // The floor does not protect the tail, which the next takeover uploads again.
@@ -113,7 +114,8 @@ export class World {
     const payloads = this.payloadsIn(objects[0]!.name);
     check(payloads, 'a referenced object is missing');
     for (const version of versionsFrom(first, end - first)) {
-      if (payloads.includes(version)) check(!this.isErased(version, purged), 'an erased payload is published');
+      if (payloads.includes(version))
+        check(!this.isErased(version, purged), 'an erased payload is published');
       else check(this.erasedBy.has(version), 'a published payload is lost');
     }
   }

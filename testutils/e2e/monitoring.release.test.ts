@@ -22,6 +22,7 @@ function promtool(...args: readonly string[]): void {
 
 /** Thirty minutes of healthy metrics from two nodes, an agent and a gateway. */
 const healthy: Readonly<Record<string, string>> = {
+  'qed_archive_failures_total{instance="a"}': '0x15 1x15',
   'up{job="qed", instance="a"}': '1x30',
   'up{job="qed", instance="b"}': '1x30',
   'qed_leader{instance="a"}': '1x30',
@@ -86,6 +87,7 @@ const cases: readonly (readonly [alerts: string, series: string | readonly strin
   ['QedMalformedRecords', 'qed_malformed_records_total{instance="a"}', '0x20 1x10'],
   ['QedWitnessQuorumMissed', 'qed_witness_quorum_total{outcome="missed"}', '0+60x30'],
   ['QedNotPublished', 'qed_published_events{instance="a"}', '600+60x30'],
+  ['QedArchiveFailing', 'qed_archive_failures_total{instance="a"}', '0+1x30'],
   ['QedArchiveBehind', 'qed_archived_events{instance="a"}', '0+60x30'],
   ['QedArchiveBehind', 'qed_archived_events{instance="a"}', '900+60x10 1500x20'],
   ['QedTampering', 'qed_agent_tampering_cases{instance="c"}', '0x29 1'],

@@ -142,6 +142,13 @@ groups:
         annotations:
           summary: 'The archive is more than 15 minutes behind'
           runbook: docs/guides/operations.md#qedarchivebehind
+      - alert: QedArchiveFailing
+        expr: increase(qed_archive_failures_total[6m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The leader cannot publish to the archive, or has found it damaged'
+          runbook: docs/guides/operations.md#qedarchivefailing
 
   - name: qed-agents
     rules:

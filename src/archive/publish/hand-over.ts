@@ -18,7 +18,10 @@ export interface HandOver extends Pick<LogEffects, 'isPrefix'> {
 }
 
 /** Idempotent. Throws `archive-foreign` or `archive-damaged` without changing anything. */
-export async function handOverArchive(store: ObjectStore, { signer, oldKeys, floor, isPrefix }: HandOver): Promise<void> {
+export async function handOverArchive(
+  store: ObjectStore,
+  { signer, oldKeys, floor, isPrefix }: HandOver,
+): Promise<void> {
   const stored = await store.get(MANIFEST);
   if (!stored) return;
   const old = openOwnManifest(stored.bytes, [signer.verifier, ...oldKeys], store.name);

@@ -80,7 +80,7 @@ it('rejects invalid erasures and logs nothing', () =>
 
 it('erases at once, then waits for the archive or reports incomplete', async () => {
   let archived = 4;
-  await withApi({ api: { archivedSize: () => archived } }, async (api) => {
+  await withApi({ api: { archivePurged: () => archived } }, async (api) => {
     const { reader } = api.node;
     await clientOf(api).addBulk(['a', 'b', 'c', 'd']);
     const url = await api.app.listen({ host: '127.0.0.1', port: 0 });

@@ -40,7 +40,7 @@ export const erasedResponse = systemEventResponse
   })
   .meta({ id: 'Erased' });
 
-export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions): void {
+export function eraseRoute(app: App, node: Node, { archivePurged }: RouteOptions): void {
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;
@@ -48,9 +48,9 @@ export function eraseRoute(app: App, node: Node, { archivedSize }: RouteOptions)
   });
 
   async function waitForArchive(version: number, seconds: number): Promise<boolean | null> {
-    if (!archivedSize) return null;
+    if (!archivePurged) return null;
     const deadline = performance.now() + seconds * 1000;
-    while (archivedSize() <= version) {
+    while (archivePurged() <= version) {
       if (isClosing || performance.now() >= deadline) return false;
       await sleep(POLL_MS);
     }

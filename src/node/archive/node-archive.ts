@@ -87,7 +87,8 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     failure: () => loop?.failure(),
     async close() {
       // The last acknowledged events may not be cosigned yet.
-      newest = () => (node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint);
+      newest = () =>
+        node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint;
       await Promise.all([...tasks, loop].map(async (task) => task?.close()));
     },
   };

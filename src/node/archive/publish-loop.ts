@@ -47,7 +47,8 @@ export function startPublishLoop(options: PublishLoopOptions): PublishLoop {
     if (error === undefined) logger.info(`archiving to ${store.name} recovered`);
     else {
       failures.inc();
-      if (describe(error) !== describe(lastError)) logger.error({ err: error }, `cannot archive to ${store.name}; retrying`);
+      if (describe(error) !== describe(lastError))
+        logger.error({ err: error }, `cannot archive to ${store.name}; retrying`);
     }
     lastError = error;
   }
@@ -89,7 +90,8 @@ export function startPublishLoop(options: PublishLoopOptions): PublishLoop {
 
   const running = run();
   return {
-    failure: () => (lastError === undefined ? undefined : `cannot archive to ${store.name}: ${describe(lastError)}`),
+    failure: () =>
+      lastError === undefined ? undefined : `cannot archive to ${store.name}: ${describe(lastError)}`,
     async close() {
       stop.abort();
       await waitAtMost(GRACE_MS, running);

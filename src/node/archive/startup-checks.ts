@@ -14,7 +14,8 @@ export async function checkLocation(store: ObjectStore, key: Verifier, isWriter:
     if (stored) openOwnManifest(stored.bytes, [key], store.name);
     if (isWriter) await store.checkWritable();
   } catch (error) {
-    if (error instanceof QedError && (error.code === 'archive-foreign' || error.code === 'store-failed')) throw error;
+    if (error instanceof QedError && (error.code === 'archive-foreign' || error.code === 'store-failed'))
+      throw error;
   }
 }
 
@@ -24,7 +25,10 @@ export async function archivedCheckpoint(store: ObjectStore, key: Verifier): Pro
   try {
     const manifest = stored && openOwnManifest(stored.bytes, [key], store.name);
     // After a recovery, it is the old key's until the first publication.
-    if (manifest) return manifest.size > 0 && manifest.checkpoint.startsWith(`${key.name}\n`) ? manifest.checkpoint : undefined;
+    if (manifest)
+      return manifest.size > 0 && manifest.checkpoint.startsWith(`${key.name}\n`)
+        ? manifest.checkpoint
+        : undefined;
   } catch {
     // A corrupt manifest must not disable the rollback check.
   }

@@ -142,11 +142,10 @@ export function readLogKey(
   keyPath: string,
   { origin, passphrase }: Pick<IdentityOptions, 'origin' | 'passphrase'>,
   standby?: Verifier,
-): Verifier {
+): LogSigner {
   const key = readPrivateKey(keyPath, passphrase);
   const publicKey = publicKeyOf(key);
-  return createLogSigner(origin ?? nameOf(standby, publicKey) ?? originOfKeyFile(keyPath, publicKey), key)
-    .verifier;
+  return createLogSigner(origin ?? nameOf(standby, publicKey) ?? originOfKeyFile(keyPath, publicKey), key);
 }
 
 export function readIdentity(path: string): NodeFile | undefined {
